@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use crate::disk::{self, Space};
 use crate::reads::chain;
 use crate::records::{RecordError, Records};
-use crate::rows::{FLUSH_BYTES, Files, Fix, RowWriter, RowsError, RowsHandle};
+use crate::rows::{FLUSH_BYTES, Files, Fix, Huge, RowWriter, RowsError, RowsHandle};
 use crate::shared::{Shared, Work};
 use crate::status::count;
 
@@ -43,6 +43,9 @@ const REOPEN_BYTES: u64 = 16 << 20;
 const REOPEN_TRIES_MAX: u32 = 3;
 /// Between one time and the next.
 const REOPEN_PAUSE: Duration = Duration::from_secs(1);
+/// A huge transaction gives way to everything else until so much is queued behind it: whoever wants the rows of the present must not
+/// wait for all that somebody has loaded.
+const BEHIND_BYTES_MAX: usize = 64 << 20;
 /// Against 0 of all others: about a tenth of what they get.
 const ASIDE_NICE: i32 = 10;
 /// How soon a read that the transaction does not touch is let through.
@@ -71,6 +74,12 @@ struct Queue {
     tasks: VecDeque<Batch>,
     items: VecDeque<FeedItem>,
     bytes: usize,
+    /// Of the bulk records that they name.
+    records: usize,
+    /// Of those that were taken last.
+    taken: usize,
+    /// How many wait for a seed, which is to have all that there is.
+    seeds: usize,
     /// What is queued is to be made durable.
     flush: bool,
     hurry: bool,
@@ -84,6 +93,15 @@ pub(crate) struct RowsQueue {
     queue: Mutex<Queue>,
     changed: Condvar,
     drained: Condvar,
+}
+
+/// Somebody waits for a seed.
+pub(crate) struct SeedWanted<'a>(&'a RowsQueue);
+
+impl Drop for SeedWanted<'_> {
+    fn drop(&mut self) {
+        self.0.queue.lock().seeds -= 1;
+    }
 }
 
 /// How long the storage thread waits while so much is queued.
@@ -107,6 +125,7 @@ impl RowsQueue {
         let was_empty = queue.items.is_empty();
         for item in items {
             queue.bytes += item_bytes(&item);
+            queue.records += record_bytes(&item);
             queue.items.push_back(item);
         }
         if was_empty {
@@ -127,7 +146,7 @@ impl RowsQueue {
         if let Batch::Begin(_) = task {
             // What was decided before is not for the rows that come.
             queue.items.clear();
-            (queue.bytes, queue.flush) = (0, false);
+            (queue.bytes, queue.records, queue.flush) = (0, 0, false);
         }
         queue.tasks.push_back(task);
         self.changed.notify_one();
@@ -136,6 +155,22 @@ impl RowsQueue {
     pub(crate) fn hurry(&self) {
         self.queue.lock().hurry = true;
         self.changed.notify_one();
+    }
+    /// Somebody wants a seed: nothing gathers or gives way until he has it, or has left.
+    pub(crate) fn hurry_for_seed(&self) -> SeedWanted<'_> {
+        self.queue.lock().seeds += 1;
+        self.changed.notify_one();
+        SeedWanted(self)
+    }
+    /// Whether a huge transaction may take its time.
+    fn may_wait(&self) -> bool {
+        let queue = self.queue.lock();
+        queue.seeds == 0 && queue.records <= BEHIND_BYTES_MAX
+    }
+    /// Whether large transactions have been decided that are not in the rows yet.
+    pub(crate) fn is_behind(&self) -> bool {
+        let queue = self.queue.lock();
+        queue.records > 0 || queue.taken > 0
     }
     /// Has rows replaced that are wrong, and says how many were.
     pub(crate) fn repair(&self, fixes: Vec<Fix>, answer: oneshot::Sender<usize>) {
@@ -162,13 +197,14 @@ impl RowsQueue {
         if queue.items.is_empty() {
             queue = self.changed.wait_for(queue, LOOK_AGAIN).0;
         }
-        queue.bytes = 0;
+        (queue.bytes, queue.records) = (0, 0);
         Some(std::mem::take(&mut queue.items).into())
     }
     /// Puts back what [`RowsQueue::take_soon`] gave.
     fn give_back(&self, items: Vec<FeedItem>) {
         let mut queue = self.queue.lock();
         queue.bytes += items.iter().map(item_bytes).sum::<usize>();
+        queue.records += items.iter().map(record_bytes).sum::<usize>();
         items.into_iter().rev().for_each(|item| queue.items.push_front(item));
     }
     /// The rows cannot be written: nobody waits for room in the queue, which then takes what was decided
@@ -188,6 +224,7 @@ impl RowsQueue {
     /// before it. `None` at the end.
     fn take(&self, awaited: impl Fn() -> bool) -> Option<Batch> {
         let mut queue = self.queue.lock();
+        queue.taken = 0;
         while queue.items.is_empty() && queue.tasks.is_empty() && !queue.flush {
             if queue.stopped {
                 return None;
@@ -200,7 +237,12 @@ impl RowsQueue {
             self.drained.notify_all();
             return Some(task);
         }
-        if !queue.hurry && !queue.stopped && queue.items.len() < BATCH_ITEMS_MAX && !awaited() {
+        if !queue.hurry
+            && queue.seeds == 0
+            && !queue.stopped
+            && queue.items.len() < BATCH_ITEMS_MAX
+            && !awaited()
+        {
             // A wake-up before its time means that somebody is in a hurry, or nothing worse.
             queue = self.changed.wait_for(queue, GATHER).0;
         }
@@ -216,7 +258,7 @@ impl RowsQueue {
             records += record_bytes(&item);
             items.push(item);
         }
-        queue.bytes -= bytes;
+        (queue.bytes, queue.records, queue.taken) = (queue.bytes - bytes, queue.records - records, records);
         let flush = queue.items.is_empty() && std::mem::take(&mut queue.flush);
         if queue.items.is_empty() {
             queue.hurry = false;
@@ -301,14 +343,24 @@ pub(crate) fn is_huge(item: &FeedItem) -> bool {
     record_bytes(item) > FLUSH_BYTES
 }
 
-/// Applies items in order, in memory but for huge transactions. `meanwhile` is called again and again while one of those
-/// is written, with what is not applied yet.
+/// How huge transactions are written among other things.
+pub(crate) struct Pace<'a> {
+    /// Called again and again, with what is not applied yet.
+    pub(crate) meanwhile: &'a dyn Fn(&[FeedItem]),
+    /// Whether nobody waits for them.
+    pub(crate) may_wait: &'a dyn Fn() -> bool,
+}
+
+/// Somebody waits for all of it, and for nothing else.
+pub(crate) const AWAITED: Pace<'static> = Pace { meanwhile: &|_: &[FeedItem]| (), may_wait: &|| false };
+
+/// Applies items in order, in memory but for huge transactions.
 pub(crate) fn apply(
     writer: &mut RowWriter,
     records: &Records,
     items: &[FeedItem],
     low: &Vector,
-    meanwhile: &dyn Fn(&[FeedItem]),
+    pace: &Pace<'_>,
 ) -> Result<(), RowsError> {
     let mut left = items;
     let named = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if txn.bulk.is_some());
@@ -320,7 +372,7 @@ pub(crate) fn apply(
             && !writer.applied().sees(txn.id)
         {
             let written = match huge {
-                true => write_aside(writer, records, txn.id, bulk.record, &|| meanwhile(left)),
+                true => write_aside(writer, records, (txn.id, bulk.record), left, pace),
                 false => records.changes(bulk.record).map_err(RowsError::Record).and_then(|mut changes| {
                     let mut next_part = || changes.next_part().map_err(RowsError::Record);
                     writer.take_changes(txn.id, &mut next_part, low)
@@ -344,42 +396,48 @@ pub(crate) fn apply(
     Ok(())
 }
 
-/// Writes a huge transaction, with less of the processor than votes, heartbeats and reads get where that is scarce: it takes
-/// seconds of work, and nobody waits for it but who reads its rows. `meanwhile` is called again and again.
+/// Writes a huge transaction. Unless somebody waits for it that gets less of the processor than votes, heartbeats and reads do
+/// where it is scarce: it takes seconds of work.
 fn write_aside(
     writer: &mut RowWriter,
     records: &Records,
-    txn: TxnId,
-    record: RecordId,
-    meanwhile: &dyn Fn(),
+    (txn, record): (TxnId, RecordId),
+    left: &[FeedItem],
+    pace: &Pace<'_>,
 ) -> Result<(), RowsError> {
-    // Closed when it is written.
-    let (open, writes) = mpsc::channel::<()>();
+    let begin = || beside(left, pace, || records.changes(record).map_err(RowsError::Record));
+    let (mut changes, mut last) = (begin()?, Key::new());
+    loop {
+        let mut next_part = || changes.next_part().map_err(RowsError::Record);
+        match beside(left, pace, || writer.write_huge(txn, &mut last, &mut next_part))? {
+            Huge::Part => {}
+            Huge::Whole => return Ok(()),
+            Huge::Again => (changes, last) = (begin()?, Key::new()),
+        }
+    }
+}
+
+/// Does a part of it on a thread of its own, which may give way.
+fn beside<T: Send>(left: &[FeedItem], pace: &Pace<'_>, work: impl FnOnce() -> T + Send) -> T {
+    let gives_way = (pace.may_wait)();
+    // Closed when it is done.
+    let (open, works) = mpsc::channel::<()>();
     thread::scope(|scope| {
-        let write = move || {
+        let work = move || {
             // Of the thread, not the process. Where it is not allowed the thread is one of many.
-            if let Err(error) = setpriority_process(None, ASIDE_NICE) {
+            if gives_way && let Err(error) = setpriority_process(None, ASIDE_NICE) {
                 tracing::debug!(%error, "a huge transaction is written at the priority of everything else");
             }
-            let mut write = || {
-                let mut changes = records.changes(record).map_err(RowsError::Record)?;
-                writer.write_huge(txn, &mut || changes.next_part().map_err(RowsError::Record))
-            };
-            let written = loop {
-                match write() {
-                    Ok(false) => {}
-                    ended => break ended.map(drop),
-                }
-            };
+            let done = work();
             drop(open);
-            written
+            done
         };
-        let writing = thread::Builder::new().name("huge rows".to_owned()).spawn_scoped(scope, write);
-        let writing = writing.expect("the system has threads left");
-        while writes.recv_timeout(LOOK_FOR_READS) == Err(RecvTimeoutError::Timeout) {
-            meanwhile();
+        let working = thread::Builder::new().name("huge rows".to_owned()).spawn_scoped(scope, work);
+        let working = working.expect("the system has threads left");
+        while works.recv_timeout(LOOK_FOR_READS) == Err(RecvTimeoutError::Timeout) {
+            (pace.meanwhile)(left);
         }
-        writing.join().unwrap_or_else(|panic| resume_unwind(panic))
+        working.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
 }
 
@@ -388,14 +446,16 @@ fn take(shared: &Shared, writer: &mut RowWriter, items: &[FeedItem]) -> Result<(
     let low = shared.low.lock().clone();
     // A tenth of the time at most goes into reads that need not wait.
     let next = Cell::new(Instant::now());
-    apply(writer, &shared.records, items, &low, &|left| {
+    let meanwhile = |left: &[FeedItem]| {
         let begin = Instant::now();
         if begin >= next.get() {
             let done = &items[..items.len() - left.len()];
             shared.reads.pass(done, || left.iter().cloned().chain(shared.rows_queue.queued()).collect());
             next.set(begin + begin.elapsed() * 10);
         }
-    })?;
+    };
+    let pace = Pace { meanwhile: &meanwhile, may_wait: &|| shared.rows_queue.may_wait() };
+    apply(writer, &shared.records, items, &low, &pace)?;
     if *writer.applied() != *shared.applied.lock() {
         shared.reads.set_applied(writer.applied());
         *shared.applied.lock() = writer.applied().clone();

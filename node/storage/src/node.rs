@@ -480,7 +480,7 @@ impl Replay<'_> {
             self.waiting.items.extend(items);
             return Ok(());
         }
-        let applied = applier::apply(self.writer, self.records, &items, &Vector::new(), &|_| ());
+        let applied = applier::apply(self.writer, self.records, &items, &Vector::new(), &applier::AWAITED);
         match applied.and_then(|()| self.writer.write_if_due()) {
             Err(error) if error.is_full() || error.is_poisoned() => {
                 tracing::error!(error = %chain(&error), "no room for the rows: they wait");

@@ -56,7 +56,7 @@ fn build(found: &Found, work: &Path, into: &Path) -> Result<(), RebuildError> {
     for chunk in &found.chunks {
         for entry in found.entries(chunk)? {
             let Entry::Items(items) = entry else { continue };
-            applier::apply(&mut writer, &records, &found.mark.of(items), low, &|_| ())?;
+            applier::apply(&mut writer, &records, &found.mark.of(items), low, &applier::AWAITED)?;
             writer.write_if_due()?;
         }
     }

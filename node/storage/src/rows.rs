@@ -47,7 +47,7 @@ pub(crate) use aside::{Aside, Left};
 pub(crate) use digest::{Digest, digest};
 pub(crate) use hand_out::Files;
 pub(crate) use handle::RowsHandle;
-pub(crate) use writer::{FLUSH_BYTES, Fix, RowWriter};
+pub(crate) use writer::{FLUSH_BYTES, Fix, Huge, RowWriter};
 
 use memory::{Latest, Memory};
 

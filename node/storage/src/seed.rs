@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use node_archive::Moment;
 use node_core::ids::Vector;
@@ -26,6 +26,10 @@ pub(crate) const DIR: &str = "seed";
 const ROWS: &str = "rows";
 /// Where one is that is sent to an archive.
 const LEAVING: &str = "leaving";
+
+/// How long a seed may wait until large transactions are sorted. Less than the minute after which whoever asked has another node write
+/// to the same place.
+const SORTED: Duration = Duration::from_secs(40);
 
 #[derive(Debug, thiserror::Error)]
 pub enum BeginError {
@@ -62,9 +66,22 @@ pub(crate) async fn take_orders(shared: Arc<Shared>, mut orders: mpsc::Unbounded
 
 async fn make(shared: &Arc<Shared>, into: PathBuf) -> Result<(), String> {
     let stops = |_| "the storage node is stopping".to_owned();
-    let (answer, cut) = oneshot::channel();
-    shared.inbox.push(Work::Cut(Box::new(|cut| drop(answer.send(cut)))));
-    cut.await.map_err(stops)??;
+    let _hurry = shared.rows_queue.hurry_for_seed();
+    let begun = Instant::now();
+    loop {
+        let (answer, cut) = oneshot::channel();
+        shared.inbox.push(Work::Cut(Box::new(|cut| drop(answer.send(cut)))));
+        match cut.await.map_err(stops)? {
+            Ok(()) => break,
+            // A transaction of gigabytes takes longer than what is undecided may.
+            Err(_)
+                if begun.elapsed() < SORTED
+                    && shared.rows_queue.is_behind()
+                    && shared.rows_stuck.lock().is_none() => {}
+            Err(why) => return Err(why),
+        }
+    }
+    let waited = begun.elapsed();
     let (answer, files) = oneshot::channel();
     shared.rows_queue.hand_out(answer);
     let files = files.await.map_err(stops)?.map_err(|error| chain(&error))?;
@@ -75,7 +92,7 @@ async fn make(shared: &Arc<Shared>, into: PathBuf) -> Result<(), String> {
     let about = about(&files.at, shared.config.cluster.clone(), format!("{volume:016x}"), now());
     let written = tokio::task::spawn_blocking(move || write(files, about, &into));
     written.await.map_err(|error| error.to_string())?.map_err(|error| chain(&error))?;
-    tracing::info!(%at, tables, ?held, "a snapshot has been made");
+    tracing::info!(%at, tables, ?waited, ?held, took = ?begun.elapsed(), "a snapshot has been made");
     Ok(())
 }
 

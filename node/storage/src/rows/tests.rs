@@ -299,12 +299,15 @@ fn a_huge_transaction_is_seen_as_a_whole_or_not_at_all_though_the_store_has_it_b
     let old = vec![(key("a"), Some(key("old"))), (key("b"), Some(key("old")))];
     let low = vector(&[(0, 1)]);
     let mut parts = vec![Ok(txn.writes[..2].to_vec()), Err(RowsError::TooOld)].into_iter();
-    rows.writer.write_huge(txn.id, &mut || parts.next().expect("one more")).expect_err("it is cut short");
+    rows.writer
+        .write_huge(txn.id, &mut Key::new(), &mut || parts.next().expect("one more"))
+        .expect_err("it is cut short");
     assert_eq!(seen(&rows, false), old);
     let write = |rows: &mut Rows| {
         let mut parts = [&txn.writes[..2], &txn.writes[2..], &[]].into_iter();
         let mut next_part = || Ok(parts.next().expect("one more").to_vec());
-        rows.writer.write_huge(txn.id, &mut next_part).expect("write");
+        let written = rows.writer.write_huge(txn.id, &mut Key::new(), &mut next_part);
+        assert_eq!(written.expect("write"), Huge::Whole);
     };
     write(&mut rows);
     assert_eq!((seen(&rows, false), seen(&rows, true)), (old.clone(), old.clone()));
@@ -323,6 +326,32 @@ fn a_huge_transaction_is_seen_as_a_whole_or_not_at_all_though_the_store_has_it_b
     // A snapshot from before it still finds what was there.
     let block = rows.read(ReadBlock { from: low, ..read("a", Some("b")) });
     assert_eq!(block.rows[0].versions.last().expect("two").value, Some(key("old")));
+}
+
+#[test]
+fn what_is_larger_than_a_table_comes_in_several_calls_and_is_seen_once_all_is_there() {
+    let mut rows = Rows::open();
+    rows.apply(&[put(0, 1, &[], &[("row-05", 1, Some("old"))])], &[]);
+    let old = Some(Ver { height: Height(1), txn: id(0, 1) });
+    let large = |number: u64| Write {
+        key: key(&format!("row-{number:02}")),
+        base: old.filter(|_| number == 5),
+        value: Some(noise(number, 4 << 20)),
+    };
+    let (txn, mut last, mut next, mut calls) = (id(0, 2), Key::new(), 0..20, 0);
+    loop {
+        let mut next_part = || Ok(next.next().map(large).into_iter().collect());
+        calls += 1;
+        match rows.writer.write_huge(txn, &mut last, &mut next_part).expect("write") {
+            Huge::Part => assert_eq!(names(&rows.read(read("", None))), ["row-05"]),
+            end => break assert_eq!(end, Huge::Whole),
+        }
+    }
+    assert_eq!(calls, 3, "of 80 MiB");
+    rows.apply(&[FeedItem::Advance { seat: Seat(0), to: txn.position() }], &[]);
+    let read = rows.read(ReadBlock { newest: true, ..read("row-05", Some("row-06")) });
+    assert_eq!(read.rows[0].versions[0].ver.txn, txn);
+    assert_eq!(rows.store.latest.iter().count(), 20);
 }
 
 fn aside(rows: &Rows) -> Vec<(TxnId, usize, bool)> {
@@ -380,7 +409,8 @@ fn a_huge_transaction_is_written_without_what_the_store_does_not_take() {
     let names_of = ["a", &"b".repeat(KEY_BYTES_MAX + 1), "d", "c", "d", "e"];
     let writes = names_of.map(|name| Write { key: key(name), base: None, value: Some(key("x")) });
     let mut parts = [writes.to_vec(), Vec::new()].into_iter();
-    assert!(rows.writer.write_huge(txn, &mut || Ok(parts.next().expect("one more"))).expect("write"));
+    let mut next_part = || Ok(parts.next().expect("one more"));
+    assert_eq!(rows.writer.write_huge(txn, &mut Key::new(), &mut next_part).expect("write"), Huge::Whole);
     rows.apply(&[FeedItem::Advance { seat: Seat(0), to: txn.position() }], &[]);
     assert_eq!(names(&rows.read(read("", None))), ["a", "d", "e"]);
     assert_eq!(aside(&rows).len(), 3);

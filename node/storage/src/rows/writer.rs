@@ -29,10 +29,23 @@ const FLUSH_EPOCHS: usize = 256;
 const TRIM_PARTS: u64 = 16;
 /// Versions that one transaction superseded are listed if they are no more.
 const LISTED_MAX: usize = 65_536;
+/// One table of a huge transaction has about so much: whoever begins to wait for all of it has the next one written quicker.
+const HUGE_TABLE_BYTES: usize = 32 << 20;
 /// Superseded versions are removed so many at a time.
 const REMOVED_AT_ONCE: usize = 4_096;
 /// How many records share one entry of the retention list.
 const RETAINED_PER_ENTRY: usize = 256;
+
+/// How far a transaction has come that goes to the store past the memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Huge {
+    /// There is more.
+    Part,
+    /// All of it is in the store.
+    Whole,
+    /// Something of it had to be set aside, and it is to be written again from its beginning.
+    Again,
+}
 
 /// A superseded version that waits until nobody can read it.
 struct Superseded {
@@ -216,33 +229,34 @@ impl RowWriter {
         }
     }
 
-    /// The same for one that would fill memory: it goes to the store at once, as one more sorted table. False: something of
-    /// it had to be set aside, and it is to be written again.
+    /// The same for one that would fill memory: it goes to the store at once, as further sorted tables. Each call writes about one.
+    /// `last`: the key that the call before it came to; empty for the first one.
     pub(crate) fn write_huge(
         &mut self,
         txn: TxnId,
+        last: &mut Key,
         next_part: &mut dyn FnMut() -> Result<Vec<Write>, RowsError>,
-    ) -> Result<bool, RowsError> {
-        // What it replaces is then in the store.
-        self.persist()?;
-        self.reached.advance(txn.seat, txn.position());
-        self.note_reached()?;
-        self.store.memory.set_stored(txn);
+    ) -> Result<Huge, RowsError> {
+        if last.is_empty() {
+            // What it replaces is then in the store.
+            self.persist()?;
+            self.reached.advance(txn.seat, txn.position());
+            self.note_reached()?;
+            self.store.memory.set_stored(txn);
+        }
         let (latest, aside) = (self.store.latest.clone(), self.store.aside());
         let mut ingestion = latest.start_ingestion().map_err(self.store.failed("change"))?;
-        let mut last = Key::new();
-        loop {
+        let (mut bytes, mut whole) = (0, false);
+        while bytes < HUGE_TABLE_BYTES && !whole {
             let part = next_part()?;
-            if part.is_empty() {
-                break;
-            }
+            whole = part.is_empty();
             let mut batch = self.store.db.batch();
             for write in part {
-                if !storable::takes(&write) || write.key <= last {
+                if !storable::takes(&write) || write.key <= *last {
                     aside.leave(txn, &write.key);
                     continue;
                 }
-                last = write.key.clone();
+                *last = write.key.clone();
                 let version = RowVersion { ver: write.version(txn), value: write.value };
                 let stored = if write.base.is_some() || self.store.memory.is_copying() {
                     self.read_latest(&write.key)?
@@ -257,15 +271,19 @@ impl RowWriter {
                 }
                 let value = encode(&version);
                 if !self.ingest(txn, &write.key, || ingestion.write(&write.key[..], &value[..]))? {
-                    return Ok(false);
+                    return Ok(Huge::Again);
                 }
+                bytes += write.key.len() + value.len();
             }
             batch.commit().map_err(self.store.failed("change"))?;
         }
         ingestion.finish().map_err(self.store.failed("change"))?;
-        self.superseded.push_back(Superseded { by: txn, key: None });
         self.dirty = true;
-        Ok(true)
+        if !whole {
+            return Ok(Huge::Part);
+        }
+        self.superseded.push_back(Superseded { by: txn, key: None });
+        Ok(Huge::Whole)
     }
 
     /// Writes to the store if that is due, or was begun and failed.

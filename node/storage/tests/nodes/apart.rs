@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use node_archive::Moment;
+use node_core::txn::SharedTxn;
 use node_seed::Seed;
 use node_storage::{
     Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, Beginning, Wanted, chain, run_archive,
@@ -68,6 +69,18 @@ impl Running {
     }
 }
 
+async fn commit(clients: &mut [Client], txn: SharedTxn) {
+    for client in clients {
+        client.vote(&txn).await;
+        client.decide(&txn);
+    }
+}
+
+/// Every other transaction fills a part of the history by itself.
+fn mixed(seq: u64) -> SharedTxn {
+    if seq.is_multiple_of(2) { large(seq, 1 << 20) } else { txn(seq, &format!("small {seq}"), None) }
+}
+
 async fn place(beginning: &Beginning, dir: &Path) -> Result<(), String> {
     for node in 0..3 {
         let disk = dir.join(format!("node-{node}"));
@@ -82,20 +95,13 @@ async fn volumes_begin_from_a_moment_of_an_archive_elsewhere_and_go_back_to_othe
     let dir = tempfile::tempdir().expect("temp dir");
     let (nodes, addresses) = volume(&dir.path().join("source")).await;
     let mut clients = writers(&nodes).await;
-    let mut write = async |seq| {
-        let txn = if seq % 2 == 0 { large(seq, 1 << 20) } else { txn(seq, &format!("small {seq}"), None) };
-        for client in &mut clients {
-            client.vote(&txn).await;
-            client.decide(&txn);
-        }
-    };
     for seq in 1..=9 {
-        write(seq).await;
+        commit(&mut clients, mixed(seq)).await;
     }
     let mut archive = Running::start(&dir.path().join("archive"), &addresses, HOUR).await;
     let first = archive.moment().await;
     for seq in 10..=20 {
-        write(seq).await;
+        commit(&mut clients, mixed(seq)).await;
     }
     let second = archive.moment().await;
 
@@ -128,21 +134,14 @@ async fn a_later_seed_is_made_of_the_one_before_and_shares_its_files() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (nodes, addresses) = volume(&dir.path().join("source")).await;
     let mut clients = writers(&nodes).await;
-    let mut write = async |seq| {
-        let txn = large(seq, 1 << 20);
-        for client in &mut clients {
-            client.vote(&txn).await;
-            client.decide(&txn);
-        }
-    };
     for seq in 1..=40 {
-        write(seq).await;
+        commit(&mut clients, large(seq, 1 << 20)).await;
     }
     // A seed is worth its room once half of the window is over and something has been written.
     let root = dir.path().join("archive");
     let mut archive = Running::start(&root, &addresses, Duration::from_secs(4)).await;
     archive.moment().await;
-    write(41).await;
+    commit(&mut clients, large(41, 1 << 20)).await;
     let seeds = || {
         let volume = std::fs::read_dir(&root).ok()?.flatten().find(|entry| entry.file_name().len() == 16)?;
         let all = std::fs::read_dir(volume.path().join("seeds")).ok()?.flatten();
@@ -166,23 +165,16 @@ async fn a_snapshot_stays_when_the_history_is_gone_that_led_to_it() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (nodes, addresses) = volume(&dir.path().join("source")).await;
     let mut clients = writers(&nodes).await;
-    let mut write = async |seq| {
-        let txn = if seq % 2 == 0 { large(seq, 1 << 20) } else { txn(seq, &format!("small {seq}"), None) };
-        for client in &mut clients {
-            client.vote(&txn).await;
-            client.decide(&txn);
-        }
-    };
     for seq in 1..=9 {
-        write(seq).await;
+        commit(&mut clients, mixed(seq)).await;
     }
     let root = dir.path().join("archive");
     let mut archive = Running::start(&root, &addresses, HOUR).await;
     archive.moment().await;
-    write(10).await;
+    commit(&mut clients, mixed(10)).await;
     let monday = || Wanted::Snapshot("monday".to_owned());
     archive.order(monday()).await.expect("it is made");
-    write(11).await;
+    commit(&mut clients, mixed(11)).await;
     archive.order(monday()).await.expect("it is there, and stays as it is");
     archive.order(Wanted::Snapshot("tuesday".to_owned())).await.expect("it is made");
     archive.stop.cancel();
