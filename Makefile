@@ -169,10 +169,11 @@ packages: ## Builds both programs for others: .tar.gz, .deb and checksums, into 
 	cargo build --release --locked -p node -p operator --bins
 	@packages/make.sh $(TARGET)/release target/packages
 
+# Who pulls the image notices megabytes; a release has to stay under 60.
 image: setup ## Makes a container image of this checkout without Docker: target/image.tar, for `docker load` or `podman load`; PROFILE=debug has it soon
 	cargo build --locked -p packages --bins $(if $(filter debug,$(PROFILE)),,--release)
 	@packages/files.sh target/image $(addprefix $(TARGET)/$(or $(PROFILE),release)/,borealis borealis-unpack)
-	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev)
+	@python3 packages/archive.py target/image target/image.tar $(or $(IMAGE),borealis:dev) $(if $(filter debug,$(PROFILE)),,60)
 
 packages-test: ## Installs what `make packages` has made on a Debian without Rust, and runs a cluster there; as root
 	@e2e/packages.sh target/packages

@@ -103,6 +103,7 @@ first_answer() {
 }
 clients_inside() {
   engine exec "$name" mysqladmin ping && engine exec "$name" mysql -uroot -psecret -h localhost -e 'CREATE DATABASE d; CREATE TABLE d.t SELECT 7 AS a' \
+    && [[ $(engine exec "$name" mysql -uroot -psecret -e 'system mysqladmin -psecret ping') == *alive* ]] \
     && engine exec "$name" borealis-node playground status
 }
 # One program is all of them, by the name that it is called by.

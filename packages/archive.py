@@ -1,9 +1,9 @@
 """Makes a container image (an archive that `docker load` and `podman load` take) without Docker.
 
-usage: archive.py FOLDER OUT.tar NAME
+usage: archive.py FOLDER OUT.tar NAME [MEGABYTES]
 
 The image holds the files of FOLDER. What it runs, and how, stands in the last part of the Dockerfile. Equal inputs give
-equal images.
+equal images. One of more than so many megabytes is made as well, but is a failure.
 """
 
 import gzip
@@ -69,13 +69,16 @@ def layer(folder: Path) -> bytes:
 
 
 def main() -> None:
-    if len(sys.argv) != 4:
+    if len(sys.argv) not in (4, 5):
         sys.exit(__doc__)
     folder, out, name = Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]
+    largest = float(sys.argv[4]) if len(sys.argv) == 5 else float("inf")
     files = layer(folder)
     save(out, name, files, configuration(DOCKERFILE.read_text()))
     megabytes = [size / 1e6 for size in (len(files), len(gzip.compress(files, 6)))]
     print(f"{name}: {megabytes[0]:.0f} MB, {megabytes[1]:.0f} MB to download, in {out}")
+    if megabytes[0] > largest:
+        sys.exit(f"{name} has {megabytes[0]:.1f} MB, and may have {largest:.0f}")
 
 
 main()

@@ -2,8 +2,8 @@
 # usage: packages/files.sh FOLDER PROGRAM...
 # Lays out the image's files in FOLDER: the programs with the libraries that they are linked with, MySQL's clients, and a
 # shell for scripts of a first start. It takes them from this machine, a Debian with mariadb-client, bash and busybox. With
-# borealis-unpack among the programs the clients take 4 MB, and 15 without. `borealis` becomes borealis-node, and the others
-# are links to it.
+# borealis-unpack among the programs, and borealis-pack beside it, the clients take 8 MB with their libraries, and 23 without.
+# `borealis` becomes borealis-node, and the others are links to it.
 set -euo pipefail
 root=$1
 shift
@@ -11,6 +11,7 @@ rm -rf "$root"
 mkdir -p "$root"/{usr/{bin,lib,lib64},etc/mysql/conf.d,docker-entrypoint-initdb.d,var/lib/mysql,data,tmp,run,root}
 for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
 for name in sbin usr/sbin; do ln -s /usr/bin "$root/$name"; done
+root=$(readlink -f "$root")
 # Whoever runs it may write there; a volume takes that over from the folder.
 chmod 1777 "$root"/{var/lib/mysql,data,tmp,run}
 
@@ -29,21 +30,40 @@ for file; do
       program "$file" borealis-node
       ln -s borealis-node "$root/usr/bin/borealis-operator"
       ;;
+    borealis-unpack)
+      program "$file"
+      pack=$(dirname "$file")/borealis-pack
+      ;;
     *) program "$file" ;;
   esac
 done
-for name in mysql mysqladmin mysqldump bash busybox; do
-  program "$(command -v "$name" || {
-    echo "$name is missing: install mariadb-client, bash and busybox-static" >&2
-    exit 1
-  })"
-done
-if [ -e "$root/usr/bin/borealis-unpack" ]; then
-  mkdir "$root/usr/lib/packed"
-  for name in mysql mysqladmin mysqldump; do
-    gzip -9n <"$root/usr/bin/$name" >"$root/usr/lib/packed/$name.gz"
-    ln -sf borealis-unpack "$root/usr/bin/$name"
+# here NAME...: those programs of this machine.
+here() {
+  local name
+  for name; do
+    program "$(command -v "$name" || {
+      echo "$name is missing: install mariadb-client, bash and busybox-static" >&2
+      exit 1
+    })"
   done
+}
+here bash busybox
+others=$(find "$root/usr/lib" "$root/usr/lib64" -type f)
+clients=(mysql mysqladmin mysqldump)
+here "${clients[@]}"
+if [ -e "$root/usr/bin/borealis-unpack" ]; then
+  packed=()
+  for name in "${clients[@]}"; do
+    files=$root/usr/bin/$name
+    while read -r library; do
+      library=$(readlink -f "$root$library")
+      grep -qxF "$library" <<<"$others" || files+=,$library
+    done < <(ldd "$files" | grep -o '/[^ ]*')
+    packed+=("$files")
+  done
+  mkdir "$root/usr/lib/packed"
+  "$pack" "$root/usr/lib/packed" "${packed[@]}"
+  for name in "${clients[@]}"; do ln -sf borealis-unpack "$root/usr/bin/$name"; done
 fi
 for name in $(busybox --list); do
   [ -e "$root/usr/bin/$name" ] || ln -s busybox "$root/usr/bin/$name"
