@@ -121,6 +121,8 @@ def judge_statements(options: argparse.Namespace, tools: Tools) -> Verdict:
         tools.scripts()
         files = (Path(__file__).parent / "scripts.txt").read_text().split()
         files = [name for name in files if re.search(options.only, name)]
+        if not files:
+            raise SystemExit(f"--only {options.only}: no script in compat/scripts.txt has such a name")
         say(f"statements: {len(files)} scripts")
         with concurrent.futures.ProcessPoolExecutor(len(logs)) as workers:
             halves = [

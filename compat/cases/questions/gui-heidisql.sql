@@ -44,6 +44,7 @@ SHOW FULL PROCESSLIST;
 SELECT ID, USER, HOST, DB, COMMAND, TIME, STATE, LEFT(INFO, 51200) AS Info FROM `information_schema`.`PROCESSLIST`;
 SELECT `id`, `author`, LEFT(`title`, 256), `price`, `facts`, `flag` FROM `q_gui_heidisql`.`book` ORDER BY `id` LIMIT 1000;
 SHOW MASTER LOGS;
+-- shape
 SHOW GRANTS FOR CURRENT_USER;
 EXPLAIN SELECT * FROM author WHERE id = 1;
 CHECK TABLE author QUICK;
@@ -54,6 +55,7 @@ REPAIR TABLE author QUICK;
 CHECKSUM TABLE author QUICK;
 CHECKSUM TABLE sale;
 CHECKSUM TABLE nothing;
+-- shape
 HELP 'SELECT';
 -- shape
 HELP 'contents';

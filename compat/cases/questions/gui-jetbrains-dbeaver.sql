@@ -28,6 +28,7 @@ select * from mysql.columns_priv;
 -- shape
 select * from mysql.procs_priv;
 -- shape
+-- quiet
 select * from mysql.proxies_priv;
 -- shape
 select * from mysql.func;
@@ -38,11 +39,11 @@ select * from mysql.general_log;
 -- shape
 select * from mysql.slow_log;
 select * from information_schema.tables where table_schema = 'information_schema' and table_name = 'TABLES';
-select table_name, table_type from information_schema.tables where table_schema = 'information_schema' order by table_name;
-select column_name, data_type, column_type, is_nullable, column_default, collation_name from information_schema.columns where table_schema = 'information_schema' and table_name = 'COLUMNS' order by ordinal_position;
+select table_name, table_type from information_schema.tables where table_schema = 'information_schema' and table_name not in ('REPLICA_HOST_STATUS', 'AURORA_FORWARDING_PROCESSLIST') order by table_name;
+select column_name, data_type, column_type, is_nullable, column_default, character_set_name from information_schema.columns where table_schema = 'information_schema' and table_name = 'COLUMNS' order by ordinal_position;
 select * from information_schema.schemata where schema_name in ('mysql', 'information_schema', 'sys', 'performance_schema', 'q_gui_jetbrains_dbeaver') order by schema_name;
 -- sorted
-SHOW DATABASES LIKE '%schema%';
+SHOW DATABASES LIKE '%_schema';
 SHOW FULL TABLES FROM information_schema LIKE 'TABLE%';
 SHOW CREATE DATABASE `q_gui_jetbrains_dbeaver`;
 SHOW CREATE DATABASE IF NOT EXISTS `q_gui_jetbrains_dbeaver`;

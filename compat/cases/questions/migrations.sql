@@ -27,15 +27,19 @@ SELECT `TABLE_NAME`, `INDEX_NAME`, `COLUMN_NAME`, `INDEX_TYPE`, `NON_UNIQUE`, `S
 SHOW CREATE TABLE author;
 SHOW CREATE TABLE book;
 SHOW CREATE TABLE sale;
+-- quiet
 SHOW CREATE TABLE information_schema.TABLES;
 SHOW VARIABLES LIKE 'collation_database';
+-- shape
 SHOW GRANTS FOR CURRENT_USER();
 SELECT VARIABLE_VALUE FROM performance_schema.user_variables_by_thread WHERE VARIABLE_NAME = 'flyway_nothing';
 SELECT COUNT(*) FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = CONNECTION_ID();
 -- shape
 SELECT object_schema, object_name, lock_type FROM performance_schema.metadata_locks WHERE object_schema = 'q_migrations' AND owner_thread_id != 0;
 SELECT EXISTS(SELECT 1 FROM INFORMATION_SCHEMA.TABLES WHERE TABLE_SCHEMA = 'q_migrations' AND TABLE_NAME = '__EFMigrationsHistory');
-ALTER TABLE book ADD COLUMN isbn varchar(13) NOT NULL DEFAULT '' AFTER title, ALGORITHM=INSTANT;
+ALTER TABLE author ADD COLUMN isni varchar(16) NOT NULL DEFAULT '' AFTER name, ALGORITHM=INSTANT;
+-- quiet
+ALTER TABLE book ADD COLUMN isbn varchar(13) NOT NULL DEFAULT '' AFTER title;
 ALTER TABLE book ADD INDEX by_isbn (isbn), ALGORITHM=INPLACE, LOCK=NONE;
 ALTER TABLE book MODIFY price decimal(9,2) NOT NULL, ALGORITHM=INPLACE;
 ALTER TABLE book ALTER COLUMN price SET DEFAULT 1.5, RENAME COLUMN isbn TO isbn13, RENAME INDEX by_isbn TO by_isbn13, ALTER INDEX by_title INVISIBLE;

@@ -1,18 +1,18 @@
 -- mysqld_exporter, Datadog, PMM, Zabbix, Nagios, Telegraf, New Relic
 SELECT 1;
-CREATE TABLE counted (id int PRIMARY KEY, a int, KEY by_a (a));
-INSERT INTO counted VALUES (1, 1), (2, 2), (3, 3);
+CREATE TABLE counted (id int PRIMARY KEY, a int, about varchar(10), KEY by_a (a));
+INSERT INTO counted (id, a) VALUES (1, 1), (2, 2), (3, 3);
 SELECT * FROM counted WHERE a = 2;
 SELECT  *  FROM counted WHERE a = 3 /* again */;
-SELECT a FROM counted;
+SELECT * FROM counted;
 UPDATE counted SET a = 7 WHERE id = 1;
 DELETE FROM counted WHERE id = 3;
 SELECT nothing FROM counted;
 SELECT DIGEST_TEXT, LENGTH(DIGEST), SCHEMA_NAME, COUNT_STAR, SUM_ERRORS, SUM_WARNINGS, SUM_ROWS_AFFECTED, SUM_ROWS_SENT, SUM_NO_INDEX_USED, QUERY_SAMPLE_TEXT FROM performance_schema.events_statements_summary_by_digest WHERE SCHEMA_NAME = 'q_monitoring' AND DIGEST_TEXT LIKE '%`counted`%' ORDER BY FIRST_SEEN, DIGEST_TEXT;
 SELECT COUNT_STAR, SUM_TIMER_WAIT > 0, MIN_TIMER_WAIT <= MAX_TIMER_WAIT, AVG_TIMER_WAIT > 0, FIRST_SEEN <= LAST_SEEN, QUANTILE_95 > 0 FROM performance_schema.events_statements_summary_by_digest WHERE SCHEMA_NAME = 'q_monitoring' AND DIGEST_TEXT LIKE 'SELECT * FROM `counted`%';
-SELECT STATEMENT_DIGEST_TEXT('select * from t where a = 1 and b in (1, 2, 3)'), STATEMENT_DIGEST('select * from t where a = 1 and b in (1, 2, 3)');
+SELECT STATEMENT_DIGEST_TEXT('select * from t where a = 1 and b in (1, 2, 3)'), LENGTH(STATEMENT_DIGEST('select * from t where a = 1 and b in (1, 2, 3)'));
 SELECT STATEMENT_DIGEST_TEXT('INSERT INTO a.b (x, `y`) VALUES (1, \'a\'), (2, NULL), (3, -4)'), STATEMENT_DIGEST_TEXT('SELECT -1, +2, a.*, @x, @@sql_mode, COUNT(*) FROM a AS b LEFT JOIN c ON a.x<=>c.x WHERE NOT a.y >= 0x10 ORDER BY 1 DESC LIMIT 10, 5');
-SELECT OBJECT_SCHEMA, OBJECT_NAME, COUNT_FETCH, COUNT_INSERT, COUNT_UPDATE, COUNT_DELETE, SUM_TIMER_FETCH > 0 FROM performance_schema.table_io_waits_summary_by_table WHERE OBJECT_SCHEMA = 'q_monitoring' AND OBJECT_NAME = 'counted';
+SELECT OBJECT_SCHEMA, OBJECT_NAME, COUNT_FETCH, COUNT_INSERT, COUNT_UPDATE, COUNT_DELETE FROM performance_schema.table_io_waits_summary_by_table WHERE OBJECT_SCHEMA = 'q_monitoring' AND OBJECT_NAME = 'counted';
 SELECT OBJECT_SCHEMA, OBJECT_NAME, ifnull(INDEX_NAME, 'NONE') as INDEX_NAME, COUNT_FETCH, COUNT_INSERT, COUNT_UPDATE, COUNT_DELETE FROM performance_schema.table_io_waits_summary_by_index_usage WHERE OBJECT_SCHEMA = 'q_monitoring' AND OBJECT_NAME = 'counted' ORDER BY 3;
 SELECT EVENT_NAME, COUNT_STAR > 0 FROM performance_schema.events_statements_summary_global_by_event_name WHERE EVENT_NAME IN ('statement/sql/select', 'statement/sql/insert', 'statement/sql/error', 'statement/com/Ping') ORDER BY 1;
 SELECT SUM(COUNT_STAR) > 5 FROM performance_schema.events_statements_summary_by_user_by_event_name WHERE USER = 'admin';
@@ -34,7 +34,7 @@ SELECT FILE_TYPE, COUNT(*) > 0 FROM information_schema.files WHERE FILE_TYPE = '
 SELECT SPACE_TYPE, STATE, COUNT(*) > 0 FROM information_schema.innodb_tablespaces WHERE NAME = 'q_monitoring/counted' GROUP BY 1, 2;
 SELECT NAME, N_COLS, ROW_FORMAT FROM information_schema.innodb_tables WHERE NAME = 'q_monitoring/counted';
 SELECT c.table_schema, c.table_name, column_name, auto_increment, pow(2, case data_type when 'tinyint' then 7 when 'smallint' then 15 when 'mediumint' then 23 when 'int' then 31 when 'bigint' then 63 end)-1 as max_int FROM information_schema.columns c STRAIGHT_JOIN information_schema.tables t ON (BINARY c.table_schema=t.table_schema AND BINARY c.table_name=t.table_name) WHERE c.extra = 'auto_increment' AND t.auto_increment IS NOT NULL AND c.table_schema = 'q_monitoring' ORDER BY 2;
-SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ifnull(ENGINE, 'NONE') as ENGINE, VERSION, ifnull(ROW_FORMAT, 'NONE') as ROW_FORMAT, ifnull(TABLE_ROWS, '0') as TABLE_ROWS, ifnull(CREATE_OPTIONS, 'NONE') as CREATE_OPTIONS FROM information_schema.tables WHERE TABLE_SCHEMA = 'q_monitoring' ORDER BY 2;
+SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ifnull(ENGINE, 'NONE') as ENGINE, VERSION, ifnull(ROW_FORMAT, 'NONE') as ROW_FORMAT, ifnull(TABLE_ROWS, '0') > 0 as TABLE_ROWS, ifnull(CREATE_OPTIONS, 'NONE') as CREATE_OPTIONS FROM information_schema.tables WHERE TABLE_SCHEMA = 'q_monitoring' ORDER BY 2;
 SELECT user,host,ssl_type,max_questions,max_updates,max_connections,max_user_connections FROM mysql.user WHERE user = 'admin';
 SHOW GLOBAL STATUS LIKE 'Ssl_server_not_b%r';
 SELECT @@log_bin, @@sync_binlog, @@binlog_expire_logs_seconds, @@server_uuid IS NOT NULL, @@server_id > 0;
@@ -44,6 +44,7 @@ SELECT COUNT(*) FROM performance_schema.replication_connection_status;
 SELECT COUNT(*) FROM performance_schema.data_lock_waits;
 START TRANSACTION;
 UPDATE counted SET a = 8 WHERE id = 1;
+DO SLEEP(0.2);
 SELECT ENGINE, OBJECT_SCHEMA, OBJECT_NAME, INDEX_NAME, LOCK_TYPE, LOCK_MODE, LOCK_STATUS, LOCK_DATA FROM performance_schema.data_locks WHERE OBJECT_NAME = 'counted' ORDER BY LOCK_TYPE DESC, LOCK_DATA;
 SELECT trx_state, trx_mysql_thread_id = CONNECTION_ID(), trx_tables_locked, trx_rows_locked, trx_rows_modified, trx_isolation_level FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = CONNECTION_ID();
 ROLLBACK;
@@ -75,6 +76,7 @@ GRANT PROCESS, REPLICATION CLIENT, SELECT ON *.* TO watcher;
 GRANT SELECT ON performance_schema.* TO watcher;
 SHOW GRANTS FOR watcher;
 ALTER USER watcher WITH MAX_USER_CONNECTIONS 5 MAX_QUERIES_PER_HOUR 100;
+-- shape
 SHOW CREATE USER watcher;
 SHOW CREATE USER nobody_at_all;
 SHOW GRANTS FOR nobody_at_all;

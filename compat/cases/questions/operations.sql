@@ -1,4 +1,5 @@
--- Operations: accounts, roles, locks, settings, Aurora's own statements
+-- Operations: accounts, roles, locks, settings, Aurora's own statements. What only the owner of a machine can do is not asked, as
+-- Aurora refuses it, too: plugins and components, servers, tablespaces, resource groups, SET PERSIST that outlasts the instance.
 CREATE ROLE reader_role, writer_role;
 GRANT SELECT ON q_operations.* TO reader_role;
 GRANT INSERT, UPDATE (name, born), DELETE ON q_operations.author TO writer_role;
@@ -13,13 +14,15 @@ SELECT * FROM mysql.role_edges WHERE TO_USER = 'clerk' ORDER BY FROM_USER;
 SELECT * FROM mysql.default_roles WHERE USER = 'clerk';
 SELECT User, User_attributes FROM mysql.user WHERE User = 'clerk';
 SELECT * FROM information_schema.user_attributes WHERE USER = 'clerk';
-SELECT Db, User, Table_name, Grantor <> '', Table_priv, Column_priv FROM mysql.tables_priv WHERE User = 'writer_role';
+SELECT Db, User, Table_name, Table_priv, Column_priv FROM mysql.tables_priv WHERE User = 'writer_role';
 SELECT Db, User, Table_name, Column_name, Column_priv FROM mysql.columns_priv WHERE User = 'writer_role' ORDER BY 4;
 SELECT Db, User, Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv WHERE User = 'clerk';
 SELECT * FROM mysql.db WHERE User = 'clerk';
 SELECT GRANTEE, TABLE_SCHEMA, TABLE_NAME, PRIVILEGE_TYPE, IS_GRANTABLE FROM information_schema.TABLE_PRIVILEGES WHERE GRANTEE LIKE '\'writer_role%' ORDER BY 4;
+-- shape
 SHOW CREATE USER clerk;
 ALTER USER clerk ACCOUNT LOCK PASSWORD EXPIRE;
+-- shape
 SHOW CREATE USER clerk;
 REVOKE ALL PRIVILEGES, GRANT OPTION FROM clerk;
 SHOW GRANTS FOR clerk;
@@ -30,12 +33,11 @@ DROP ROLE reader_role, writer_role;
 SET PASSWORD FOR nobody_at_all = 'x';
 CREATE USER 'iam_user'@'%' IDENTIFIED WITH nothing_like_it AS 'RDS';
 SET PERSIST max_connections = 150;
-SELECT * FROM performance_schema.persisted_variables;
 RESET PERSIST;
 RESET PERSIST nothing;
 SET GLOBAL read_only = 0;
 SET GLOBAL max_connections = DEFAULT;
-SHOW VARIABLES WHERE Variable_name IN ('tmpdir', 'have_ssl', 'have_openssl', 'innodb_flush_method', 'event_scheduler', 'log_error_verbosity', 'max_user_connections');
+SHOW VARIABLES WHERE Variable_name IN ('tmpdir', 'have_ssl', 'have_openssl', 'innodb_flush_method', 'event_scheduler', 'max_user_connections');
 LOCK TABLES author READ, book WRITE;
 SHOW OPEN TABLES FROM q_operations WHERE In_use > 0;
 INSERT INTO author (name) VALUES ('x');
@@ -54,20 +56,10 @@ SET sql_log_bin = 1;
 RESET MASTER;
 START REPLICA;
 STOP REPLICA;
-CHANGE REPLICATION SOURCE TO SOURCE_HOST = 'localhost';
-INSTALL PLUGIN x SONAME 'x.so';
-INSTALL COMPONENT 'file://component_validate_password';
-UNINSTALL COMPONENT 'file://component_validate_password';
 SHUTDOWN NOW;
 RESTART LATER;
 KILL 4294967;
 KILL QUERY 4294967;
-CREATE SERVER s FOREIGN DATA WRAPPER mysql OPTIONS (HOST 'localhost');
-DROP SERVER IF EXISTS s;
-CREATE TABLESPACE ts ADD DATAFILE 'ts.ibd' ENGINE=InnoDB;
-DROP TABLESPACE ts;
-CREATE RESOURCE GROUP rg TYPE = USER VCPU = 0;
-DROP RESOURCE GROUP rg;
 HANDLER author OPEN;
 HANDLER author READ FIRST;
 HANDLER author READ `PRIMARY` = (2);

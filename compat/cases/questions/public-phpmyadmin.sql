@@ -13,5 +13,7 @@ UPDATE `book` SET `title` = 'ß' WHERE `book`.`id` = 100;
 SELECT `title`, HEX(`title`) FROM `book` WHERE CONVERT(`title` USING utf8) LIKE '%SS%' OR `id` = 100;
 SHOW WARNINGS;
 SHOW COUNT(*) WARNINGS;
-ALTER TABLE `author` ADD `n` INT NOT NULL DEFAULT '0' AFTER `id`, ADD INDEX (`vat`), ORDER BY `vat`;
+ALTER TABLE `author` ADD `n` INT NOT NULL DEFAULT '0' AFTER `id`, ADD INDEX (`vat`);
+-- quiet
+ALTER TABLE `author` ORDER BY `vat`;
 CHECK TABLE `author`, `book`;

@@ -267,7 +267,8 @@ impl Connection {
                 client
             }
         };
-        self.transport.entry.logged_in(&who.user, client.handler.as_ref());
+        let encrypted = self.transport.encryption().is_some();
+        self.transport.entry.logged_in(&who.user, encrypted, client.handler.as_ref());
         Ok(client)
     }
 }

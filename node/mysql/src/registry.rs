@@ -68,6 +68,8 @@ pub struct ProcessInfo {
     /// How long that has been so.
     pub time: Duration,
     pub info: Option<String>,
+    /// Whether it speaks TLS.
+    pub encrypted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,6 +81,7 @@ enum Phase {
 
 struct Inner {
     user: String,
+    encrypted: bool,
     database: Option<String>,
     phase: Phase,
     command: &'static str,
@@ -139,6 +142,7 @@ impl Entry {
     ) -> Self {
         let inner = Inner {
             user: String::new(),
+            encrypted: false,
             database: None,
             phase: Phase::Login,
             command: "Connect",
@@ -155,8 +159,9 @@ impl Entry {
     pub(crate) fn host(&self) -> String {
         if self.peer.ip().is_loopback() { "localhost".to_owned() } else { self.peer.ip().to_string() }
     }
-    pub(crate) fn logged_in(&self, user: &str, handler: &dyn Handler) {
+    pub(crate) fn logged_in(&self, user: &str, encrypted: bool, handler: &dyn Handler) {
         let mut inner = self.inner.lock();
+        inner.encrypted = encrypted;
         inner.interrupt = Some(handler.interrupt_handle());
         user.clone_into(&mut inner.user);
         Self::sleep(&mut inner, handler);
@@ -217,6 +222,7 @@ impl Entry {
             command: inner.command,
             time: now.saturating_duration_since(inner.since),
             info: inner.info.as_ref().map(|sql| String::from_utf8_lossy(sql).into_owned()),
+            encrypted: inner.encrypted,
         }
     }
     /// Closes the connection if its time is up.

@@ -214,7 +214,7 @@ pub(crate) fn choose(
             best = candidate;
         }
     }
-    finish(table, best, constraints, order)
+    finish(table, best, statistics, constraints, order)
 }
 
 fn consider(
@@ -309,7 +309,13 @@ fn order_of(
     (true, direction.unwrap_or(false))
 }
 
-fn finish(table: &TableDef, candidate: Candidate, constraints: &[Constraint], order: &[OrderTerm]) -> Choice {
+fn finish(
+    table: &TableDef,
+    candidate: Candidate,
+    statistics: &Statistics,
+    constraints: &[Constraint],
+    order: &[OrderTerm],
+) -> Choice {
     let mut path = AccessPath {
         index: candidate.index,
         equal: candidate.equal.len() as u8,
@@ -351,6 +357,11 @@ fn finish(table: &TableDef, candidate: Candidate, constraints: &[Constraint], or
     }
     let single = candidate.unique && !candidate.equal.iter().any(|&i| constraints[i].is_in);
     let name = table.indexes.get(usize::from(path.index)).map_or("rows", |i| i.name.as_str());
+    // Small tables are planned for as if they were larger, and shown as they are.
+    let rows = match statistics.rows() {
+        known @ 1.. if candidate.rows == statistics.rows_planned() => known as f64,
+        _ => candidate.rows,
+    };
     let label = format!(
         "{name} equal={}{}{}{}{}{} rows={:.0}",
         path.equal,
@@ -359,7 +370,7 @@ fn finish(table: &TableDef, candidate: Candidate, constraints: &[Constraint], or
         if ordered && !order.is_empty() { " ordered" } else { "" },
         if path.limit { " limit" } else { "" },
         if single { " single" } else { "" },
-        candidate.rows,
+        rows,
     );
     Choice {
         single,

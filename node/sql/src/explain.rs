@@ -153,8 +153,12 @@ pub(crate) fn columns(form: ExplainForm) -> Vec<ColumnMeta> {
     let text = ["select_type", "table", "partitions", "type", "possible_keys", "key", "key_len", "ref"];
     let mut all = vec![ColumnMeta::expression("id", ColumnType::BIGINT)];
     all.extend(text.map(|name| ColumnMeta::expression(name, ColumnType::varchar(256))));
+    // All partitions of a table may be named there.
+    all[3].ty = ColumnType::long_text();
     all.push(ColumnMeta::expression("rows", ColumnType::BIGINT));
-    all.push(ColumnMeta::expression("filtered", ColumnType::DOUBLE));
+    // In percent.
+    let share = ColumnType::Double { unsigned: false, digits: Some((5, 2)), zerofill: false };
+    all.push(ColumnMeta::expression("filtered", share));
     all.push(ColumnMeta::expression("Extra", ColumnType::varchar(255)));
     all
 }
@@ -170,7 +174,7 @@ pub(crate) fn rows(
         ExplainForm::Traditional => traditional(&blocks),
         ExplainForm::Json => {
             let document = json!({ "query_block": document(&blocks, 0) });
-            vec![vec![Value::Text(format!("{document:#}"))]]
+            vec![vec![Value::Text(written(&document, ""))]]
         }
         ExplainForm::Tree | ExplainForm::Analyze => {
             let mut text = String::new();
@@ -289,6 +293,44 @@ fn document(blocks: &[Block], at: usize) -> Json {
     Json::Object(all)
 }
 
+/// Keys in the order in which MySQL writes them; others come behind.
+const KEYS: [&str; 18] = [
+    "select_id",
+    "message",
+    "table_name",
+    "access_type",
+    "possible_keys",
+    "key",
+    "used_key_parts",
+    "key_length",
+    "ref",
+    "rows_examined_per_scan",
+    "rows_produced_per_join",
+    "filtered",
+    "cost_info",
+    "using_temporary_table",
+    "using_filesort",
+    "grouping_operation",
+    "ordering_operation",
+    "table",
+];
+
+/// A document as people are to read it, from a line that begins so far to the right.
+fn written(document: &Json, indent: &str) -> String {
+    let within = format!("{indent}  ");
+    let (open, parts, close): (_, Vec<String>, _) = match document {
+        Json::Object(all) => {
+            let mut all: Vec<_> = all.iter().collect();
+            all.sort_by_key(|(key, _)| KEYS.iter().position(|known| known == key).unwrap_or(KEYS.len()));
+            let part = |(key, value): (&String, &Json)| format!("\"{key}\": {}", written(value, &within));
+            ('{', all.into_iter().map(part).collect(), '}')
+        }
+        Json::Array(all) => ('[', all.iter().map(|value| written(value, &within)).collect(), ']'),
+        other => return other.to_string(),
+    };
+    format!("{open}\n{within}{}\n{indent}{close}", parts.join(&format!(",\n{within}")))
+}
+
 fn tree(blocks: &[Block], at: usize, mut depth: usize, text: &mut String) {
     let block = &blocks[at];
     let mut line = |depth: usize, what: &str| text.push_str(&format!("{}-> {what}\n", "    ".repeat(depth)));
@@ -307,7 +349,7 @@ fn tree(blocks: &[Block], at: usize, mut depth: usize, text: &mut String) {
         depth += 1;
     }
     if block.tables.is_empty() && block.within.is_empty() {
-        line(depth, "Rows fetched before execution");
+        line(depth, "Rows fetched before execution  (cost=0..0 rows=1)");
     }
     for scan in &block.tables {
         let how = match scan.access {

@@ -3,9 +3,11 @@
 use std::sync::LazyLock;
 
 use node_sql_definitions::catalog::TableDef;
-use node_sql_translation::{functions, system_tables};
+use node_sql_translation::functions;
 use node_sql_values::like::like_matches;
 use node_sql_values::types::Value;
+
+use crate::information_schema::row_of;
 
 /// What can be asked about.
 struct Topic {
@@ -112,7 +114,7 @@ pub(crate) fn rows(table: &TableDef) -> Vec<Vec<Value>> {
             ("example", "".into()),
             ("url", topic.url().into()),
         ];
-        system_tables::row(table, told)
+        row_of(table, told)
     };
     topics.iter().enumerate().map(row).collect()
 }

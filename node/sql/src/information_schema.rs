@@ -11,6 +11,7 @@ mod performance;
 mod processes;
 mod programs;
 mod tables;
+mod views;
 
 use std::sync::Arc;
 
@@ -19,13 +20,12 @@ use node_sql_definitions::context::Context;
 use node_sql_definitions::fulltext::STOP_WORDS;
 use node_sql_definitions::status;
 use node_sql_geometry::System;
-use node_sql_translation::system_tables;
 use node_sql_values::charset::OTHERS;
 use node_sql_values::collation::COLLATIONS;
 use node_sql_values::error::SqlResult;
 use node_sql_values::keywords::keywords;
 use node_sql_values::temporal::{DateTime, in_zone};
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_values::types::{ColumnType, Storage, Value};
 use node_sql_values::zone::Zone;
 
 use accounts::{granted, privileges, role_rows, seen_accounts};
@@ -33,7 +33,8 @@ use columns::{columns, escaped_expression, geometry_columns, statistics};
 use constraints::{key_column_usage, referential_constraints, table_constraints};
 pub(crate) use programs::{event_name, moment, surroundings};
 use programs::{parameter_rows, per_routine, routine_row, trigger_rows};
-use tables::{partitions, sizes, table_row, view_row};
+use tables::{partitions, sizes, table_row};
+use views::{usage, view_row};
 
 const IS: &str = "information_schema";
 
@@ -46,6 +47,28 @@ const SYS_SETTINGS: [(&str, Option<&str>); 6] = [
     ("statement_performance_analyzer.view", None),
     ("statement_truncate_len", Some("64")),
 ];
+
+/// A row of a computed table out of the cells that have something to tell, by their columns.
+pub(crate) fn row_of<'n>(table: &TableDef, cells: impl IntoIterator<Item = (&'n str, Value)>) -> Vec<Value> {
+    let mut row = vec![Value::Null; table.columns.len()];
+    for (name, value) in cells {
+        if let Some(place) = table.column(name) {
+            row[place] = value;
+        }
+    }
+    row
+}
+
+/// The same; counters that nobody counts are 0.
+fn counted_row<'n>(table: &TableDef, cells: impl IntoIterator<Item = (&'n str, Value)>) -> Vec<Value> {
+    let mut row = row_of(table, cells);
+    for (value, column) in row.iter_mut().zip(&table.columns) {
+        if value.is_null() && !column.nullable && column.ty.storage() == Storage::Integer {
+            *value = Value::Int(0);
+        }
+    }
+    row
+}
 
 fn text(value: impl Into<String>) -> Value {
     Value::Text(value.into())
@@ -116,7 +139,13 @@ fn about_definitions(
         "SCHEMATA" => schemata(catalog)?,
         "STATISTICS" => per_counted_table(catalog, asked, false, statistics)?,
         "PARTITIONS" => per_counted_table(catalog, asked, true, partitions)?,
-        "TABLES" => per_counted_table(catalog, asked, true, table_row)?,
+        "TABLES" => {
+            let mut rows = per_counted_table(catalog, asked, true, table_row)?;
+            let began = moment(ctx.instance.performance.began_seconds);
+            let created = table.column("CREATE_TIME").unwrap_or_default();
+            rows.iter_mut().filter(|row| row[created].is_null()).for_each(|row| row[created] = began.clone());
+            rows
+        }
         "CHECK_CONSTRAINTS" => per_table(catalog, asked, |table| {
             let row = |check: &Check| {
                 vec![
@@ -151,6 +180,8 @@ fn about_definitions(
         }
         "TABLE_CONSTRAINTS" => per_table(catalog, asked, table_constraints)?,
         "VIEWS" => per_table(catalog, asked, view_row)?,
+        "VIEW_TABLE_USAGE" => usage(catalog, asked, false)?,
+        "VIEW_ROUTINE_USAGE" => usage(catalog, asked, true)?,
         "ST_GEOMETRY_COLUMNS" => per_table(catalog, asked, geometry_columns)?,
         "TRIGGERS" => per_table(catalog, asked, trigger_rows)?,
         "EVENTS" => events::rows(catalog, ctx)?,
@@ -268,7 +299,10 @@ fn about_server(
         }
         "PROFILING" => ctx.session.lock().profiles.steps(),
         "metadata_locks" => held_tables(table, catalog, ctx, asked)?,
-        "processlist" if table.database == "performance_schema" => processes::rows(catalog, ctx, false)?,
+        "processlist" if table.database == "performance_schema" => {
+            let engine = |row: Vec<Value>| row.into_iter().chain(["PRIMARY".into()]).collect();
+            processes::rows(catalog, ctx, false)?.into_iter().map(engine).collect()
+        }
         "threads" => processes::threads(table, catalog, ctx)?,
         "PLUGINS" => plugins(table),
         "help_topic" | "help_category" => crate::help::rows(table),
@@ -293,10 +327,7 @@ fn held_tables(
             let of =
                 [("OBJECT_TYPE", "TABLE"), ("OBJECT_SCHEMA", &held.database), ("OBJECT_NAME", &held.name)];
             let how = [("LOCK_TYPE", kind), ("LOCK_DURATION", "TRANSACTION"), ("LOCK_STATUS", "GRANTED")];
-            rows.push(system_tables::row(
-                table,
-                of.into_iter().chain(how).map(|(name, told)| (name, text(told))),
-            ));
+            rows.push(row_of(table, of.into_iter().chain(how).map(|(name, told)| (name, text(told)))));
         }
     }
     Ok(rows)
@@ -304,12 +335,12 @@ fn held_tables(
 
 fn plugins(table: &TableDef) -> Vec<Vec<Value>> {
     let all = [
-        ("mysql_native_password", "AUTHENTICATION"),
-        ("caching_sha2_password", "AUTHENTICATION"),
-        ("InnoDB", "STORAGE ENGINE"),
-        ("ngram", "FTPARSER"),
+        ("mysql_native_password", "AUTHENTICATION", "Passwords by a digest of SHA-1"),
+        ("caching_sha2_password", "AUTHENTICATION", "Passwords by a digest of SHA-256"),
+        ("InnoDB", "STORAGE ENGINE", "Rows in the cluster's shared volume"),
+        ("ngram", "FTPARSER", "Words of two letters"),
     ];
-    let row = |(name, kind)| {
+    let row = |(name, kind, about)| {
         let told = [
             ("PLUGIN_NAME", name),
             ("PLUGIN_VERSION", "1.0"),
@@ -317,10 +348,12 @@ fn plugins(table: &TableDef) -> Vec<Vec<Value>> {
             ("PLUGIN_TYPE", kind),
             ("PLUGIN_TYPE_VERSION", "1.0"),
             ("PLUGIN_AUTHOR", "Borealis"),
+            // Clients show it, or end where there is none.
+            ("PLUGIN_DESCRIPTION", about),
             ("PLUGIN_LICENSE", "Apache-2.0"),
             ("LOAD_OPTION", "FORCE"),
         ];
-        system_tables::row(table, told.map(|(name, told)| (name, text(told))))
+        row_of(table, told.map(|(name, told)| (name, text(told))))
     };
     all.map(row).to_vec()
 }
@@ -455,7 +488,7 @@ fn reference_systems(table: &TableDef) -> Vec<Vec<Value>> {
         let number = Value::Int(system.srid.into());
         let told = [("SRS_NAME", text(system.name)), ("SRS_ID", number.clone())];
         let of = [("ORGANIZATION", "EPSG".into()), ("ORGANIZATION_COORDSYS_ID", number)];
-        system_tables::row(table, told.into_iter().chain(of.into_iter().filter(|_| system.srid != 0)))
+        row_of(table, told.into_iter().chain(of.into_iter().filter(|_| system.srid != 0)))
     };
     System::all().map(row).collect()
 }

@@ -17,7 +17,7 @@ use node_sql_definitions::catalog_rows::{
     routines_ranges, scan_all, stamp_of, table_key, tables_range,
 };
 use node_sql_definitions::context::{Context, Instance};
-use node_sql_definitions::encoding::decode_row;
+use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_definitions::program::{Compiled, Program};
 use node_sql_definitions::schedule::Scheduled;
 use node_sql_definitions::store::{
@@ -253,7 +253,8 @@ impl Catalog for SchemaView {
             return Ok(Counts::default());
         }
         let store = &self.cache.store;
-        let statistics = self.cache.instance.statistics.of(table, &**store);
+        let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
+        let statistics = self.cache.instance.statistics.of(table, &**store).with_rows(rows);
         let changed_micros = self.cache.instance.performance.tables.lock().changed(table.id);
         let counts = Counts { statistics, next: None, changed_micros };
         let Some(column) = table.auto_increment_column() else { return Ok(counts) };

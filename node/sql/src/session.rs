@@ -376,7 +376,7 @@ impl Session {
     ///
     /// The first statement's error; the results of those before it have been given.
     pub fn query(&mut self, sql: &str, multi_statements: bool, sink: &mut dyn ResultSink) -> SqlResult<()> {
-        let (mut first, mut rest) = self.first_statement(sql)?;
+        let (mut first, mut rest) = self.first_statement(sql);
         if first.trim().is_empty() && rest.trim().is_empty() {
             return Err(SqlError::empty_query());
         }
@@ -391,12 +391,12 @@ impl Session {
             if rest.trim().is_empty() {
                 return Ok(());
             }
-            (first, rest) = self.first_statement(rest)?;
+            (first, rest) = self.first_statement(rest);
         }
     }
     /// Prepares a statement.
     pub fn prepare(&mut self, sql: &str) -> SqlResult<Prepared> {
-        let (first, rest) = self.first_statement(sql)?;
+        let (first, rest) = self.first_statement(sql);
         if first.trim().is_empty() {
             return Err(SqlError::empty_query());
         }
@@ -557,7 +557,7 @@ impl Session {
         result
     }
 
-    fn first_statement<'s>(&self, text: &'s str) -> SqlResult<(&'s str, &'s str)> {
+    fn first_statement<'s>(&self, text: &'s str) -> (&'s str, &'s str) {
         translate::first_statement(text, || self.context.session.lock().variables.sql_mode().to_owned())
     }
 
@@ -593,7 +593,7 @@ impl Session {
         let selects = matches!(&translated.statement, Statement::Insert(insert) if matches!(insert.source, InsertSource::Select(_)));
         let counter = Counter::of_statement(sql, selects);
         let digest = self.thread.as_ref().map(|_| Arc::new(self.digest_of(sql)));
-        let plan = Arc::new(Plan { translated, made_for, counter, digest });
+        let plan = Arc::new(Plan { translated, made_for, counter, digest, typed: Mutex::default() });
         if plan.translated.cacheable {
             self.plans.put(sql, plan.clone());
         }

@@ -452,7 +452,7 @@ fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
     let mut lines: Vec<String> = own.map(|c| column_line(table, c)).collect();
     lines.extend(table.shown_indexes().into_iter().map(|i| index_line(table, i, ansi)));
     let mut foreign: Vec<&ForeignKey> = table.foreign_keys.iter().collect();
-    foreign.sort_by(|one, other| one.name.cmp(&other.name));
+    foreign.sort_by_key(|key| key.name.to_lowercase());
     let mut checks: Vec<&Check> = table.checks.iter().collect();
     checks.sort_by_key(|check| check.name.to_lowercase());
     lines.extend(foreign.into_iter().map(|key| foreign_line(table, key)));
@@ -570,7 +570,13 @@ fn column_line(table: &TableDef, column: &ColumnDef) -> String {
         Some(Default::Literal(value)) if matches!(column.ty, ColumnType::Bit(_)) => {
             Some(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0)))
         }
-        Some(Default::Literal(value)) => Some(text(value)),
+        Some(Default::Literal(value)) => Some(match column.ty {
+            ColumnType::Binary(length) => {
+                let missing = (length as usize).saturating_sub(value.len());
+                text(&format!("{value}{}", "\0".repeat(missing)))
+            }
+            _ => text(value),
+        }),
         Some(Default::CurrentTimestamp) => Some(current_timestamp(&column.ty)),
         Some(Default::Expression(expression)) => Some(format!("({})", shown_expression(expression))),
         _ => None,

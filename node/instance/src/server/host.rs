@@ -147,6 +147,7 @@ fn process(of: node_mysql::ProcessInfo) -> ProcessInfo {
         command: of.command.to_owned(),
         seconds: of.time.as_secs(),
         info: of.info,
+        encrypted: of.encrypted,
     }
 }
 

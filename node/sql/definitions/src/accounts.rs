@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 pub use crate::account_rules::{AccountRules, Usage};
 use crate::salted::Salted;
+use crate::server_accounts::server_accounts;
 
 /// A set of privileges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -557,7 +558,7 @@ fn in_order(whole: Privileges, columns: &[(&str, String)]) -> String {
 pub struct Accounts(Vec<Account>);
 
 impl Accounts {
-    /// The accounts in the catalog, and the administrator that the cluster's configuration names.
+    /// The accounts in the catalog, the server's own, and the administrator that the cluster's configuration names.
     pub fn new(mut all: Vec<Account>, administrator: &Account) -> Accounts {
         match all.iter_mut().find(|account| account.who == administrator.who) {
             Some(kept) if kept.configured != administrator.configured => {
@@ -566,6 +567,11 @@ impl Accounts {
             }
             Some(_) => {}
             None => all.push(administrator.clone()),
+        }
+        for own in server_accounts() {
+            if !all.iter().any(|account| account.who == own.who) {
+                all.push(own);
+            }
         }
         all.sort_by(|a, b| b.who.narrowness().cmp(&a.who.narrowness()).then(b.who.user.cmp(&a.who.user)));
         Accounts(all)

@@ -49,6 +49,8 @@ pub struct ProcessInfo {
     pub seconds: u64,
     /// The statement.
     pub info: Option<String>,
+    /// Whether it speaks TLS.
+    pub encrypted: bool,
 }
 
 /// A row of `information_schema.replica_host_status`.

@@ -337,6 +337,8 @@ pub struct Translated {
     /// Whether the same text always gives the same plan while the catalog, the database and the `sql_mode`
     /// stay the same (false for what was translated with values of variables in it).
     pub cacheable: bool,
+    /// Whether the type of something is that of a parameter's value, as in `SELECT ?`.
+    pub typed_by_parameters: bool,
     /// What the text alone is warned of.
     pub warnings: Vec<SqlError>,
 }

@@ -51,6 +51,11 @@ impl Statistics {
         (self.rows() as f64 / each.max(1.0)).round() as u64
     }
 
+    /// The same where there are so many rows by now.
+    pub fn with_rows(self: Arc<Self>, rows: Option<u64>) -> Arc<Self> {
+        if rows.is_none() || rows == self.rows { self } else { Arc::new(Self { rows, ..(*self).clone() }) }
+    }
+
     fn take(table: &TableDef, rows: Option<u64>, store: &dyn Store) -> Self {
         let per_value = table.indexes.iter().map(|index| per_value(table, index, store).unwrap_or_default());
         let age = SystemTime::UNIX_EPOCH + Duration::from_secs(table.created);

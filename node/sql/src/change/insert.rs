@@ -423,7 +423,11 @@ pub(super) struct InsertState {
 impl InsertState {
     fn note_value(&mut self, table: &TableDef, row: &[Value]) {
         if let Some(column) = table.auto_increment_column() {
-            self.last_value = counted(&row[column]).unwrap_or(0);
+            self.last_value = match &row[column] {
+                // One below zero is told as the protocol has it: without its sign.
+                Value::Int(number) => number.cast_unsigned(),
+                other => counted(other).unwrap_or(0),
+            };
         }
     }
     /// The next row gets the value that was made for this one.

@@ -3,6 +3,7 @@
 use node_sql_definitions::accounts::{Account, Accounts, Grant, Level, Who};
 use node_sql_definitions::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 use node_sql_definitions::plan::{AccountChange, AccountSpec, RoleChoice, Rule};
+use node_sql_definitions::server_accounts::server_accounts;
 use node_sql_definitions::store::{ReadMode, StoreTxn};
 use node_sql_values::error::{SqlError, SqlResult};
 
@@ -75,7 +76,7 @@ impl Definer<'_> {
                     SqlError::new(3163, format!("Authorization ID {} already exists.", who.grantee()))
                 });
             }
-            AccountChange::Alter { accounts, if_exists } => {
+            AccountChange::Alter { accounts, if_exists, sets_password } => {
                 let mut missing = Vec::new();
                 for spec in accounts {
                     match self.lock_account(txn, &spec.who)? {
@@ -85,6 +86,9 @@ impl Definer<'_> {
                         }
                         None => missing.push(spec.who.clone()),
                     }
+                }
+                if *sets_password && !missing.is_empty() {
+                    return Err(SqlError::new(1133, "Can't find any matching row in the user table"));
                 }
                 return passed_over("ALTER USER", &missing, *if_exists, absent);
             }
@@ -189,6 +193,9 @@ impl Definer<'_> {
             let why = "the cluster's configuration names it as the administrator";
             let error = failed(operation, std::slice::from_ref(&self.administrator.who));
             return Err(SqlError::new(error.code, format!("{}: {why}", error.message)));
+        }
+        if let Some(own) = server_accounts().iter().find(|own| accounts.contains(&own.who)) {
+            return Err(failed(operation, std::slice::from_ref(&own.who)));
         }
         let mut missing = Vec::new();
         for who in accounts {

@@ -3,11 +3,10 @@
 use node_sql_definitions::accounts::{Account, Grant, Level, Privileges, Who};
 use node_sql_definitions::catalog::{Catalog, TableDef};
 use node_sql_definitions::context::Context;
-use node_sql_translation::system_tables;
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
-use super::{moment, text};
+use super::{moment, row_of, text};
 
 /// All of them for those who may read `mysql.user`, the own one for others.
 pub(super) fn seen_accounts(catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Account>> {
@@ -52,7 +51,7 @@ pub(super) fn yes(is: bool) -> Value {
 pub(super) fn granted(table: &TableDef, account: &Account) -> Vec<Vec<Value>> {
     let Who { user, host } = &account.who;
     let whose = [("USER", text(user)), ("HOST", text(host))];
-    let row = |more: Vec<(&str, Value)>| system_tables::row(table, whose.iter().cloned().chain(more));
+    let row = |more: Vec<(&str, Value)>| row_of(table, whose.iter().cloned().chain(more));
     if table.name == "user" {
         return vec![row(user_cells(account))];
     }

@@ -3,6 +3,7 @@
 use node_sql_definitions::catalog::{ColumnDef, Counts, Default, IndexDef, TableDef};
 use node_sql_geometry::System;
 use node_sql_translation::shown_expression;
+use node_sql_values::literals::hex_text;
 use node_sql_values::types::{ColumnType, IntKind, Storage, Value};
 
 use super::{count, text};
@@ -39,6 +40,9 @@ pub(super) fn default_text(column: &ColumnDef) -> (Value, &'static str) {
         None | Some(Default::Null) => (Value::Null, ""),
         Some(Default::Literal(value)) => match column.ty {
             ColumnType::Bit(_) => (text(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0))), ""),
+            ColumnType::Binary(_) | ColumnType::VarBinary(_) => {
+                (text(format!("0x{}", hex_text(value.as_bytes()))), "")
+            }
             _ => (text(value), ""),
         },
         Some(Default::CurrentTimestamp) => (text(current_timestamp(&column.ty)), "DEFAULT_GENERATED"),
@@ -173,7 +177,12 @@ pub(super) fn statistics(table: &TableDef, Counts { statistics, .. }: Counts) ->
                     Some(true) => "D".into(),
                     _ => "A".into(),
                 },
-                count(number(index).map_or(statistics.rows(), |index| statistics.values(index, place + 1))),
+                // Hardly two geometries are alike.
+                count(
+                    number(index)
+                        .filter(|_| !index.spatial)
+                        .map_or(statistics.rows(), |index| statistics.values(index, place + 1)),
+                ),
                 match index.prefixes.get(place).copied().flatten() {
                     // So many bytes has the rectangle around a geometry.
                     _ if index.spatial => Value::Int(32),

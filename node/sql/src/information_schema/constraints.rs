@@ -38,6 +38,12 @@ pub(super) fn key_column_usage(table: &TableDef) -> Vec<Vec<Value>> {
     all
 }
 
+fn by_name<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut names: Vec<&str> = names.collect();
+    names.sort_by_key(|name| name.to_lowercase());
+    names
+}
+
 pub(super) fn table_constraints(table: &TableDef) -> Vec<Vec<Value>> {
     let row = |name: &str, kind: &str| {
         vec![
@@ -53,8 +59,10 @@ pub(super) fn table_constraints(table: &TableDef) -> Vec<Vec<Value>> {
     let unique = table.indexes.iter().filter(|i| i.unique);
     let mut all: Vec<Vec<Value>> =
         unique.map(|i| row(&i.name, if i.primary { "PRIMARY KEY" } else { "UNIQUE" })).collect();
-    all.extend(table.foreign_keys.iter().map(|k| row(&k.name, "FOREIGN KEY")));
-    all.extend(table.checks.iter().map(|check| row(&check.name, "CHECK")));
+    let foreign = by_name(table.foreign_keys.iter().map(|key| key.name.as_str()));
+    all.extend(foreign.into_iter().map(|name| row(name, "FOREIGN KEY")));
+    let checks = by_name(table.checks.iter().map(|check| check.name.as_str()));
+    all.extend(checks.into_iter().map(|name| row(name, "CHECK")));
     all
 }
 

@@ -5,10 +5,9 @@ use std::collections::HashMap;
 use node_sql_definitions::catalog::{Counts, TableDef};
 use node_sql_definitions::context::Context;
 use node_sql_definitions::status;
-use node_sql_translation::system_tables;
-use node_sql_values::types::{Storage, Value};
+use node_sql_values::types::Value;
 
-use super::{count, moment, sizes, text};
+use super::{count, counted_row, moment, sizes, text};
 
 const PAGE: i64 = 16_384;
 
@@ -48,6 +47,10 @@ pub(super) fn table_row(
         ("ENGINE", text("InnoDB")),
         ("TOTAL_EXTENTS", count(size.div_ceil(1 << 20))),
         ("EXTENT_SIZE", Value::Int(1 << 20)),
+        ("AUTOEXTEND_SIZE", Value::Int(1 << 20)),
+        ("INITIAL_SIZE", count(size)),
+        ("FREE_EXTENTS", Value::Int(0)),
+        ("DATA_FREE", Value::Int(0)),
         ("STATUS", text("NORMAL")),
         ("database_name", text(&table.database)),
         ("table_name", text(&table.name)),
@@ -61,7 +64,7 @@ pub(super) fn table_row(
     } else {
         cells.push(("NAME", text(name)));
     }
-    filled(of, cells)
+    counted_row(of, cells)
 }
 
 /// The rows of a stored table in `innodb_index_stats`: how many values the first columns of each index have, and its pages.
@@ -82,7 +85,7 @@ pub(super) fn index_rows(
             let of_table = [("database_name", text(&table.database)), ("table_name", text(&table.name))];
             let known = [("last_update", moment(table.created)), ("stat_value", count(value))];
             let told = told.into_iter().map(|(column, told)| (column, text(told)));
-            all.push(filled(of, told.chain(of_table).chain(known).collect()));
+            all.push(counted_row(of, told.chain(of_table).chain(known)));
         };
         let names: Vec<&str> =
             index.columns.iter().map(|column| table.columns[*column].name.as_str()).collect();
@@ -135,7 +138,7 @@ file_system file_num_open_files= Innodb_num_open_files
 server innodb_dblwr_writes Innodb_dblwr_writes
 server innodb_dblwr_pages_written Innodb_dblwr_pages_written
 server innodb_page_size= Innodb_page_size
-dml dml_reads Innodb_rows_read
+dml dml_reads 0
 dml dml_inserts Innodb_rows_inserted
 dml dml_deletes Innodb_rows_deleted
 dml dml_updates Innodb_rows_updated
@@ -172,6 +175,9 @@ server innodb_rwlock_x_os_waits 0
 server innodb_rwlock_sx_os_waits 0
 ";
 
+/// The one of them that nobody has turned on: it is said, and not counted.
+const OFF: &str = "dml_reads";
+
 /// Errors of statements that are metrics, too.
 const FAILURES: [(&str, u16); 2] = [("lock_deadlocks", 1213), ("lock_timeouts", 1205)];
 
@@ -196,11 +202,11 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
             ("AVG_COUNT_RESET", average),
             ("TIME_ENABLED", moment(began)),
             ("TIME_ELAPSED", Value::Int(seconds)),
-            ("STATUS", text("enabled")),
+            ("STATUS", text(if name == OFF { "disabled" } else { "enabled" })),
             ("TYPE", text(kind)),
             ("COMMENT", text(about)),
         ];
-        filled(of, cells)
+        counted_row(of, cells)
     };
     let counted = METRICS.lines().filter_map(|line| {
         let [system, name, source] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
@@ -230,17 +236,6 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
 
 /// Counters of compressed pages, of which there are none.
 pub(super) fn compression(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |size: i64| filled(table, vec![("page_size", Value::Int(size))]);
+    let row = |size: i64| counted_row(table, vec![("page_size", Value::Int(size))]);
     [1024, 2048, 4096, 8192, 16_384].map(row).to_vec()
-}
-
-/// Numbers that nobody counts are 0.
-fn filled(table: &TableDef, cells: Vec<(&'static str, Value)>) -> Vec<Value> {
-    let mut row = system_tables::row(table, cells);
-    for (value, column) in row.iter_mut().zip(&table.columns) {
-        if value.is_null() && !column.nullable && column.ty.storage() == Storage::Integer {
-            *value = Value::Int(0);
-        }
-    }
-    row
 }

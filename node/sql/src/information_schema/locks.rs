@@ -1,6 +1,6 @@
 //! Who has locked which rows, and who waits for whom: for those who look for what is in their way.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,13 +8,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use node_sql_definitions::catalog::{Catalog, TableDef};
 use node_sql_definitions::context::Context;
 use node_sql_definitions::encoding::index_prefix;
-use node_sql_definitions::store::{OpenTransaction, RowLock};
-use node_sql_translation::system_tables;
+use node_sql_definitions::store::{Key, OpenTransaction, RowLock};
 use node_sql_values::error::SqlResult;
 use node_sql_values::temporal::DateTime;
 use node_sql_values::types::Value;
 
-use super::{count, text};
+use super::{count, row_of, text};
 
 /// The tables that keys are of, by their numbers.
 type ById = HashMap<u32, Arc<TableDef>>;
@@ -52,7 +51,10 @@ fn index_of<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
 pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
     let known = by_id(catalog)?;
     let mut rows = Vec::new();
-    for OpenTransaction { number, connection, locks, .. } in catalog.open_transactions() {
+    let all = catalog.open_transactions();
+    let awaited: HashSet<&Key> =
+        all.iter().flat_map(|it| &it.locks).filter(|lock| !lock.granted).map(|lock| &lock.key).collect();
+    for &OpenTransaction { number, connection, ref locks, .. } in &all {
         let common = |table: &TableDef, id: String| {
             vec![
                 ("ENGINE", text("INNODB")),
@@ -66,7 +68,7 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
             ]
         };
         let mut seen = Vec::new();
-        for lock in &locks {
+        for lock in locks {
             let Some(table) = table_of(&known, lock) else { continue };
             if !seen.contains(&table.id) {
                 seen.push(table.id);
@@ -78,9 +80,15 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
                     ("LOCK_MODE", mode),
                     ("LOCK_STATUS", text("GRANTED")),
                 ]);
-                rows.push(system_tables::row(of, cells));
+                rows.push(row_of(of, cells));
             }
             let (index, mut data) = (index_of(table, lock), Value::Null);
+            // An entry that goes with its row has no lock of its own in InnoDB, unless somebody waits for it.
+            let goes_with_row =
+                |name: &str| table.indexes.iter().any(|index| index.name == name && !index.unique);
+            if index.is_some_and(goes_with_row) && lock.granted && !awaited.contains(&lock.key) {
+                continue;
+            }
             if index.is_none()
                 && let (Some(primary), Some(row)) = (table.primary(), catalog.row_of(table, &lock.key)?)
             {
@@ -96,7 +104,7 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
                 ("LOCK_STATUS", text(if lock.granted { "GRANTED" } else { "WAITING" })),
                 ("LOCK_DATA", data),
             ]);
-            rows.push(system_tables::row(of, cells));
+            rows.push(row_of(of, cells));
         }
     }
     Ok(rows)
@@ -111,7 +119,7 @@ pub(super) fn waits(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<V
         for (holder, had) in
             each().filter(|(it, lock)| lock.granted && it.number != waiter.number && lock.key == wanted.key)
         {
-            rows.push(system_tables::row(
+            rows.push(row_of(
                 of,
                 [
                     ("ENGINE", text("INNODB")),
@@ -185,7 +193,7 @@ pub(super) fn transactions(
         ];
         let numbers = numbers.into_iter().map(|(name, number)| (name, count(number)));
         let nothing = nothing.into_iter().map(|name| (name, Value::Int(0)));
-        system_tables::row(of, numbers.chain(nothing).chain(texts))
+        row_of(of, numbers.chain(nothing).chain(texts))
     };
     // Of those that are the instance's own nobody has to know.
     Ok(catalog.open_transactions().into_iter().filter(|it| it.connection != 0).map(row).collect())

@@ -10,26 +10,14 @@ use node_sql_definitions::performance::{
     CONSUMERS, Event, Logged, Raised, Reads, Summary, Switches, Thread, Totals,
 };
 use node_sql_definitions::status::statement_events;
-use node_sql_translation::system_tables;
 use node_sql_values::error::SqlResult;
 use node_sql_values::temporal::{DateTime, time_text};
-use node_sql_values::types::{Storage, Value};
+use node_sql_values::types::Value;
 
-use super::{Asked, count, tables_asked, text};
+use super::{Asked, count, counted_row, tables_asked, text};
 use crate::access::ROWS;
 
 type Cells = Vec<(&'static str, Value)>;
-
-/// A row; counters that nobody counts are 0.
-fn row(table: &TableDef, cells: Cells) -> Vec<Value> {
-    let mut row = system_tables::row(table, cells);
-    for (value, column) in row.iter_mut().zip(&table.columns) {
-        if value.is_null() && !column.nullable && column.ty.storage() == Storage::Integer {
-            *value = Value::Int(0);
-        }
-    }
-    row
-}
 
 fn picoseconds(time: Duration) -> Value {
     count(time.as_nanos().saturating_mul(1000))
@@ -48,7 +36,7 @@ pub(super) fn rows(
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     let performance = &ctx.instance.performance;
     let statements = &performance.statements;
-    let all = |cells: Vec<Cells>| Some(cells.into_iter().map(|cells| row(table, cells)).collect());
+    let all = |cells: Vec<Cells>| Some(cells.into_iter().map(|cells| counted_row(table, cells)).collect());
     let event = |(thread, event): (u64, Event)| event_cells(thread, &event);
     Ok(match table.name.as_str() {
         "events_statements_current" => {

@@ -1,14 +1,15 @@
 //! The process list, and which of its sessions are replicas'.
 
+use std::collections::HashSet;
+
 use node_sql_definitions::accounts::Privileges;
 use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::context::Context;
+use node_sql_definitions::context::{Context, ProcessInfo};
 use node_sql_definitions::door::Origin;
-use node_sql_translation::system_tables;
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
-use super::{count, text};
+use super::{count, row_of, text};
 
 /// `performance_schema.threads`: those of the clients.
 pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Vec<Value>>> {
@@ -22,14 +23,21 @@ pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) ->
         "PROCESSLIST_STATE",
         "PROCESSLIST_INFO",
     ];
-    let row = |cells: Vec<Value>| {
+    let row = |cells: Vec<Value>, encrypted: &HashSet<u64>| {
         let id = cells[0].text().parse().unwrap_or(0);
+        let transport = if encrypted.contains(&id) { "SSL/TLS" } else { "TCP/IP" };
         let thread = ctx.instance.performance.statements.thread(id);
         let is_on =
             |history| text(if thread.as_ref().is_some_and(|it| it.is_on(history)) { "YES" } else { "NO" });
         let own = [("THREAD_ID", cells[0].clone()), ("NAME", "thread/sql/one_connection".into())];
         let kind = [("TYPE", "FOREGROUND".into()), ("INSTRUMENTED", is_on(false)), ("HISTORY", is_on(true))];
-        let more = [("EXECUTION_ENGINE", "PRIMARY".into()), ("TELEMETRY_ACTIVE", "NO".into())];
+        let more = [
+            ("EXECUTION_ENGINE", "PRIMARY"),
+            ("TELEMETRY_ACTIVE", "NO"),
+            ("CONNECTION_TYPE", transport),
+            ("RESOURCE_GROUP", "USR_default"),
+        ];
+        let more = more.map(|(column, told)| (column, text(told)));
         let memory = ["CONTROLLED_MEMORY", "MAX_CONTROLLED_MEMORY", "TOTAL_MEMORY", "MAX_TOTAL_MEMORY"];
         let memory = memory.map(|column| (column, Value::Int(0)));
         // The port is part of the process list only.
@@ -37,9 +45,11 @@ pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) ->
             "PROCESSLIST_HOST" => (name, value.text().rsplit_once(':').map_or("", |(host, _)| host).into()),
             _ => (name, value),
         });
-        system_tables::row(table, cells.chain(own).chain(kind).chain(more).chain(memory))
+        row_of(table, cells.chain(own).chain(kind).chain(more).chain(memory))
     };
-    Ok(rows(catalog, ctx, false)?.into_iter().map(row).collect())
+    let encrypted = |process: &ProcessInfo| process.encrypted.then_some(process.id);
+    let encrypted: HashSet<u64> = ctx.instance.host.processes().iter().filter_map(encrypted).collect();
+    Ok(rows(catalog, ctx, false)?.into_iter().map(|cells| row(cells, &encrypted)).collect())
 }
 
 /// Those of others only for whoever may see them. `forwarded`: with what Aurora says of those that replicas pass on.

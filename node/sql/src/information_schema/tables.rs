@@ -1,14 +1,17 @@
-//! TABLES, PARTITIONS and VIEWS, and about how large a table is.
+//! TABLES and PARTITIONS, and about how large a table is.
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog::{CheckOption, Counts, TableDef, View};
+use node_sql_definitions::catalog::{Counts, TableDef};
 use node_sql_definitions::partitions::Rule;
 use node_sql_values::temporal::DateTime;
 use node_sql_values::types::Value;
 
 use super::{IS, count, text};
 
+/// NULL for a computed one, which is as old as the server.
 fn table_created(table: &TableDef) -> Value {
+    if table.id == 0 {
+        return Value::Null;
+    }
     let created = i64::try_from(table.created).unwrap_or(0).saturating_mul(1_000_000);
     text(DateTime::from_micros(created).text(0))
 }
@@ -69,12 +72,9 @@ pub(super) fn table_row(
     ];
     // How many rows a computed table has is not known before it is read.
     row.extend(sizes(table, rows).map(|size| count(if stored { size } else { 0 })));
-    if computed {
-        row[7] = Value::Null;
-    }
     row.extend([
         next.map(count).into(),
-        if stored { table_created(table) } else { Value::Null },
+        table_created(table),
         changed_micros.map(|micros| DateTime::from_micros(micros).text(0)).into(),
         Value::Null,
         if computed { Value::Null } else { text(table.collation.name()) },
@@ -95,24 +95,6 @@ fn create_options(table: &TableDef) -> String {
     let mut all: Vec<String> = table.options.iter().map(option).collect();
     all.extend(table.partitioning.as_ref().map(|_| "partitioned".to_owned()));
     all.join(" ")
-}
-
-pub(super) fn view_row(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |view: &View| {
-        vec![
-            "def".into(),
-            text(&table.database),
-            text(&table.name),
-            text(&view.query),
-            view.check.map_or("NONE", CheckOption::name).into(),
-            if view.updatable { "YES" } else { "NO" }.into(),
-            text(Who::of_definer(&view.definer).to_string()),
-            if view.invoker { "INVOKER" } else { "DEFINER" }.into(),
-            text(&view.made_with.client),
-            text(&view.made_with.connection),
-        ]
-    };
-    table.view.iter().map(row).collect()
 }
 
 pub(super) fn partitions(

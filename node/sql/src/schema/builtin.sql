@@ -32,6 +32,12 @@ RETURN CASE WHEN picoseconds >= 604800000000000000 THEN CONCAT(ROUND(picoseconds
 
 CREATE FUNCTION sys.format_path(in_path VARCHAR(512)) RETURNS VARCHAR(512) CHARSET utf8mb4 DETERMINISTIC RETURN in_path
 
+CREATE FUNCTION sys.extract_schema_from_file_name(path VARCHAR(512)) RETURNS VARCHAR(64) DETERMINISTIC NO SQL
+RETURN LEFT(SUBSTRING_INDEX(SUBSTRING_INDEX(REPLACE(path, '\\', '/'), '/', -2), '/', 1), 64)
+
+CREATE FUNCTION sys.extract_table_from_file_name(path VARCHAR(512)) RETURNS VARCHAR(64) DETERMINISTIC NO SQL
+RETURN LEFT(SUBSTRING_INDEX(REPLACE(SUBSTRING_INDEX(REPLACE(path, '\\', '/'), '/', -1), '@0024', '$'), '.', 1), 64)
+
 CREATE FUNCTION sys.format_statement(statement LONGTEXT) RETURNS LONGTEXT DETERMINISTIC
 RETURN IF(CHAR_LENGTH(statement) > 64, CONCAT(LEFT(REPLACE(statement, '\n', ' '), 30), ' ... ', RIGHT(REPLACE(statement, '\n', ' '), 30)), REPLACE(statement, '\n', ' '))
 
@@ -77,19 +83,25 @@ READS SQL DATA SET out_exists = IFNULL((SELECT MAX(TABLE_TYPE) FROM information_
 CREATE PROCEDURE sys.ps_setup_enable_consumer(IN consumer VARCHAR(128))
 BEGIN
   UPDATE performance_schema.setup_consumers SET ENABLED = 'YES' WHERE NAME LIKE CONCAT('%', consumer, '%');
-  SELECT 'Enabled consumers' AS summary;
+  SELECT CONCAT('Enabled ', ROW_COUNT(), ' consumer', IF(ROW_COUNT() = 1, '', 's')) AS summary;
 END
 
 CREATE PROCEDURE sys.ps_setup_disable_consumer(IN consumer VARCHAR(128))
 BEGIN
   UPDATE performance_schema.setup_consumers SET ENABLED = 'NO' WHERE NAME LIKE CONCAT('%', consumer, '%');
-  SELECT 'Disabled consumers' AS summary;
+  SELECT CONCAT('Disabled ', ROW_COUNT(), ' consumer', IF(ROW_COUNT() = 1, '', 's')) AS summary;
 END
 
 CREATE PROCEDURE sys.ps_setup_enable_instrument(IN in_pattern VARCHAR(128))
 BEGIN
   UPDATE performance_schema.setup_instruments SET ENABLED = 'YES', TIMED = 'YES' WHERE NAME LIKE CONCAT('%', in_pattern, '%');
-  SELECT 'Enabled instruments' AS summary;
+  SELECT CONCAT('Enabled ', ROW_COUNT(), ' instrument', IF(ROW_COUNT() = 1, '', 's')) AS summary;
+END
+
+CREATE PROCEDURE sys.ps_setup_disable_instrument(IN in_pattern VARCHAR(128))
+BEGIN
+  UPDATE performance_schema.setup_instruments SET ENABLED = 'NO', TIMED = 'NO' WHERE NAME LIKE CONCAT('%', in_pattern, '%');
+  SELECT CONCAT('Disabled ', ROW_COUNT(), ' instrument', IF(ROW_COUNT() = 1, '', 's')) AS summary;
 END
 
 CREATE PROCEDURE sys.ps_truncate_all_tables(IN in_verbose BOOLEAN)

@@ -1,12 +1,15 @@
 //! Plans of recent texts: a text that comes again is neither parsed nor translated.
 
 use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 
+use node_locks::Mutex;
 use node_sql_definitions::context::SessionState;
 use node_sql_definitions::performance::Digest;
 use node_sql_definitions::plan::Translated;
 use node_sql_definitions::status::Counter;
+use node_sql_values::types::Value;
 
 /// Texts kept by a session, and the longest worth keeping: a long one holds values and never comes again.
 const TEXTS: usize = 64;
@@ -19,6 +22,15 @@ pub(super) struct Plan {
     pub(super) counter: Option<Counter>,
     /// Where statements are measured.
     pub(super) digest: Option<Arc<Digest>>,
+    /// The last plan for parameters of certain types, where these matter.
+    pub(super) typed: Mutex<Option<(Vec<Kind>, Arc<Translated>)>>,
+}
+
+/// What a parameter's value says of types: the kind of number that it is, or NULL. All others are texts.
+pub(super) type Kind = Option<Discriminant<Value>>;
+
+pub(super) fn kind(value: &Value) -> Kind {
+    (!matches!(value, Value::Text(_) | Value::Bytes(_))).then(|| discriminant(value))
 }
 
 /// What a plan holds for.

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use node_sql_definitions::accounts::{Account, Grant, Level as GrantLevel, Privileges};
 use node_sql_definitions::catalog::{Catalog, Routine};
@@ -12,9 +12,9 @@ use node_sql_definitions::catalog_rows::{definition_key, is_row_of};
 use node_sql_definitions::context::{Kill, Level};
 use node_sql_definitions::faults::Fault;
 use node_sql_definitions::plan::{
-    Access, AccountChange, AlterAction, Bind, Ddl, Delete, Diagnostics, ExplainForm, Explained, Handler,
-    Insert, InsertKind, InsertSource, IsolationLevel, Query, RoleChoice, Show, Statement, TableName,
-    TableUse, Target, Transaction, Update, is_diagnostic,
+    AccountChange, AlterAction, Bind, Ddl, Delete, Diagnostics, ExplainForm, Explained, Handler, Insert,
+    InsertKind, InsertSource, IsolationLevel, Query, RoleChoice, Show, Statement, TableName, TableUse,
+    Target, Transaction, Update, is_diagnostic,
 };
 use node_sql_definitions::store::{Freshness, ReadMode, TxnOptions};
 use node_sql_definitions::table_locks::Use;
@@ -199,7 +199,7 @@ impl Session {
 
     // ---- reading ----
 
-    /// A SELECT ends after `max_execution_time`; one that locks does not.
+    /// A SELECT ends after `max_execution_time`, also one that waits for a lock.
     fn select_in_time(
         &mut self,
         query: &Query,
@@ -207,10 +207,9 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let limit = query.time_limit.or_else(|| self.context.session.lock().variables.time_limit());
-        let reads = |limit: &Duration| {
-            !limit.is_zero() && query.tables.iter().all(|used| used.access == Access::Snapshot)
+        let Some(limit) = limit.filter(|limit| !limit.is_zero()) else {
+            return self.select(query, values, sink);
         };
-        let Some(limit) = limit.filter(reads) else { return self.select(query, values, sink) };
         let (done, interrupt) = (Arc::new(Kill::default()), self.interrupt.clone());
         let ended = done.clone();
         let watch = move || {
@@ -716,7 +715,7 @@ impl Session {
     fn prepare_named(&mut self, name: &str, text: &Query) -> SqlResult<()> {
         let text = self.one_value(text, BindValues::default())?;
         let text = text.display().unwrap_or_else(|| "NULL".to_owned());
-        let (first, rest) = self.first_statement(&text)?;
+        let (first, rest) = self.first_statement(&text);
         if !rest.trim().is_empty() {
             return Err(SqlError::syntax(rest.trim_start(), 1));
         }

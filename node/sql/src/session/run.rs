@@ -1,14 +1,17 @@
 //! A statement from its text to its end: attempts, and what is said of the last one.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_locks::large;
 use node_sql_definitions::again::TRIES_MAX;
 use node_sql_definitions::context::Level;
-use node_sql_translation::{TranslateContext, no_parameters, out_of_range_expression};
+use node_sql_definitions::plan::Translated;
+use node_sql_translation::{TranslateContext, no_parameters, out_of_range_expression, translate};
 use node_sql_values::error::{Again, SqlError, SqlResult};
 use node_sql_values::types::Value;
 
+use super::cache::{Kind, Plan, kind};
 use super::{ResultSink, Session};
 use crate::connection::{BindValues, with_translation};
 
@@ -131,7 +134,26 @@ impl Session {
         if self.is_forwarded(&plan.translated.statement)? {
             return self.forward(sql, values.parameters, sink);
         }
-        self.carry_out(&plan.translated.statement, values, sink)
+        let typed = self.typed_plan(sql, &plan, values.parameters)?;
+        self.carry_out(&typed.as_deref().unwrap_or(&plan.translated).statement, values, sink)
+    }
+
+    /// The plan for parameters of such types, where these matter.
+    fn typed_plan(&self, sql: &str, plan: &Plan, given: &[Value]) -> SqlResult<Option<Arc<Translated>>> {
+        if !plan.translated.typed_by_parameters || given.iter().all(|value| kind(value).is_none()) {
+            return Ok(None);
+        }
+        let kinds: Vec<Kind> = given.iter().map(kind).collect();
+        let mut last = plan.typed.lock();
+        if let Some((known, translated)) = &*last
+            && *known == kinds
+        {
+            return Ok(Some(translated.clone()));
+        }
+        let translated = with_translation(&self.context, &self.view(), |ctx| {
+            translate(sql, &TranslateContext { given, ..*ctx })
+        })?;
+        Ok(Some(last.insert((kinds, Arc::new(translated))).1.clone()))
     }
 
     /// Waits for what a statement needs to begin again.

@@ -193,7 +193,9 @@ fn what_is_shown_makes_the_account_again() {
         "%,N,Y,Y"
     );
     assert_eq!(
-        root.rows("SELECT PRIVILEGE_TYPE FROM information_schema.schema_privileges"),
+        root.rows(
+            "SELECT PRIVILEGE_TYPE FROM information_schema.schema_privileges WHERE GRANTEE = \"'bob'@'%'\""
+        ),
         "SELECT CREATE TEMPORARY TABLES"
     );
     assert_eq!(root.error("GRANT PROCESS ON test.* TO bob").0, 1221);

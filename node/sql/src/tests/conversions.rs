@@ -1,5 +1,7 @@
 //! Values of one type where another is wanted.
 
+use node_sql_values::types::{ColumnType, Value};
+
 use super::{Client, Server};
 
 /// A session in which these tables are: `t` with a row of each kind, and one of NULLs.
@@ -45,8 +47,7 @@ fn a_quotient_has_more_digits_than_it_shows() {
     ] {
         assert_eq!(client.rows(&format!("SELECT {sql}")), value, "{sql}");
     }
-    let prepared =
-        client.execute("SELECT 1 / ? * 100", &[node_sql_values::types::Value::Int(3)]).expect("a row");
+    let prepared = client.execute("SELECT 1 / ? * 100", &[Value::Int(3)]).expect("a row");
     assert_eq!(prepared.rows[0][0].text(), "33.3333");
     client.run("CREATE TABLE u (n DECIMAL(20,10))");
     client.run("INSERT INTO u VALUES (1 / 3)");
@@ -56,4 +57,30 @@ fn a_quotient_has_more_digits_than_it_shows() {
         "1",
         "it is not zero, whatever it shows"
     );
+}
+
+#[test]
+fn a_parameter_has_the_type_of_its_value_where_nothing_else_says_one() {
+    let server = Server::new();
+    let mut client = server.client();
+    let given = [Value::Double(9.0), Value::Int(10)];
+    let mut gives = |sql: &str, parameters: &[Value]| {
+        let answer = client.execute(sql, parameters).expect("a row");
+        (answer.columns[0].ty.clone(), super::text_of(&answer.rows))
+    };
+    assert_eq!(gives("SELECT ? > ?", &given).1, "0", "they are numbers");
+    assert_eq!(gives("SELECT ? IN (?, 10)", &given).1, "0");
+    assert_eq!(gives("SELECT ?", &given), (ColumnType::DOUBLE, "9".to_owned()));
+    assert_eq!(gives("SELECT ?", &["9".into()]).1, "9");
+    assert_eq!(gives("SELECT ?", &given[1..]), (ColumnType::BIGINT, "10".to_owned()));
+    assert_eq!(gives("SELECT COALESCE(?, 2)", &[Value::Null]), gives("SELECT COALESCE(NULL, 2)", &[]));
+}
+
+#[test]
+fn a_number_below_zero_that_counts_is_told_as_the_protocol_has_it() {
+    let server = Server::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT)");
+    let told = client.run("INSERT INTO t VALUES (-999)").done[0].last_insert_id;
+    assert_eq!(told.cast_signed(), -999);
 }

@@ -1,5 +1,7 @@
 //! What tools read of a server before anything else: variables, counters and system tables.
 
+use node_sql_translation::system_tables::table;
+
 use super::Server;
 
 #[test]
@@ -98,4 +100,14 @@ fn statements_are_timed_while_profiling_is_on() {
         texts.len().to_string()
     );
     assert_eq!(client.run("SHOW PROFILE FOR QUERY 2").rows.len(), 1);
+}
+
+#[test]
+fn system_tables_are_found_in_any_case_and_have_their_columns() {
+    let found = table("INFORMATION_SCHEMA", "replica_host_status").expect("there");
+    assert!(found.column("session_id").is_some() && found.column("last_update_timestamp").is_some());
+    assert!(table("mysql", "rds_topology").is_none());
+    assert!(table("shop", "columns").is_none() && table("SYS", "processlist").is_some());
+    let column = &table("mysql", "db").expect("there").columns[3];
+    assert_eq!((column.ty.to_string(), column.nullable), ("enum('N','Y')".to_owned(), false));
 }

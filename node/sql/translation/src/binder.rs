@@ -102,6 +102,10 @@ pub(crate) struct Binder<'a> {
     pub(crate) access: Access,
     pub(crate) locking: bool,
     pub(crate) cacheable: bool,
+    /// See [`Translated::typed_by_parameters`].
+    ///
+    /// [`Translated::typed_by_parameters`]: node_sql_definitions::plan::Translated::typed_by_parameters
+    pub(crate) typed_by_parameters: bool,
     pub(crate) in_aggregate: bool,
     /// The scopes whose columns were named since this was last cleared, a bit for each.
     pub(crate) reached: u64,
@@ -162,6 +166,7 @@ impl<'a> Binder<'a> {
             access: Access::Snapshot,
             locking: false,
             cacheable: true,
+            typed_by_parameters: false,
             no_number: None,
             explains: None,
             fields: Vec::new(),
@@ -219,6 +224,17 @@ impl<'a> Binder<'a> {
             }
             _ => value.clone(),
         }
+    }
+
+    /// The same of a time, also where a function has made it of texts.
+    pub(crate) fn known_time(&self, value: &Typed) -> Typed {
+        if !matches!(value.node, Node::Moment { .. }) {
+            return self.known(value);
+        }
+        let known = self.known(&value.clone().written_as(value.sql()));
+        // One with a date stays what it is.
+        let is_time = |text: &str| !text.trim_start_matches('-').contains('-');
+        if known.letters().is_some_and(is_time) { known } else { value.clone() }
     }
 
     /// Finishes a query made by this binder.

@@ -224,12 +224,13 @@ impl Printer<'_, '_> {
         let named = call.database.as_ref().filter(|database| !database.is_empty());
         let database = named.or(self.binder.ctx.session.database.as_ref());
         let of_grammar = matches!(call.name.as_str(), "json_value" | "member_of");
-        let stored = database.filter(|_| !of_grammar).is_some_and(|database| {
-            matches!(self.binder.ctx.catalog.routine(database, &call.name, true), Ok(Some(_)))
-        });
-        if stored || call.database.is_some() {
+        let stored = database
+            .filter(|_| !of_grammar)
+            .and_then(|database| self.binder.ctx.catalog.routine(database, &call.name, true).ok().flatten());
+        if stored.is_some() || call.database.is_some() {
             let database = named.map(|database| format!("{}.", quoted(database))).unwrap_or_default();
-            return Some(format!("{database}{}({})", quoted(&call.name), self.list(&call.args)?));
+            let name = stored.as_ref().map_or(&call.name, |stored| &stored.routine.name);
+            return Some(format!("{database}{}({})", quoted(name), self.list(&call.args)?));
         }
         if let ("week", [date]) = (call.name.as_str(), call.args.as_slice()) {
             // Which week is the first stays as it is now.

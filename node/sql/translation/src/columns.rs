@@ -7,7 +7,7 @@ use node_sql_definitions::convert::{Conversion, default_literal, implicit_defaul
 use node_sql_values::collation::{Collation, charset_named, collation_named, push_weights};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::temporal::ZeroDates;
-use node_sql_values::types::{ColumnMeta, ColumnType, LobKind, Value, flags};
+use node_sql_values::types::{ColumnMeta, ColumnType, LobKind, Value, flags, format_float};
 use node_sql_values::zone::Zone;
 
 use super::ast::{CollationSpec, ColumnSpec};
@@ -151,6 +151,7 @@ fn shown_number(value: &Value, ty: &ColumnType) -> String {
             ColumnType::Float { digits: Some((_, scale)), .. }
             | ColumnType::Double { digits: Some((_, scale)), .. },
         ) => format!("{number:.*}", usize::from(*scale)),
+        (Value::Double(number), ColumnType::Float { .. }) => format_float(*number as f32),
         (value, ty) if ty.is_zerofill() => {
             format!("{:0>1$}", value.text(), ty.protocol_length() as usize)
         }
@@ -229,10 +230,8 @@ impl Binder<'_> {
             value if column.ty.collation().is_none() && !matches!(value, Value::Bytes(_) | Value::Null) => {
                 Some(Default::Literal(shown_number(&value, &column.ty)))
             }
-            // Without the blanks that are too many.
-            Value::Text(kept) if matches!(column.ty, ColumnType::VarChar { .. }) => {
-                Some(Default::Literal(kept))
-            }
+            // Without the blanks that are too many, and members in their order.
+            Value::Text(kept) if column.ty.collation().is_some() => Some(Default::Literal(kept)),
             _ => column.default.clone(),
         })
     }

@@ -118,7 +118,8 @@ impl Binder<'_> {
             (ExprKind::Row(items), _) => return Err(SqlError::operand_columns(items.len())),
             _ => {}
         }
-        let (mut one, mut other) = (self.expr(left)?, self.expr(right)?);
+        let (mut one, mut other) =
+            (self.operand_beside(left, &[right])?, self.operand_beside(right, &[left])?);
         if let Some(document) = beside_document(right, &one) {
             other = document;
         } else if let Some(document) = beside_document(left, &other) {

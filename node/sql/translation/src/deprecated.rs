@@ -64,7 +64,7 @@ pub(super) fn warnings(text: &str, mode: LexMode, tokens: &[Token]) -> Vec<SqlEr
                 text.name(place, name);
                 text.word(place, updates);
                 if place == 1 {
-                    text.replica();
+                    text.command();
                 }
             }
             Tok::Quoted(name) | Tok::Str(name) => text.name(place, name),
@@ -91,8 +91,8 @@ impl Text<'_> {
         );
         self.old(1287, &text);
     }
-    /// `SHOW SLAVE HOSTS`, `STOP REPLICA` and the like.
-    fn replica(&mut self) {
+    /// `SHOW SLAVE HOSTS`, `STOP REPLICA`, `SHOW PROFILES` and the like.
+    fn command(&mut self) {
         let of_slave = self.is(1, &["SLAVE"]) && self.is(0, &["SHOW", "START", "STOP", "RESET"]);
         if of_slave {
             let words = self.tokens.iter().take(if self.is(0, &["SHOW"]) { 3 } else { 2 });
@@ -100,6 +100,11 @@ impl Text<'_> {
             let old = words.join(" ");
             let new = old.replace("SLAVE HOSTS", "REPLICAS").replace("SLAVE", "REPLICA");
             self.instead(&format!("'{old}'"), &new);
+        }
+        if self.is(0, &["SHOW"]) && self.is(1, &["PROFILE", "PROFILES"]) {
+            let word = &self.tokens[1];
+            let shown = format!("'SHOW {}'", self.text[word.start..word.end].to_uppercase());
+            self.instead(&shown, "Performance Schema");
         }
         if self.is(0, &["STOP"]) && (of_slave || self.is(1, &["REPLICA"])) {
             self.old(3084, "Replication thread(s) for channel '' are already stopped.");

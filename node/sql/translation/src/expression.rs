@@ -24,6 +24,15 @@ pub(crate) use operators::quotient_digits;
 /// Longest expression in SQLite's SQL.
 const SQL_BYTES_MAX: usize = 16 << 20;
 
+fn type_of_number(value: &Value) -> Option<ColumnType> {
+    match value {
+        Value::Int(_) => Some(ColumnType::BIGINT),
+        Value::UInt(_) => Some(ColumnType::BIGINT_UNSIGNED),
+        Value::Double(_) => Some(ColumnType::DOUBLE),
+        Value::Null | Value::Text(_) | Value::Bytes(_) => None,
+    }
+}
+
 impl Binder<'_> {
     /// An expression of one column.
     pub(crate) fn expr(&mut self, expr: &Expr) -> SqlResult<Typed> {
@@ -74,6 +83,35 @@ impl Binder<'_> {
         Typed::of(Node::Parameter(number), varchar(255, self.collation))
     }
 
+    /// A parameter that nothing beside it says a type for: it has that of its value.
+    fn free_parameter(&mut self, number: usize) -> Typed {
+        self.typed_by_parameters = true;
+        let ty = match self.ctx.given.get(number) {
+            Some(Value::Null) => Some(ColumnType::Null),
+            given => given.and_then(type_of_number),
+        };
+        match ty {
+            Some(ty) => Typed::of(Node::Parameter(number), ty),
+            None => self.parameter(number),
+        }
+    }
+
+    /// An operand of something that reads a parameter as what stands beside it.
+    pub(crate) fn operand(&mut self, expr: &Expr) -> SqlResult<Typed> {
+        match expr.kind {
+            ExprKind::Param(number) => Ok(self.parameter(number)),
+            _ => self.expr(expr),
+        }
+    }
+
+    /// The same, where a parameter may stand beside others only.
+    pub(crate) fn operand_beside(&mut self, expr: &Expr, others: &[&Expr]) -> SqlResult<Typed> {
+        match others.iter().all(|other| matches!(other.kind, ExprKind::Param(_))) {
+            true => self.expr(expr),
+            false => self.operand(expr),
+        }
+    }
+
     fn expression(&mut self, expr: &Expr) -> SqlResult<Typed> {
         let truth = |sql: Sql| Typed::new(sql, ColumnType::BIGINT).not_null();
         match &expr.kind {
@@ -94,7 +132,7 @@ impl Binder<'_> {
                 let local = self.local_text(text);
                 temporal_literal(ty, &local, self.zero_dates())
             }
-            ExprKind::Param(number) => Ok(self.parameter(*number)),
+            ExprKind::Param(number) => Ok(self.free_parameter(*number)),
             kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.fields.is_empty() => {
                 match (self.field(kind), kind) {
                     (Some(field), _) => Ok(self.parameter(field)),
@@ -243,13 +281,11 @@ impl Binder<'_> {
             // With as many digits as there may be, of which it shows those that it has.
             return Typed { digits: Digits::Own, ..Typed::new(sql, decimal(65, 30)) };
         }
-        let ty = match self.ctx.session.user_variables.get(name) {
-            Some(Value::Int(_)) => ColumnType::BIGINT,
-            Some(Value::UInt(_)) => ColumnType::BIGINT_UNSIGNED,
-            Some(Value::Double(_)) => ColumnType::DOUBLE,
+        let value = self.ctx.session.user_variables.get(name);
+        let ty = value.and_then(type_of_number).unwrap_or(match value {
             Some(Value::Bytes(_)) => ColumnType::Blob(LobKind::Long),
             _ => ColumnType::Text { kind: LobKind::Long, collation: self.collation },
-        };
+        });
         Typed::new(sql, ty).with_coercibility(Coercibility::Implicit)
     }
 

@@ -328,6 +328,12 @@ impl Binder<'_> {
             defined_names: selected.merged,
             ..ScopeTable::derived(shown, sql_name, &metas)
         };
+        // Those of `sys` are said to have types that what they show need not have: NULL for what nobody measures.
+        for (column, defined) in reached.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0) {
+            if column.ty == ColumnType::Null || column.ty.storage() == defined.ty.storage() {
+                (column.ty, column.nullable, column.made) = (defined.ty.clone(), defined.nullable, None);
+            }
+        }
         if changed {
             reached.view = Some(table.clone());
         }

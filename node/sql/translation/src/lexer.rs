@@ -447,27 +447,32 @@ pub(crate) fn tokens(text: &str, mode: LexMode) -> SqlResult<Vec<Token>> {
     }
 }
 
+/// Those before the first place that nobody can read, such as a string without an end.
+pub(crate) fn readable(text: &str, mode: LexMode) -> Vec<Token> {
+    let mut lexer = Lexer::new(text, mode);
+    let mut all: Vec<Token> = std::iter::from_fn(|| lexer.token().ok()).collect();
+    let end = all.last().map_or(0, |token| token.end);
+    all.push(Token { tok: Tok::End, start: end, end });
+    all
+}
+
 /// Splits off the first of several statements: `(first, rest after the semicolon)`. `sql_mode` is asked for only where it
-/// matters.
-///
-/// # Errors
-///
-/// 1064 for a string or comment without an end.
-pub fn first_statement(text: &str, sql_mode: impl FnOnce() -> String) -> SqlResult<(&str, &str)> {
+/// matters. What cannot be read belongs to the first one.
+pub fn first_statement(text: &str, sql_mode: impl FnOnce() -> String) -> (&str, &str) {
     if memchr::memchr(b';', text.as_bytes()).is_none() {
-        return Ok((text, ""));
+        return (text, "");
     }
     let mut lexer = Lexer::new(text, LexMode::of(&sql_mode()));
     let mut program = Nesting::default();
     loop {
-        let token = lexer.token()?;
+        let Ok(token) = lexer.token() else { return (text, "") };
         match &token.tok {
             Tok::Op(";") if program.open.is_empty() => {
                 // What follows may be a comment only.
                 let ends = matches!(lexer.token(), Ok(next) if next.tok == Tok::End);
-                return Ok((&text[..token.start], if ends { "" } else { &text[token.end..] }));
+                return (&text[..token.start], if ends { "" } else { &text[token.end..] });
             }
-            Tok::End => return Ok((text, "")),
+            Tok::End => return (text, ""),
             tok => program.take(tok),
         }
     }
@@ -635,8 +640,8 @@ mod tests {
 
     #[test]
     fn statements_are_split_outside_of_strings() {
-        assert_eq!(first_statement("select ';' ; select 2", String::new), Ok(("select ';' ", " select 2")));
-        assert_eq!(first_statement("select 1; -- done", String::new), Ok(("select 1", "")));
+        assert_eq!(first_statement("select ';' ; select 2", String::new), ("select ';' ", " select 2"));
+        assert_eq!(first_statement("select 1; -- done", String::new), ("select 1", ""));
         for whole in [
             "create procedure p(x int) while x do set x = x - 1; end while",
             "create function f(x int) returns int if x then return 1; else return 2; end if",
@@ -649,7 +654,7 @@ mod tests {
             "create procedure p() a: begin b: loop leave a; end loop b; end a",
             "create procedure p(x int) repeat select repeat(1, 2); set x = x - 1; until x = 0 end repeat",
         ] {
-            assert_eq!(first_statement(&format!("{whole}; select 2"), String::new), Ok((whole, " select 2")));
+            assert_eq!(first_statement(&format!("{whole}; select 2"), String::new), (whole, " select 2"));
         }
     }
 }

@@ -103,6 +103,8 @@ pub struct TranslateContext<'a> {
     pub within: bool,
     /// What a SELECT of one value without tables gives, if it looks at nothing else than its parameters.
     pub constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
+    /// The values of its parameters, where it is translated for them.
+    pub given: &'a [Value],
 }
 
 /// Translates one statement.
@@ -117,11 +119,11 @@ pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated>
 fn translated(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
     let mode = LexMode::of(ctx.session.variables.sql_mode());
     let (statement, parameters, warnings) = parser::parse_warned(sql, mode)?;
-    let (mut statement, cacheable) = statements::plan(statement, sql, ctx)?;
-    if let Statement::Query(query) = &mut statement {
+    let mut planned = statements::plan(statement, sql, ctx)?;
+    if let Statement::Query(query) = &mut planned.statement {
         query.time_limit = hinted_time_limit(sql);
     }
-    Ok(Translated { statement, parameters, cacheable, warnings })
+    Ok(Translated { parameters, warnings, ..planned })
 }
 
 /// `SELECT /*+ MAX_EXECUTION_TIME(milliseconds) */ …`: the one hint that changes what an application gets.
@@ -155,7 +157,7 @@ fn translated_piece(program: &Program, piece: &Piece, ctx: &TranslateContext<'_>
     binder.authorize(&statement)?;
     // Sessions share the plans of programs: what one of them may do says nothing of others.
     let cacheable = binder.cacheable && program.definer.is_some();
-    Ok(Translated { statement, parameters, cacheable, warnings: Vec::new() })
+    Ok(Translated { statement, parameters, cacheable, typed_by_parameters: false, warnings: Vec::new() })
 }
 
 /// Translates an expression over the columns of one row, which is bound as the old one.

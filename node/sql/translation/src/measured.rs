@@ -110,11 +110,3 @@ pub(super) fn forget(name: &TableName) -> Option<Statement> {
     let (database, table) = (table.database.clone(), table.name.clone());
     forgets.then_some(Statement::Measured(Measured::Forget { database, table }))
 }
-
-/// `RENAME TABLE mysql.slow_log TO mysql.slow_log_backup`, with which a log begins anew.
-pub(super) fn rotate(pairs: &[(TableName, TableName)]) -> Option<Statement> {
-    let [(from, to)] = pairs else { return None };
-    let is_log = from.database == "mysql" && matches!(&*from.table, "slow_log" | "general_log");
-    let rotates = is_log && to.database == from.database && to.table == format!("{}_backup", from.table);
-    rotates.then(|| Statement::Measured(Measured::Rotate { log: from.table.clone() }))
-}

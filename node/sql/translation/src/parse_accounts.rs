@@ -42,6 +42,8 @@ impl Parser<'_> {
             }
             _ => "%".to_owned(),
         };
+        // Without any name it is nobody's; the own account has none here.
+        let host = if user.is_empty() && host.is_empty() { "%".to_owned() } else { host };
         for (text, what, most) in [(&user, "user", 32), (&host, "host", 255)] {
             if text.chars().count() > most {
                 return Err(SqlError::wrong_string_length(text, what, most));
@@ -74,7 +76,7 @@ impl Parser<'_> {
         }
         self.rewind(before);
         let accounts = self.account_specs()?;
-        Ok(statement(AccountChange::Alter { accounts, if_exists }))
+        Ok(statement(AccountChange::Alter { accounts, if_exists, sets_password: false }))
     }
 
     /// What follows DROP USER, DROP ROLE.
@@ -245,7 +247,7 @@ impl Parser<'_> {
         let credential = Some(Credential::with_salt(&self.string()?));
         let replaces = self.after("REPLACE", Self::string)?;
         let accounts = vec![AccountSpec { who, credential, replaces, ..AccountSpec::default() }];
-        Ok(statement(AccountChange::Alter { accounts, if_exists: false }))
+        Ok(statement(AccountChange::Alter { accounts, if_exists: false, sets_password: true }))
     }
 
     /// `ALL [EXCEPT …]`, `NONE`, `DEFAULT`, or names.

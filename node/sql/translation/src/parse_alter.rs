@@ -218,7 +218,10 @@ impl Parser<'_> {
             return Ok(AlterAction::DropConstraint { name, check: word == "CHECK" });
         }
         self.skip_word("COLUMN");
-        Ok(AlterAction::DropColumn { name: self.identifier()? })
+        let name = self.identifier()?;
+        // Both are read and mean nothing, as in MySQL.
+        self.skip_any(&["RESTRICT", "CASCADE"]);
+        Ok(AlterAction::DropColumn { name })
     }
 
     fn column_position(&mut self) -> SqlResult<Position> {

@@ -11,7 +11,7 @@ use node_sql_geometry::System;
 use node_sql_values::collation::{Collation, charset_named};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::literals::lower_hex;
-use node_sql_values::types::{ColumnType, Storage};
+use node_sql_values::types::{ColumnType, Storage, format_double};
 
 use super::ast::{
     AlterItem, ColumnSpec, CreateTable, ForeignSpec, ProgramOptions, Statement, TableItem, TableOptions,
@@ -580,7 +580,17 @@ impl Parser<'_> {
             ""
         };
         let value = match self.peek() {
-            Tok::Int(digits) | Tok::Decimal(digits) | Tok::Float(digits) => format!("{sign}{digits}"),
+            // As a text has a number.
+            Tok::Int(digits) | Tok::Decimal(digits) => {
+                let digits = digits.trim_start_matches('0');
+                let whole = if digits.starts_with(|c: char| c.is_ascii_digit()) { "" } else { "0" };
+                let sign = if digits.contains(|c| matches!(c, '1'..='9')) { sign } else { "" };
+                format!("{sign}{whole}{digits}")
+            }
+            Tok::Float(digits) => match format!("{sign}{digits}").parse() {
+                Ok(number) => format_double(number),
+                Err(_) => return Err(self.unexpected()),
+            },
             Tok::Str(text) if sign.is_empty() => text.clone(),
             Tok::Bytes(bytes) if sign.is_empty() => match String::from_utf8(bytes.clone()) {
                 Ok(text) => text,

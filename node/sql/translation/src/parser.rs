@@ -8,7 +8,7 @@ use super::ast::{Name, Statement};
 use super::columns::check_table_name;
 use super::deep::with_room;
 use super::deprecated::warnings;
-use super::lexer::{LexMode, Tok, Token, narrow, syntax_error, tokens};
+use super::lexer::{LexMode, Tok, Token, narrow, readable, syntax_error, tokens};
 
 /// Most nested expressions and queries of a statement: whoever goes through them needs that much stack, and SQLite takes
 /// little more.
@@ -49,7 +49,7 @@ pub(crate) fn parse(text: &str, mode: LexMode) -> SqlResult<(Statement, usize)> 
 
 /// The same, with what its text is warned of.
 pub(crate) fn parse_warned(text: &str, mode: LexMode) -> SqlResult<(Statement, usize, Vec<SqlError>)> {
-    let tokens = tokens(text, mode)?;
+    let tokens = tokens(text, mode).map_err(|unreadable| mistake_before(text, mode).unwrap_or(unreadable))?;
     let mut parser = Parser::new(text, mode, &tokens);
     if parser.peek() == &Tok::End {
         // What is nothing but a comment is a statement that does nothing.
@@ -64,6 +64,14 @@ pub(crate) fn parse_warned(text: &str, mode: LexMode) -> SqlResult<(Statement, u
         return Err(parser.unexpected());
     }
     Ok((statement, parser.parameters, warnings(text, mode, &tokens)))
+}
+
+/// What is wrong before the first place that nobody can read: the first mistake is the one that is named.
+fn mistake_before(text: &str, mode: LexMode) -> Option<SqlError> {
+    let tokens = readable(text, mode);
+    let mut parser = Parser::new(text, mode, &tokens);
+    let mistake = parser.statement().err();
+    mistake.filter(|_| parser.peek() != &Tok::End)
 }
 
 pub(crate) fn is_function_token(word: &str) -> bool {

@@ -46,6 +46,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) coercibility: Coercibility,
     /// See [`ColumnMeta::made`].
     pub(crate) made: Option<ColumnType>,
+    /// See [`ColumnMeta::length`].
+    pub(crate) length: Option<u32>,
     /// Which of the table's bases has it, and its ordinal there.
     pub(crate) base: Option<(usize, usize)>,
 }
@@ -61,6 +63,7 @@ impl ScopeColumn {
             invisible: false,
             coercibility: Coercibility::Implicit,
             made: None,
+            length: None,
             base: None,
         }
     }
@@ -151,7 +154,7 @@ impl ScopeTable {
         };
         Typed {
             nullable: column.nullable,
-            length: column.made.as_ref().map(text_length),
+            length: column.length.or_else(|| column.made.as_ref().map(text_length)),
             made: column.made.clone(),
             ..Typed::of(node, column.ty.clone()).with_coercibility(column.coercibility)
         }
@@ -159,13 +162,18 @@ impl ScopeTable {
     /// What the client is told of a column of a stored table.
     fn meta(&self, table: &TableDef, ordinal: usize) -> ColumnMeta {
         let column = &self.columns[ordinal];
+        let shown = crate::system_tables::shown_type(table, ordinal);
         ColumnMeta {
+            // Of a view: a query that puts its rows into a table has them as they are defined.
+            made: shown
+                .filter(|ty| self.defined_names && **ty != ColumnType::Null)
+                .map(|_| column.ty.clone()),
             org_name: column.name.clone(),
             table: self.alias.clone(),
             org_table: table.name.clone(),
             database: table.database.clone(),
             flags: table.column_flags(ordinal),
-            ..ColumnMeta::expression(column.name.clone(), column.ty.clone())
+            ..ColumnMeta::expression(column.name.clone(), shown.unwrap_or(&column.ty).clone())
         }
     }
     /// A derived table whose columns are `c0`, `c1`, … in SQLite's SQL.
@@ -174,6 +182,8 @@ impl ScopeTable {
             nullable: meta.flags & flags::NOT_NULL == 0,
             coercibility: coercibility_of(meta),
             made: meta.made.clone(),
+            // Of others a table's column says it.
+            length: meta.length.filter(|_| meta.made == Some(ColumnType::INT)),
             ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), Source::Derived)
         });
         Self { alias: alias.to_owned(), sql: sql.to_owned(), columns: columns.collect(), ..Self::default() }

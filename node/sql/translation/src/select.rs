@@ -360,7 +360,7 @@ impl Binder<'_> {
         let is_sorted = !order_by.is_empty() || !select.group_by.is_empty();
         let is_table = derives && !(clauses.is_merged() && select.from.is_some());
         if around.kept.is_none() && (is_table || is_sorted && of_system() || self.is_stored(select, items)?) {
-            columns.iter_mut().zip(items).for_each(|(meta, item)| store_integer(meta, item, is_table));
+            columns.iter_mut().zip(items).for_each(|(meta, item)| store_column(meta, item, is_table));
         }
         let stored = clauses.stores(select, around, items);
         for (meta, item) in columns.iter_mut().zip(items).filter(|_| stored) {
@@ -529,8 +529,11 @@ fn is_of_system(table: &ScopeTable) -> bool {
 }
 
 /// A short integer that is computed for each row is an INT in a table, and to clients then; in a derived table (`is_table`)
-/// one that is written there, too.
-fn store_integer(meta: &mut ColumnMeta, item: &SelectItem, is_table: bool) {
+/// one that is written there, too. A system table's column is what its definition says.
+fn store_column(meta: &mut ColumnMeta, item: &SelectItem, is_table: bool) {
+    if let (true, Some(made)) = (item.value.is_stored(), &meta.made) {
+        meta.ty = made.clone();
+    }
     let computed = !item.value.is_stored() && (is_table || !item.value.is_literal());
     if let (ColumnType::Int { kind: kind @ IntKind::Big, .. }, Some(..10)) = (&mut meta.ty, meta.length)
         && computed

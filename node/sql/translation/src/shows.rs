@@ -1,6 +1,6 @@
 //! SHOW: most of it is a query on `information_schema`, written in MySQL's SQL and translated like any other.
 
-use node_sql_definitions::accounts::{Privileges, Who};
+use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::TableDef;
 use node_sql_definitions::plan::{Scope, Show, Statement};
 use node_sql_values::error::{SqlError, SqlResult};
@@ -112,7 +112,7 @@ impl Parser<'_> {
             "ENGINE" => {
                 let tells = self.is_word("INNODB") && self.is_word_at(1, "STATUS");
                 self.skip_rest();
-                if tells { ShowWhat::Computed(innodb_status()) } else { empty("Type Name Status") }
+                if tells { ShowWhat::Computed(Show::innodb_status()) } else { empty("Type Name Status") }
             }
             "BINLOG" | "RELAYLOG" if self.skip_word("EVENTS") => {
                 self.skip_rest();
@@ -126,6 +126,9 @@ impl Parser<'_> {
             }
             "EVENTS" if !full => ShowWhat::OfDatabase(self.in_database()?, EVENTS, "Name"),
             "TRIGGERS" => ShowWhat::OfDatabase(self.in_database()?, TRIGGERS, "Table"),
+            "PROCEDURE" | "FUNCTION" if self.skip_word("CODE") => {
+                return Err(SqlError::feature_disabled("SHOW PROCEDURE|FUNCTION CODE", "--with-debug"));
+            }
             kind @ ("PROCEDURE" | "FUNCTION") if self.skip_word("STATUS") => {
                 let sql = format!(
                     "SELECT ROUTINE_SCHEMA AS `Db`, ROUTINE_NAME AS `Name`, ROUTINE_TYPE AS `Type`, DEFINER AS `Definer`, LAST_ALTERED AS `Modified`, CREATED AS `Created`, SECURITY_TYPE AS `Security_type`, ROUTINE_COMMENT AS `Comment`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.routines WHERE ROUTINE_TYPE = '{kind}' ORDER BY 1, 2"
@@ -133,7 +136,7 @@ impl Parser<'_> {
                 ShowWhat::Query(sql, "Name")
             }
             "VOLUME" if self.skip_word("STATUS") => ShowWhat::Computed(Show::Volume),
-            "PRIVILEGES" => ShowWhat::Computed(privileges()),
+            "PRIVILEGES" => ShowWhat::Computed(Show::privileges()),
             "VARIABLES" => named_values("variables", scope),
             "STATUS" => named_values("status", scope),
             "DATABASES" | "SCHEMAS" => query(
@@ -328,23 +331,6 @@ impl Binder<'_> {
 /// Whether a table has partitions with these names.
 fn has_partitions(table: &TableDef, names: &[String]) -> bool {
     table.partitioning.as_ref().is_some_and(|all| all.condition_of(table, names).is_ok())
-}
-
-/// SHOW ENGINE INNODB STATUS: monitors take its one row apart.
-fn innodb_status() -> Show {
-    let text = "The rows are in the cluster's volume: SHOW GLOBAL STATUS LIKE 'Borealis%' and 'Innodb_row_lock%' have what is counted.";
-    let row = ["InnoDB", "", text].map(str::to_owned).to_vec();
-    Show::Rows { columns: &["Type", "Name", "Status"], rows: vec![row] }
-}
-
-/// SHOW PRIVILEGES.
-fn privileges() -> Show {
-    let row = |line: &str| line.split('|').map(str::to_owned).collect();
-    let mut rows: Vec<Vec<String>> = include_str!("privileges.txt").lines().map(row).collect();
-    // Those of later times have no comment.
-    let dynamic = Privileges::known().filter(|(name, _)| name.contains('_'));
-    rows.extend(dynamic.map(|(name, _)| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
-    Show::Rows { columns: &["Privilege", "Context", "Comment"], rows }
 }
 
 fn named_values(kind: &str, scope: Scope) -> ShowWhat {

@@ -4,7 +4,7 @@ use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{Routine, Trigger, check_length};
 use node_sql_definitions::plan::{
     AccountChange, AlterAction, Bind, Call, Ddl, DiagnosticItem, Diagnostics, ExplainForm, Explained, Lock,
-    Page, Query, RoleChoice, SetItem, SetValue, Show, Statement, TableName, Target,
+    Measured, Page, Query, RoleChoice, SetItem, SetValue, Show, Statement, TableName, Target, Translated,
 };
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{ColumnMeta, Value};
@@ -16,7 +16,7 @@ use super::ast::{
 };
 use super::binder::Binder;
 use super::columns::{check_database_name, check_table_name};
-use super::measured::{forget, rotate};
+use super::measured::forget;
 use super::program_rules::check_trigger_rows;
 use super::scope::Scope;
 use super::select::Wanted;
@@ -30,12 +30,13 @@ fn expressions(items: &[Item]) -> AstQuery {
     AstQuery::of(Body::Select(Box::new(Select { items: items.to_vec(), ..Select::default() })))
 }
 
-/// Plans a parsed statement; also says whether the plan holds for the same text later.
-pub(crate) fn plan(statement: Ast, text: &str, ctx: &TranslateContext<'_>) -> SqlResult<(Statement, bool)> {
+/// Plans a parsed statement; whoever has parsed it adds its parameters and warnings.
+pub(crate) fn plan(statement: Ast, text: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
     let mut binder = Binder::new(ctx, text);
-    let planned = binder.statement(statement)?;
-    binder.authorize(&planned)?;
-    Ok((planned, binder.cacheable))
+    let statement = binder.statement(statement)?;
+    binder.authorize(&statement)?;
+    let Binder { cacheable, typed_by_parameters, .. } = binder;
+    Ok(Translated { statement, parameters: 0, cacheable, typed_by_parameters, warnings: Vec::new() })
 }
 
 impl Binder<'_> {
@@ -147,7 +148,7 @@ impl Binder<'_> {
                 for name in pairs.iter_mut().flat_map(|(from, to)| [from, to]) {
                     self.settle(&mut name.database)?;
                 }
-                return Ok(rotate(pairs).unwrap_or(planned));
+                return Ok(Measured::rotation(pairs).map_or(planned, Statement::Measured));
             }
             Statement::Ddl(Ddl::Accounts(AccountChange::DefaultRoles {
                 roles: RoleChoice::Default, ..

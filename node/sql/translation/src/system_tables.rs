@@ -6,8 +6,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use node_sql_definitions::catalog::{ColumnDef, TableDef};
+use node_sql_definitions::described::Described;
 use node_sql_values::collation::Collation;
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_values::types::ColumnType;
 
 use crate::parse_column_type;
 
@@ -26,19 +27,26 @@ struct Database {
     hidden: usize,
     /// Where they are, by their names in lower case, and whether they are views.
     places: HashMap<String, (usize, bool)>,
+    /// What columns are in results, by their tables and places, where definitions say something else.
+    shown: HashMap<(&'static str, usize), ColumnType>,
 }
 
 static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
     let lines = || include_str!("system_tables/tables.txt").lines().filter(|line| !line.starts_with('#'));
     let mut types = HashMap::new();
     DATABASES.map(|(database, collation)| {
-        let mut all = Database { tables: Vec::new(), hidden: 0, places: HashMap::new() };
+        let mut all =
+            Database { tables: Vec::new(), hidden: 0, places: HashMap::new(), shown: HashMap::new() };
         let own = lines().filter_map(|line| line.strip_prefix(database)?.strip_prefix('.'));
         for (head, columns) in own.filter_map(|line| line.split_once(": ")) {
             let name = head.trim_end_matches(" view");
             all.hidden += usize::from(name.starts_with('!'));
             all.places.insert(name.to_lowercase(), (all.tables.len(), name != head));
-            let columns = columns.split("; ").map(|text| column(text, collation, &mut types));
+            let columns = columns.split("; ").enumerate().map(|(ordinal, text)| {
+                let (column, shown) = column(text, collation, &mut types);
+                all.shown.extend(shown.map(|shown| ((name, ordinal), shown)));
+                column
+            });
             let columns: Vec<ColumnDef> = columns.collect();
             let names = || columns.iter().map(|column| column.name.clone()).collect();
             all.tables.push(Arc::new(TableDef {
@@ -55,21 +63,26 @@ static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
     })
 });
 
-/// `name type!~collation`.
+/// A column, and its type in results where that is another.
 fn column(
     text: &'static str,
     collation: &'static str,
     types: &mut HashMap<(&'static str, &'static str), ColumnType>,
-) -> ColumnDef {
-    let (name, ty) = text.split_once(' ').unwrap_or((text, "text"));
-    let (ty, collation) = ty.split_once('~').unwrap_or((ty, collation));
-    let (ty, required) = ty.strip_suffix('!').map_or((ty, false), |ty| (ty, true));
-    let parsed = types.entry((ty, collation)).or_insert_with(|| {
-        let collation = Collation::by_name(collation).unwrap_or_default();
-        parse_column_type(ty, collation)
-            .unwrap_or_else(|error| panic!("a type of the system tables, {ty}: {error}"))
-    });
-    if required { ColumnDef::required(name, parsed.clone()) } else { ColumnDef::new(name, parsed.clone()) }
+) -> (ColumnDef, Option<ColumnType>) {
+    let told = Described::of(text);
+    let collation = told.collation.unwrap_or(collation);
+    let mut parsed = |ty| {
+        let parse = || {
+            let collation = Collation::by_name(collation).unwrap_or_default();
+            parse_column_type(ty, collation)
+                .unwrap_or_else(|error| panic!("a type of the system tables, {ty}: {error}"))
+        };
+        types.entry((ty, collation)).or_insert_with(parse).clone()
+    };
+    let column = told.column(parsed(told.ty));
+    // What can only be NULL has no other type.
+    let none = (column.ty == ColumnType::Binary(0)).then_some(ColumnType::Null);
+    (column, none.or_else(|| told.shown.map(parsed)))
 }
 
 /// Databases that exist without rows in the catalog.
@@ -103,28 +116,8 @@ pub(crate) fn is_view(table: &TableDef) -> bool {
     table.id == 0 && place(&table.database, &table.name).is_some_and(|(_, view)| view)
 }
 
-/// A row of a computed table out of the cells that have something to tell, by their columns.
-pub fn row<'n>(table: &TableDef, cells: impl IntoIterator<Item = (&'n str, Value)>) -> Vec<Value> {
-    let mut row = vec![Value::Null; table.columns.len()];
-    for (name, value) in cells {
-        if let Some(place) = table.column(name) {
-            row[place] = value;
-        }
-    }
-    row
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tables_are_found_in_any_case_and_have_their_columns() {
-        let found = table("INFORMATION_SCHEMA", "replica_host_status").expect("there");
-        assert!(found.column("session_id").is_some() && found.column("last_update_timestamp").is_some());
-        assert!(table("mysql", "rds_topology").is_none());
-        assert!(table("shop", "columns").is_none() && table("SYS", "processlist").is_some());
-        let columns = table("mysql", "db").expect("there").columns[3].ty.to_string();
-        assert_eq!(columns, "enum('N','Y')");
-    }
+/// The type of a computed table's column in results, where its definition has another.
+pub(crate) fn shown_type(table: &TableDef, ordinal: usize) -> Option<&ColumnType> {
+    let database = (table.id == 0).then(|| database(&table.database))??;
+    database.shown.get(&(table.name.as_str(), ordinal))
 }

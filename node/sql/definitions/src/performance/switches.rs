@@ -61,6 +61,8 @@ impl Switches {
     /// UPDATE of a row, by its name; whether it changes anything.
     pub fn set(&self, table: &str, name: &str, column: &str, value: &str) -> bool {
         let key = (table.to_owned(), name.to_owned(), column.to_uppercase());
+        // Whatever else can be switched is on at the start.
+        let at_start = if table == "setup_consumers" && !self.consumer(name) { "NO" } else { "YES" };
         let before = self.set.write().insert(key, value.to_owned());
         let all = self.consumer("global_instrumentation");
         let thread = all && self.consumer("thread_instrumentation");
@@ -72,6 +74,6 @@ impl Switches {
         ] {
             switch.store(on, Ordering::Relaxed);
         }
-        before.as_deref() != Some(value)
+        before.as_deref().unwrap_or(at_start) != value
     }
 }

@@ -52,6 +52,8 @@ pub enum AccountChange {
     Alter {
         accounts: Vec<AccountSpec>,
         if_exists: bool,
+        /// SET PASSWORD.
+        sets_password: bool,
     },
     Drop {
         accounts: Vec<Who>,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Query;
-use crate::accounts::Who;
+use crate::accounts::{Privileges, Who};
 use crate::catalog::TableDef;
 
 /// What is shown.
@@ -111,4 +111,24 @@ pub struct ShownTable {
     pub alias: String,
     /// Unless it is derived.
     pub definition: Option<Arc<TableDef>>,
+}
+
+/// Answers that are the same for everybody.
+impl Show {
+    /// SHOW ENGINE INNODB STATUS: monitors take its one row apart.
+    pub fn innodb_status() -> Self {
+        let text = "The rows are in the cluster's volume: SHOW GLOBAL STATUS LIKE 'Borealis%' and 'Innodb_row_lock%' have what is counted.";
+        let row = ["InnoDB", "", text].map(str::to_owned).to_vec();
+        Self::Rows { columns: &["Type", "Name", "Status"], rows: vec![row] }
+    }
+
+    /// SHOW PRIVILEGES.
+    pub fn privileges() -> Self {
+        let row = |line: &str| line.split('|').map(str::to_owned).collect();
+        let mut rows: Vec<Vec<String>> = include_str!("privileges.txt").lines().map(row).collect();
+        // Those of later times have no comment.
+        let dynamic = Privileges::known().filter(|(name, _)| name.contains('_'));
+        rows.extend(dynamic.map(|(name, _)| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
+        Self::Rows { columns: &["Privilege", "Context", "Comment"], rows }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Query;
+use super::{Query, TableName};
 use crate::catalog::TableDef;
 
 /// Tables by the names that the client is told; `None`: there is none.
@@ -32,4 +32,14 @@ pub enum Measured {
     Forget { database: String, table: String },
     /// A log of queries begins anew; what was in it goes into the table with `_backup` behind its name.
     Rotate { log: String },
+}
+
+impl Measured {
+    /// `RENAME TABLE mysql.slow_log TO mysql.slow_log_backup`, with which a log begins anew.
+    pub fn rotation(pairs: &[(TableName, TableName)]) -> Option<Self> {
+        let [(from, to)] = pairs else { return None };
+        let is_log = from.database == "mysql" && matches!(&*from.table, "slow_log" | "general_log");
+        let rotates = is_log && to.database == from.database && to.table == format!("{}_backup", from.table);
+        rotates.then(|| Self::Rotate { log: from.table.clone() })
+    }
 }

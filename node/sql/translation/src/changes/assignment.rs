@@ -33,7 +33,7 @@ impl Binder<'_> {
 
     /// The value of an expression for a column of this type.
     pub(super) fn value_given(&mut self, value: &Expr, ty: &ColumnType) -> SqlResult<Typed> {
-        let given = self.expr(value)?;
+        let given = self.operand(value)?;
         let is_column = given.is_column() || matches!(value.kind, ExprKind::Column { .. });
         Ok(self.dated(given, chooses(value), is_column, ty).given_to(ty))
     }

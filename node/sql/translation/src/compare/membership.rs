@@ -65,9 +65,9 @@ impl Binder<'_> {
             };
             return Ok(Typed::new(sql!("({}({}))", prefix, joined(parts, " OR ")), ColumnType::BIGINT));
         }
-        let mut all = vec![self.expr(value)?];
+        let mut all = vec![self.operand_beside(value, &items.iter().collect::<Vec<_>>())?];
         for item in items {
-            all.push(self.expr(item)?);
+            all.push(self.operand_beside(item, &[value])?);
         }
         let several = items.len() > 1;
         if several {
@@ -131,7 +131,7 @@ impl Binder<'_> {
             let others = items.iter().map(|item| &operands(item)[at]);
             let mut column = Vec::new();
             for part in std::iter::once(value).chain(others) {
-                column.push(self.expr(part)?);
+                column.push(self.operand(part)?);
             }
             column = column.iter().map(|item| beside_date(item, &column[0])).collect();
             columns.push(column);
@@ -162,7 +162,7 @@ impl Binder<'_> {
                 row = Some(sql!("({}) AS {}", selected.sql, &alias));
                 values
             }
-            _ => operands(value).iter().map(|item| self.expr(item)).collect::<SqlResult<Vec<_>>>()?,
+            _ => operands(value).iter().map(|item| self.operand(item)).collect::<SqlResult<Vec<_>>>()?,
         };
         let selected = self.subquery(query)?;
         if selected.columns.len() != values.len() {
@@ -217,7 +217,7 @@ impl Binder<'_> {
             _ => {}
         }
         no_limit(query)?;
-        let left = self.expr(value)?;
+        let left = self.operand(value)?;
         let selected = self.subquery(query)?;
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let alias = self.new_alias("s");

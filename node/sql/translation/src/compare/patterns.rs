@@ -30,7 +30,11 @@ impl Binder<'_> {
             let other = sql!("(NOT {})", same.sql());
             return Ok(if not { same.written_as(other) } else { same });
         }
-        let mut all = [self.expr(value)?, self.expr(low)?, self.expr(high)?];
+        let mut all = [
+            self.operand_beside(value, &[low, high])?,
+            self.operand_beside(low, &[value, high])?,
+            self.operand_beside(high, &[value, low])?,
+        ];
         // All are numbers if one is and another is a text.
         let is_text = |value: &Typed| {
             matches!(class(&value.ty), Class::Text | Class::Blob) && value.ty != ColumnType::Json
@@ -88,7 +92,7 @@ impl Binder<'_> {
         escape: Option<&Expr>,
         not: bool,
     ) -> SqlResult<Typed> {
-        let (value, pattern) = (self.expr(value)?.bit_as_bytes(), self.expr(pattern)?.bit_as_bytes());
+        let (value, pattern) = (self.operand(value)?.bit_as_bytes(), self.operand(pattern)?.bit_as_bytes());
         let binary = class(&value.ty) == Class::Blob || class(&pattern.ty) == Class::Blob;
         let wanted = self.agreed_collation(&[&value, &pattern], "like", !binary)?.sqlite_name();
         let collation = if binary { "BINARY" } else { wanted };

@@ -31,7 +31,7 @@ impl<'a> Binder<'a> {
         let mut tables = Vec::new();
         let mut side = |binder: &mut Self, expr: &Expr| -> SqlResult<Vec<Typed>> {
             let ExprKind::Subquery(query) = &expr.kind else {
-                return operands(expr).iter().map(|item| binder.expr(item)).collect();
+                return operands(expr).iter().map(|item| binder.operand(item)).collect();
             };
             let selected = binder.subquery(query)?;
             let alias = binder.new_alias("s");

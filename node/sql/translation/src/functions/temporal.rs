@@ -63,7 +63,7 @@ pub(super) const FUNCTIONS: &[Own] = &[
         Ok(Typed::new(sql!("to_time({},{})", args[0].time(), digits), ColumnType::Time(digits)))
     }),
     own("timediff", (2, 2), |binder, call| {
-        let args = binder.moments(call)?;
+        let args: Vec<Typed> = binder.args(call)?.iter().map(|arg| binder.known_time(arg)).collect();
         let digits = fraction(&args);
         let sql = sql!("time_diff({},{},{})", dated(&args[0]), dated(&args[1]), digits);
         Ok(Typed::new(sql, ColumnType::Time(digits)))
@@ -216,7 +216,8 @@ impl Binder<'_> {
 
     /// ADDTIME and SUBTIME.
     fn add_time(&mut self, call: &Call, sign: i64) -> SqlResult<Typed> {
-        let args = self.moments(call)?;
+        let given = self.args(call)?;
+        let args = [self.known(&given[0]), self.known_time(&given[1])];
         let most = fraction(&args);
         let ty = match class(&args[0].ty) {
             Class::Time => ColumnType::Time(most),

@@ -112,6 +112,7 @@ messages! {
     1271 cant_aggregate_ncollations() "Illegal mix of collations for operation 'UNION'"
     1286 unknown_storage_engine(name) "Unknown storage engine '{name}'"
     1288 non_updatable_table(table, statement) "The target table {table} of the {statement} is not updatable"
+    1289 feature_disabled(what, with) "The '{what}' feature is disabled; you need MySQL built with '{with}' to have it working"
     /// There is no `secure_file_priv` on Aurora that would let it read or write files of its own.
     1290 no_server_files() "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"
     /// The instance may not write.
