@@ -198,7 +198,17 @@ impl Report {
     fn mysql_line(&self, host: &str, port: u16) -> String {
         let host = self.name_of(host).unwrap_or(host);
         let Credentials { user, password, database } = &self.credentials;
+        let [user, password] = [user, password].map(|word| for_shell(word));
         format!("MYSQL_PWD={password} mysql -h {host} -P {port} -u {user} {database}")
+    }
+}
+
+/// A word that a shell takes as it is.
+fn for_shell(word: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:+@%/=".contains(&byte);
+    match !word.is_empty() && word.bytes().all(plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
     }
 }
 
@@ -286,6 +296,10 @@ mod tests {
         let text = report().endpoints();
         assert!(text.contains("MYSQL_PWD=x mysql -h 127.0.0.1 -P 3306 -u admin app"), "{text}");
         assert_eq!(text.lines().count(), 4);
+        let mut report = report();
+        report.credentials.password = "a$b'c".into();
+        let text = report.endpoints();
+        assert!(text.contains(r"MYSQL_PWD='a$b'\''c' mysql"), "{text}");
     }
 
     #[test]
