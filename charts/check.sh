@@ -101,6 +101,8 @@ check "a cluster may come back from there" holds "bucket: backups" \
   render shop "$cluster" --set bootstrap.store.s3.bucket=backups
 check "a history may be kept, with so much room" holds "archiveSize: 5Gi" \
   render shop "$cluster" --set backtrackWindow=24h,storage.archiveSize=5Gi
+check "endpoints may lead to some instances" holds "onlyReaders: true" \
+  render shop "$cluster" --set endpoints.reports.onlyReaders=true
 check "no instances are refused" refused render shop "$cluster" --set instances=0
 check "four storage nodes are refused" refused render shop "$cluster" --set storage.nodes=4
 check "tier 16 is refused" refused render shop "$cluster" --set promotionTiers.shop-1=16

@@ -27,6 +27,10 @@ stored_until() {
   k get --raw "/api/v1/namespaces/$namespace/pods/shop-storage-log-0:8080/proxy/v1/status" \
     | python3 -c 'import json, sys; sys.exit((json.load(sys.stdin)["store"]["latest_restorable_time"] or 0) <= int(sys.argv[1]))' "$1"
 }
+snapshot_is_stored() { # NAME
+  curl --silent --max-time 5 --aws-sigv4 aws:amz:us-east-1:s3 --user "$store_user:$store_password" \
+    "http://$store_address/backups?list-type=2&prefix=tests%2Fshop%2F" | grep -qF "/snapshots/$1<"
+}
 is() { [ "$(condition_of "$1" "$2" status)" = "$3" ]; }   # CLUSTER CONDITION STATUS
 says() { [[ $(condition_of "$1" "$2" message) =~ $3 ]]; } # CLUSTER CONDITION WORDS
 
@@ -47,7 +51,7 @@ lost() {
   stop_store
 }
 lost_and_found() {
-  local moment own from writes storage='storage: {nodes: 3, size: 1Gi}'
+  local moment kept own from writes storage='storage: {nodes: 3, size: 1Gi}'
   expect "the store has a bucket" wait_until 60 "a bucket" makes_bucket || return
   own="backup: {store: {$(store_of keys)}}, $storage"
   k apply -f - <<<"$(manifest shop "{instances: 1, $own}")" >/dev/null
@@ -63,6 +67,11 @@ lost_and_found() {
   write_numbers 2>/dev/null &
   writes=$!
   expect "shop: transactions are written" more_written 500 || return
+  ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
+  expect "shop: a snapshot meanwhile" aurora snapshot shop monday || return
+  kept="$(field shop '.status.snapshots[?(@.name=="monday")].time') + 1 second"
+  more_written 100
+  expect "shop: it is in the store" wait_until 60 "a snapshot there" snapshot_is_stored monday
   stop_store
   expect "shop: the store is missed" wait_until 90 "the condition Backup" is shop Backup False
   moment=$(now_utc)
@@ -91,5 +100,10 @@ lost_and_found() {
   open_and_reached try
   expect "try: what had been acknowledged at the moment, and nothing later" as_it_was try "$moment"
   expect "try: deletion leaves only the volumes" delete_cluster try
+  k apply -f - <<<"$(manifest named "{instances: 1, $storage, bootstrap: {store: {cluster: shop, snapshot: monday, $(store_of keys)}}}")" >/dev/null
+  expect "named is Ready, from a snapshot in the store" becomes_ready named || return
+  open_and_reached named
+  expect "named: what had been acknowledged when it was made, and nothing later" as_it_was named "$kept"
+  expect "named: deletion leaves only the volumes" delete_cluster named
   expect "shop: deletion leaves only the volumes" delete_cluster shop
 }

@@ -24,6 +24,20 @@ restarted() { # the API: what it knows is in Kubernetes
   kubectl -n "$system" rollout restart deployment/borealis-aws && kubectl -n "$system" rollout status deployment/borealis-aws --timeout=60s \
     && reach_api
 }
+leads_to() { # ENDPOINT POD: of a custom endpoint
+  from_pod shop ping "shop-custom-$1:3306" | grep "connected to $2 "
+}
+token() { # boto3 makes one, and pymysql uses it
+  local passing
+  kubectl -n "$namespace" port-forward "pod/$(field shop .status.writer)" :3306 >"$work/mysql" 2>&1 &
+  passing=$!
+  opened() { grep -q '^Forwarding from' "$work/mysql"; }
+  wait_until 20 "a forwarded port" opened \
+    && MYSQL_PORT=$(grep -om1 '127.0.0.1:[0-9]*' "$work/mysql" | cut -d : -f 2) boto3 token
+  local ended=$?
+  kill "$passing"
+  return "$ended"
+}
 nothing_left() {
   gone() { [ -z "$(k get auroraclusters,pods,pvc,statefulsets -l app.kubernetes.io/instance=shop -o name)" ]; }
   wait_until 30 "nothing is left of shop, its volumes neither" gone
@@ -32,7 +46,7 @@ nothing_left() {
 rds() {
   local python
   python=$(client_python "${target%/debug}")
-  expect "the API of Amazon RDS is installed" install --set "aws.enabled=true,aws.namespace=$namespace,aws.template.storage.nodes=3" || return
+  expect "the API of Amazon RDS is installed" install --set "aws.enabled=true,aws.namespace=$namespace,aws.template.storage.nodes=3,aws.template.storage.size=1Gi" || return
   reach_api
   expect "rds: strangers are refused" boto3 strangers
   expect "rds: a cluster and its instances" boto3 create || return
@@ -40,6 +54,9 @@ rds() {
   expect "rds: failover-db-cluster" failover shop shop-cluster boto3 failover
   expect "rds: it is told" boto3 told
   expect "rds: parameters, a restart, tags, SQL by HTTP" boto3 change
+  expect "rds: a token in the place of a password" token
+  expect "rds: a custom endpoint" boto3 endpoint && expect "rds: it leads to its member" leads_to reports shop-0
+  expect "rds: a snapshot, and a cluster from it" boto3 snapshot
   restarted >/dev/null
   expect "rds: the API knows after a restart what it knew" boto3 again
   expect "rds: all of it is deleted" boto3 delete

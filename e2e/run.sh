@@ -7,7 +7,7 @@
 # BOREALIS_IMAGE and BOREALIS_CLIENT_IMAGE, if set, are used as they are; otherwise both are made of the programs
 # in ${CARGO_TARGET_DIR:-target}/debug, into the folder E2E_IMAGES if they are not there, and loaded. E2E_KEEP=1 leaves everything
 # up.
-# `run.sh NAME...` runs only the named groups: manifests, releases, small, multi_master, single_master, life, back, lost, stored, rds, upgrades,
+# `run.sh NAME...` runs only the named groups: manifests, releases, small, multi_master, single_master, life, back, lost, volumes, stored, rds, upgrades,
 # faults (random ones, for FAULT_SECONDS in each mode, from FAULT_SEED), failovers (measured, FAILOVERS of each fault;
 # failovers.sh), and, only where they are named, former (UPGRADES from the release FORMER; former.sh), moments (MOMENTS random ones
 # to go back to; back.sh), memory and policy.
@@ -22,7 +22,7 @@ target=${CARGO_TARGET_DIR:-$root/target}/debug
 namespace=borealis-e2e system=borealis-system
 image=${BOREALIS_IMAGE:-localhost/borealis:e2e} client_image=${BOREALIS_CLIENT_IMAGE:-localhost/borealis-client:e2e}
 groups=("$@")
-[ ${#groups[@]} -gt 0 ] || groups=(manifests releases small multi_master single_master life back lost stored rds upgrades faults failovers)
+[ ${#groups[@]} -gt 0 ] || groups=(manifests releases small multi_master single_master life back lost volumes stored rds upgrades faults failovers)
 passed=0 failed=0 skipped=0 failures='' kind_name='' own='' outside=nodeport
 work=$(mktemp -d)
 
@@ -601,6 +601,8 @@ faults() {
 . "$here/seaweedfs.sh"
 # shellcheck source=e2e/lost.sh
 . "$here/lost.sh"
+# shellcheck source=e2e/volumes.sh
+. "$here/volumes.sh"
 # shellcheck source=e2e/rds.sh
 . "$here/rds.sh"
 # shellcheck source=e2e/upgrades.sh

@@ -15,10 +15,11 @@ deletionProtection: false
 # How far back in time the cluster can go, and others can begin from it: up to 72h, such as 24h.
 backtrackWindow: ""
 # Such as {snapshots: {schedule: "0 3 * * *", keep: 7}}, and {store: {s3: {bucket: backups, secretName: keys}}, retention: 7d}: a
-# copy of the history, from which the cluster comes back when all its disks are lost.
+# copy of the history, from which the cluster comes back when all its disks are lost. {volumeSnapshots: {className: …}}: the volumes'
+# storage keeps snapshots, too.
 backup: {}
-# Such as {pointInTime: {cluster: shop}}: begins with the rows of another cluster; {store: {time: …}}: with what a store has.
-# Cannot change.
+# Such as {pointInTime: {cluster: shop}}: begins with the rows of another cluster; {store: {time: …}}: with what a store has;
+# {volumeSnapshot: NAME}. Cannot change.
 bootstrap: {}
 # By instance name, 0 (first) to 15; 1 for those not named. Single-master mode only.
 promotionTiers: {}
@@ -48,6 +49,8 @@ service:
   # Of the endpoints: ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
   annotations: {}
+# Such as {reports: {instances: [shop-2]}}: endpoints that lead to some of the instances.
+endpoints: {}
 # resources, nodeSelector, tolerations, affinity, topologySpreadConstraints, priorityClassName, imagePullSecrets,
 # serviceAccountName, labels and annotations of the pods.
 instanceTemplate: {}

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::manifest::Shape;
 use crate::rules;
 use crate::snapshots::{self, Schedule, SnapshotsSpec};
+use crate::validate::is_subdomain;
 
 /// What is kept, where, and for how long.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,20 @@ pub struct BackupSpec {
     /// Snapshots at certain times. They are on the volume of the history; the condition Snapshots says how they are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<SnapshotsSpec>,
+    /// Each snapshot is kept by the volumes' storage, too, as a VolumeSnapshot. It goes with the snapshot, and stays when the volume
+    /// of the history is lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_snapshots: Option<VolumeSnapshotsSpec>,
+}
+
+/// How the volumes' storage keeps snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "k8s", derive(JsonSchema))]
+#[serde(rename_all = "camelCase", default)]
+pub struct VolumeSnapshotsSpec {
+    /// Name of a VolumeSnapshotClass; the storage's usual one where absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub class_name: Option<String>,
 }
 
 fn a_week() -> String {
@@ -67,6 +82,7 @@ pub(crate) const SHAPE: Shape = Shape::Object(&[
     ("store", Shape::Object(&[("s3", S3)])),
     ("retention", Shape::Any),
     ("snapshots", snapshots::SHAPE),
+    ("volumeSnapshots", Shape::Object(&[("className", Shape::Any)])),
 ]);
 pub(crate) const S3: Shape = Shape::Object(&[
     ("bucket", Shape::Any),
@@ -91,8 +107,15 @@ impl BackupSpec {
         &self,
         require: &mut impl FnMut(bool, &str, &str),
     ) -> (Option<Backup>, Option<Schedule>) {
-        let BackupSpec { store, retention, snapshots } = self;
-        require(store.is_some() || snapshots.is_some(), "spec.backup", rules::BACKUP);
+        let BackupSpec { store, retention, snapshots, volume_snapshots } = self;
+        let any = store.is_some() || snapshots.is_some() || volume_snapshots.is_some();
+        require(any, "spec.backup", rules::BACKUP);
+        let class = volume_snapshots.as_ref().and_then(|volumes| volumes.class_name.as_deref());
+        require(
+            class.is_none_or(is_subdomain),
+            "spec.backup.volumeSnapshots.className",
+            rules::VOLUME_SNAPSHOT_CLASS,
+        );
         store.iter().for_each(|store| store.s3.check("spec.backup.store.s3", require));
         let days = days(retention);
         require(days.is_some(), "spec.backup.retention", rules::RETENTION);

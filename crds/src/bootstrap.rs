@@ -10,6 +10,7 @@ use crate::manifest::Shape;
 use crate::names::ClusterName;
 use crate::rules;
 use crate::snapshots::is_name;
+use crate::validate::is_subdomain;
 
 /// What a new cluster begins with; an empty volume where absent. Cannot change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +27,10 @@ pub struct BootstrapSpec {
     /// What a store has of a cluster: one that has lost its disks, or that ran elsewhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<FromStore>,
+    /// A VolumeSnapshot of this namespace, which a cluster has kept by backup.volumeSnapshots. Number of storage nodes, mode and
+    /// instances may differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_snapshot: Option<String>,
 }
 
 /// A cluster as it was at a moment.
@@ -92,6 +97,7 @@ pub(crate) const SHAPE: Shape = Shape::Object(&[
             ("s3", S3),
         ]),
     ),
+    ("volumeSnapshot", Shape::Any),
 ]);
 
 /// The cluster with whose rows another one begins.
@@ -103,6 +109,15 @@ pub struct Origin {
     pub snapshot: Option<String>,
     /// The moment, once that is settled.
     pub time: Option<String>,
+}
+
+/// Where the rows come from that a cluster begins with, if not from another one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// A store.
+    Store(Recovery),
+    /// The VolumeSnapshot of that name.
+    Volume(String),
 }
 
 /// What is to come from a store, checked.
@@ -123,11 +138,13 @@ pub struct Recovery {
 impl BootstrapSpec {
     /// Tells `require` of every rule whether it is kept.
     pub(crate) fn check(&self, require: &mut impl FnMut(bool, &str, &str)) {
-        let BootstrapSpec { point_in_time, snapshot, store } = self;
-        let given = [point_in_time.is_some(), snapshot.is_some(), store.is_some()];
+        let BootstrapSpec { point_in_time, snapshot, store, volume_snapshot } = self;
+        let given = [point_in_time.is_some(), snapshot.is_some(), store.is_some(), volume_snapshot.is_some()];
         let count = given.into_iter().filter(|given| *given).count();
         require(count == 1, "spec.bootstrap", rules::BOOTSTRAP);
         store.iter().for_each(|store| store.check(require));
+        let named = volume_snapshot.as_deref().is_none_or(is_subdomain);
+        require(named, "spec.bootstrap.volumeSnapshot", rules::VOLUME_SNAPSHOT_NAME);
         if let Some(FromSnapshot { name, .. }) = snapshot {
             require(is_name(name), "spec.bootstrap.snapshot.name", rules::SNAPSHOT_NAME);
         }
@@ -153,6 +170,12 @@ impl BootstrapSpec {
         }
     }
 
+    /// Where the rows of the cluster of that name come from otherwise, whose own store is there.
+    pub(crate) fn source(&self, name: &str, own: Option<&S3Spec>) -> Option<Source> {
+        let store = self.store.as_ref().map(|store| Source::Store(store.recovery(name, own)));
+        store.or_else(|| self.volume_snapshot.clone().map(Source::Volume))
+    }
+
     /// Whether another one may take its place: it is the same, or says what was left to the operator.
     pub(crate) fn may_become(&self, other: &BootstrapSpec) -> bool {
         let same = match (self.origin(), other.origin()) {
@@ -164,7 +187,7 @@ impl BootstrapSpec {
             }
             (one, other) => one == other,
         };
-        same && self.store == other.store
+        same && self.store == other.store && self.volume_snapshot == other.volume_snapshot
     }
 }
 
@@ -185,7 +208,7 @@ impl FromStore {
     }
 
     /// For the cluster of that name, whose own store is there.
-    pub(crate) fn recovery(&self, name: &str, own: Option<&S3Spec>) -> Recovery {
+    fn recovery(&self, name: &str, own: Option<&S3Spec>) -> Recovery {
         let moment = self.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
         Recovery {
             cluster: self.cluster.clone().unwrap_or_else(|| name.to_owned()),

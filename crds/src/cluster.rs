@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::BackupSpec;
 use crate::bootstrap::BootstrapSpec;
+use crate::endpoints::EndpointSpec;
 use crate::realism::RealismSpec;
 use crate::scheduling::{Affinity, LocalReference, TopologySpreadConstraint};
 use crate::tls::TlsSpec;
@@ -112,6 +113,9 @@ pub struct AuroraClusterSpec {
     pub tls: TlsSpec,
     /// The Services of the endpoints.
     pub service: ServiceSpec,
+    /// Endpoints that lead to some of the instances, by their names: the endpoint reports of shop is the Service shop-custom-reports.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub endpoints: BTreeMap<String, EndpointSpec>,
     /// What the instances' pods get besides what the operator gives them.
     pub instance_template: PodTemplate,
     /// What the storage nodes' pods get besides what the operator gives them.
@@ -138,6 +142,7 @@ impl Default for AuroraClusterSpec {
             realism: None,
             tls: TlsSpec::default(),
             service: ServiceSpec::default(),
+            endpoints: BTreeMap::new(),
             instance_template: PodTemplate::default(),
             storage_template: PodTemplate::default(),
         }

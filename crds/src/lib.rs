@@ -9,6 +9,7 @@ pub mod bootstrap;
 pub mod certificates;
 pub mod cluster;
 pub mod conditions;
+pub mod endpoints;
 pub mod maintenance;
 pub mod manifest;
 pub mod moments;

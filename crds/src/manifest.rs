@@ -49,6 +49,8 @@ pub enum Shape {
     Any,
     /// An object with these fields.
     Object(&'static [(&'static str, Shape)]),
+    /// An object whose names are the user's, with such values.
+    Map(&'static Shape),
     /// A list of such.
     List(&'static Shape),
 }
@@ -100,6 +102,7 @@ pub const SPEC: Shape = Shape::Object(&[
     ("realism", crate::realism::SHAPE),
     ("tls", Shape::Object(&[("mode", Shape::Any), ("betweenNodes", Shape::Any)])),
     ("service", Shape::Object(&[("type", Shape::Any), ("annotations", Shape::Any)])),
+    ("endpoints", crate::endpoints::SHAPE),
     ("instanceTemplate", TEMPLATE),
     ("storageTemplate", TEMPLATE),
 ]);
@@ -163,13 +166,19 @@ fn find_unknown(value: &Value, shape: Shape, path: &str, unknown: &mut Vec<SpecE
                 }
             }
         }
+        (Shape::Map(inner), Value::Mapping(mapping)) => {
+            for (key, value) in mapping {
+                let key = key.as_str().unwrap_or("(a key that is no text)");
+                find_unknown(value, *inner, &format!("{path}.{key}"), unknown);
+            }
+        }
         (Shape::List(inner), Value::Sequence(items)) => {
             for (index, item) in items.iter().enumerate() {
                 find_unknown(item, *inner, &format!("{path}[{index}]"), unknown);
             }
         }
         // A value of the wrong type: parsing it says so.
-        (Shape::Any | Shape::Object(_) | Shape::List(_), _) => {}
+        (Shape::Any | Shape::Object(_) | Shape::Map(_) | Shape::List(_), _) => {}
     }
 }
 

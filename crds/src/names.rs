@@ -56,6 +56,13 @@ impl Component {
     }
 }
 
+/// Lower-case letters, digits or `-`; a letter first, a letter or digit last.
+pub(crate) fn is_label(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
+        && name.starts_with(|first: char| first.is_ascii_lowercase())
+        && !name.ends_with('-')
+}
+
 /// A well-formed name of a cluster, from which every other name is made.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterName(String);
@@ -68,10 +75,7 @@ impl ClusterName {
 
     /// 1 to 40 lower-case letters, digits or `-`; a letter first, a letter or digit last.
     pub fn is_well_formed(name: &str) -> bool {
-        (1..=NAME_LENGTH_MAX).contains(&name.len())
-            && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
-            && name.starts_with(|first: char| first.is_ascii_lowercase())
-            && !name.ends_with('-')
+        name.len() <= NAME_LENGTH_MAX && is_label(name)
     }
 
     /// The name itself; also that of the instances' StatefulSet.
@@ -98,6 +102,10 @@ impl ClusterName {
     pub fn archive_set(&self) -> String {
         format!("{self}-storage-log")
     }
+    /// The claim of the archive's pod.
+    pub fn archive_claim(&self) -> String {
+        format!("data-{}-0", self.archive_set())
+    }
     /// Labels by which the archive's pod is selected.
     pub fn archive_selector(&self) -> BTreeMap<String, String> {
         let mut labels = self.selector(Component::Storage);
@@ -115,6 +123,10 @@ impl ClusterName {
     /// The reader endpoint (single-master mode).
     pub fn reader_endpoint(&self) -> String {
         format!("{self}-cluster-ro")
+    }
+    /// An endpoint that leads to some of the instances.
+    pub fn custom_endpoint(&self, name: &str) -> String {
+        format!("{self}-custom-{name}")
     }
     /// Address of a Service inside Kubernetes.
     pub fn host(service: &str, namespace: &str) -> String {

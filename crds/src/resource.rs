@@ -5,7 +5,7 @@ use kube::CustomResourceExt;
 use serde_json::{Value, json};
 
 pub use crate::cluster::AuroraCluster;
-use crate::rules::{BOUNDS, RULES};
+use crate::rules::{BOUNDS, EACH, ITEM, RULES};
 
 /// The definition, as the API server takes it.
 ///
@@ -42,7 +42,11 @@ pub fn definition() -> CustomResourceDefinition {
 
 fn property<'a>(schema: &'a mut Value, path: &[&str]) -> &'a mut Value {
     path.iter().fold(schema, |schema, name| {
-        let next = schema.get_mut("properties").and_then(|properties| properties.get_mut(*name));
+        let next = match *name {
+            EACH => schema.get_mut("additionalProperties"),
+            ITEM => schema.get_mut("items"),
+            name => schema.get_mut("properties").and_then(|properties| properties.get_mut(name)),
+        };
         next.unwrap_or_else(|| panic!("the schema has no property {name} of {path:?}"))
     })
 }

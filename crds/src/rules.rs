@@ -14,6 +14,11 @@ pub struct Rule {
     pub message: &'static str,
 }
 
+/// In a path: whatever an object has whose names are the user's.
+pub(crate) const EACH: &str = "*";
+/// In a path: each member of a list.
+pub(crate) const ITEM: &str = "[]";
+
 /// Limits that let the API server bound the cost of the rules: a property and a keyword of its schema.
 pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "promotionTiers"], "maxProperties", 16),
@@ -35,13 +40,20 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "bootstrap", "store", "s3", "endpoint"], "maxLength", 512),
     (&["spec", "bootstrap", "store", "s3", "region"], "maxLength", 64),
     (&["spec", "bootstrap", "store", "s3", "secretName"], "maxLength", 253),
+    (&["spec", "bootstrap", "volumeSnapshot"], "maxLength", 253),
     (&["spec", "backup", "retention"], "maxLength", 4),
     (&["spec", "backup", "snapshots", "schedule"], "maxLength", 64),
+    (&["spec", "backup", "volumeSnapshots", "className"], "maxLength", 253),
     (&["spec", "backup", "store", "s3", "bucket"], "maxLength", 63),
     (&["spec", "backup", "store", "s3", "prefix"], "maxLength", 512),
     (&["spec", "backup", "store", "s3", "endpoint"], "maxLength", 512),
     (&["spec", "maintenance", "window"], "maxLength", 19),
     (&["spec", "realism", "instanceClass"], "maxLength", 64),
+    (&["spec", "endpoints"], "maxProperties", ENDPOINTS_MAX as u64),
+    (&["spec", "endpoints", EACH, "instances"], "maxItems", 16),
+    (&["spec", "endpoints", EACH, "instances", ITEM], "maxLength", 43),
+    (&["spec", "endpoints", EACH, "except"], "maxItems", 16),
+    (&["spec", "endpoints", EACH, "except", ITEM], "maxLength", 43),
     (&["spec", "storage", "size"], "maxLength", 64),
     (&["spec", "storage", "archiveSize"], "maxLength", 64),
     (&["spec", "storage", "storageClassName"], "maxLength", 253),
@@ -53,6 +65,10 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
 pub const NAME_LENGTH_MAX: usize = 40;
 /// Most instances of a cluster: what AUTO_INCREMENT's increment of 16 gives room for.
 pub const INSTANCES_MAX: i32 = 16;
+/// Most endpoints that lead to some instances.
+pub const ENDPOINTS_MAX: usize = 20;
+/// Longest name of such an endpoint and of its cluster together: what `-custom-` leaves of a Service's 63 bytes.
+pub const ENDPOINT_NAMES_MAX: usize = 55;
 /// Last promotion tier.
 pub const TIER_MAX: i32 = 15;
 
@@ -79,6 +95,15 @@ pub(crate) const STORAGE_CLASS_FIXED: &str = "storage.storageClassName cannot ch
 pub(crate) const DATABASE: &str = "database must be 1 to 64 letters, digits or _, and none of mysql, information_schema, performance_schema and sys";
 pub(crate) const DATABASE_FIXED: &str =
     "database cannot change: create further databases with CREATE DATABASE";
+pub(crate) const ENDPOINTS: &str = "endpoints must be 20 at most";
+pub(crate) const ENDPOINT_NAMES: &str = "endpoints must be named with lower-case letters, digits or -, beginning with a letter and ending with a letter or digit";
+pub(crate) const ENDPOINT_LENGTH: &str =
+    "an endpoint's name and that of its cluster must have 55 characters together at most";
+pub(crate) const ENDPOINT_ONE: &str = "an endpoint must have instances or except, not both";
+pub(crate) const ENDPOINT_INSTANCES: &str =
+    "an endpoint must name instances: the cluster's name, - and a number from 0 to 15, such as shop-2";
+pub(crate) const ENDPOINT_MODE: &str =
+    "onlyReaders is for mode SingleMaster: in mode MultiMaster every instance writes";
 pub(crate) const SECRET_NAME: &str = "credentials.secretName must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
 pub(crate) const PARAMETER_NAMES: &str = "parameters must be named like server variables: 1 to 64 lower-case letters, digits or _, beginning with a letter";
 pub(crate) const STALE_ENDPOINT: &str = "realism.staleEndpointSeconds must be 0 to 600";
@@ -93,7 +118,8 @@ pub(crate) const IMAGE: &str =
     "image must name an image, such as ghcr.io/borealis-db/borealis:0.1.0, without spaces";
 pub(crate) const BACKTRACK_WINDOW: &str =
     "backtrackWindow must be hours up to 72h or minutes up to 999m, such as 24h, or 0";
-pub(crate) const BOOTSTRAP: &str = "bootstrap must have a pointInTime, a snapshot or a store";
+pub(crate) const BOOTSTRAP: &str =
+    "bootstrap must have a pointInTime, a snapshot, a store or a volumeSnapshot";
 pub(crate) const BOOTSTRAP_CLUSTER: &str =
     "the cluster in bootstrap must be the name of one of the same namespace";
 pub(crate) const BOOTSTRAP_TIME: &str =
@@ -106,7 +132,9 @@ pub(crate) const BOOTSTRAP_FIXED: &str =
     "bootstrap cannot change: create another cluster, which begins from another moment";
 pub(crate) const SNAPSHOT_NAME: &str =
     "a snapshot's name must be 1 to 63 letters, digits, -, . or _, and begin with a letter or digit";
-pub(crate) const BACKUP: &str = "backup must have a store or snapshots";
+pub(crate) const BACKUP: &str = "backup must have a store, snapshots or volumeSnapshots";
+pub(crate) const VOLUME_SNAPSHOT_CLASS: &str = "backup.volumeSnapshots.className must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
+pub(crate) const VOLUME_SNAPSHOT_NAME: &str = "bootstrap.volumeSnapshot must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
 pub(crate) const SCHEDULE: &str = "backup.snapshots.schedule must be minute, hour, day of the month, month and day of the week as cron has them, in UTC, such as 0 3 * * *";
 pub(crate) const KEEP: &str = "backup.snapshots.keep must be 1 to 100";
 pub(crate) const RETENTION: &str = "backup.retention must be 1d to 365d";
@@ -123,6 +151,7 @@ const OF_A_CLUSTER: &str = "self.cluster.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
 const IS_TIME: &str =
     "self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?Z$')";
 const NAMES_A_SNAPSHOT: &str = "self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')";
+const IS_SUBDOMAIN: &str = "self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')";
 const IS_BUCKET: &str = "self.matches('^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$')";
 const IS_PREFIX: &str = "self.matches('^[-A-Za-z0-9_./]*$')";
 const IS_ENDPOINT: &str = "self.matches('^https?://.')";
@@ -140,6 +169,21 @@ pub const RULES: &[Rule] = &[
         expression: "!has(self.spec.promotionTiers) || self.spec.promotionTiers.all(name, name.matches('-([0-9]|1[0-5])$') && name.substring(0, name.lastIndexOf('-')) == self.metadata.name)",
         message: TIER_NAMES,
     },
+    Rule {
+        at: &[],
+        expression: "!has(self.spec.endpoints) || self.spec.endpoints.all(name, size(name) + size(self.metadata.name) <= 55)",
+        message: ENDPOINT_LENGTH,
+    },
+    Rule {
+        at: &[],
+        expression: "!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].instances) || self.spec.endpoints[name].instances.all(one, one.matches('-([0-9]|1[0-5])$') && one.substring(0, one.lastIndexOf('-')) == self.metadata.name))",
+        message: ENDPOINT_INSTANCES,
+    },
+    Rule {
+        at: &[],
+        expression: "!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches('-([0-9]|1[0-5])$') && one.substring(0, one.lastIndexOf('-')) == self.metadata.name))",
+        message: ENDPOINT_INSTANCES,
+    },
     // What the volumes have says the status; before there is any, the specification. So a size that their class refuses can
     // be taken back.
     Rule {
@@ -151,6 +195,21 @@ pub const RULES: &[Rule] = &[
         at: &["spec"],
         expression: "self.mode == 'SingleMaster' || !has(self.promotionTiers) || size(self.promotionTiers) == 0",
         message: TIER_MODE,
+    },
+    Rule {
+        at: &["spec"],
+        expression: "self.mode == 'SingleMaster' || !has(self.endpoints) || !self.endpoints.exists(name, has(self.endpoints[name].onlyReaders) && self.endpoints[name].onlyReaders)",
+        message: ENDPOINT_MODE,
+    },
+    Rule {
+        at: &["spec", "endpoints"],
+        expression: "self.all(name, name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$'))",
+        message: ENDPOINT_NAMES,
+    },
+    Rule {
+        at: &["spec", "endpoints", EACH],
+        expression: "!has(self.instances) || !has(self.except)",
+        message: ENDPOINT_ONE,
     },
     Rule { at: &["spec", "mode"], expression: "self == oldSelf", message: MODE_FIXED },
     Rule { at: &["spec", "instances"], expression: "self >= 1 && self <= 16", message: INSTANCES },
@@ -187,11 +246,7 @@ pub const RULES: &[Rule] = &[
         message: DATABASE,
     },
     Rule { at: &["spec", "database"], expression: "self == oldSelf", message: DATABASE_FIXED },
-    Rule {
-        at: &["spec", "credentials", "secretName"],
-        expression: "self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
-        message: SECRET_NAME,
-    },
+    Rule { at: &["spec", "credentials", "secretName"], expression: IS_SUBDOMAIN, message: SECRET_NAME },
     Rule {
         at: &["spec", "parameters"],
         expression: "self.all(name, name.matches('^[a-z][a-z0-9_]{0,63}$'))",
@@ -244,14 +299,24 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         at: &["spec", "bootstrap"],
-        expression: "[has(self.pointInTime), has(self.snapshot), has(self.store)].exists_one(given, given)",
+        expression: "[has(self.pointInTime), has(self.snapshot), has(self.store), has(self.volumeSnapshot)].exists_one(given, given)",
         message: BOOTSTRAP,
     },
     Rule { at: &["spec", "bootstrap", "pointInTime"], expression: OF_A_CLUSTER, message: BOOTSTRAP_CLUSTER },
     Rule { at: &["spec", "bootstrap", "pointInTime", "time"], expression: IS_TIME, message: BOOTSTRAP_TIME },
     Rule {
         at: &["spec", "bootstrap"],
-        expression: "has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot)",
+        expression: "has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot) && has(self.volumeSnapshot) == has(oldSelf.volumeSnapshot)",
+        message: BOOTSTRAP_FIXED,
+    },
+    Rule {
+        at: &["spec", "bootstrap", "volumeSnapshot"],
+        expression: IS_SUBDOMAIN,
+        message: VOLUME_SNAPSHOT_NAME,
+    },
+    Rule {
+        at: &["spec", "bootstrap", "volumeSnapshot"],
+        expression: "self == oldSelf",
         message: BOOTSTRAP_FIXED,
     },
     Rule { at: &["spec", "bootstrap", "store"], expression: "self == oldSelf", message: BOOTSTRAP_FIXED },
@@ -305,7 +370,16 @@ pub const RULES: &[Rule] = &[
         expression: "self.cluster == oldSelf.cluster && self.name == oldSelf.name && (!has(oldSelf.time) || (has(self.time) && self.time == oldSelf.time))",
         message: BOOTSTRAP_FIXED,
     },
-    Rule { at: &["spec", "backup"], expression: "has(self.store) || has(self.snapshots)", message: BACKUP },
+    Rule {
+        at: &["spec", "backup"],
+        expression: "has(self.store) || has(self.snapshots) || has(self.volumeSnapshots)",
+        message: BACKUP,
+    },
+    Rule {
+        at: &["spec", "backup", "volumeSnapshots", "className"],
+        expression: IS_SUBDOMAIN,
+        message: VOLUME_SNAPSHOT_CLASS,
+    },
     Rule {
         at: &["spec", "backup", "snapshots", "schedule"],
         expression: "self.matches('^([*](/[1-9][0-9]?)?|[0-5]?[0-9](-[0-5]?[0-9](/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|[0-5]?[0-9](-[0-5]?[0-9](/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3])(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3])(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01])(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01])(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat)(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat)(/[1-9][0-9]?)?)?))*$')",

@@ -93,6 +93,9 @@ pub struct SnapshotSummary {
     pub time: String,
     /// What a cluster that begins with it gets, such as 120Mi. Much of it may be files that the history has as well.
     pub size: String,
+    /// The VolumeSnapshot that has it, too, once the volumes' storage is done with it (backup.volumeSnapshots).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_snapshot: Option<String>,
 }
 
 /// Where applications connect: host names and ports.

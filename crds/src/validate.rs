@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::backup::Backup;
-use crate::bootstrap::{BootstrapSpec, Origin, Recovery};
+use crate::backup::{Backup, VolumeSnapshotsSpec};
+use crate::bootstrap::{BootstrapSpec, Origin, Source};
 use crate::cluster::{
     API_VERSION, AuroraClusterSpec, CredentialsSpec, IntOrText, KIND, MaintenanceSpec, Mode, PodTemplate,
     ServiceSpec, StorageSpec,
 };
+use crate::endpoints::{self, CustomEndpoint};
 use crate::maintenance::Window;
 use crate::manifest::AuroraClusterManifest;
 use crate::names::ClusterName;
@@ -56,12 +57,14 @@ pub struct ValidatedCluster {
     pub backtrack_window: Option<Duration>,
     /// The cluster with whose rows it has begun, or will.
     pub begins_from: Option<Origin>,
-    /// The same, from a store.
-    pub recovers: Option<Recovery>,
+    /// The same, from elsewhere.
+    pub recovers: Option<Source>,
     /// The copy of its history in a store.
     pub backup: Option<Backup>,
     /// When snapshots are made by themselves.
     pub snapshots: Option<Schedule>,
+    /// How the volumes' storage keeps them, too.
+    pub volume_snapshots: Option<VolumeSnapshotsSpec>,
     /// Number of instances, 1 to 16.
     pub instances: u16,
     /// Number of storage nodes, 3 or 6.
@@ -82,6 +85,8 @@ pub struct ValidatedCluster {
     pub between_nodes: Option<BetweenNodes>,
     /// The endpoints' Services.
     pub service: ServiceSpec,
+    /// Endpoints that lead to some of the instances.
+    pub endpoints: Vec<CustomEndpoint>,
     /// Additions to the instances' pods.
     pub instance_template: PodTemplate,
     /// Additions to the storage nodes' pods.
@@ -96,7 +101,8 @@ impl ValidatedCluster {
     /// How long ago a moment may be to which the cluster itself can go back, if its history is kept.
     pub fn window(&self) -> Option<Duration> {
         let asked = self.backtrack_window.filter(|window| !window.is_zero());
-        asked.or((self.backup.is_some() || self.snapshots.is_some()).then_some(FOR_BACKUP))
+        let kept = self.backup.is_some() || self.snapshots.is_some() || self.volume_snapshots.is_some();
+        asked.or(kept.then_some(FOR_BACKUP))
     }
 
     /// Promotion tier of an instance: 0 is first, 15 last, and 1 where none is given.
@@ -158,6 +164,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         realism,
         tls: TlsSpec { mode: TlsMode::Disabled, between_nodes },
         service,
+        endpoints,
         instance_template,
         storage_template,
     } = spec;
@@ -181,6 +188,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     let back = backtrack_window.as_deref().map(backtrack);
     require(back != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
     bootstrap.iter().for_each(|bootstrap| bootstrap.check(&mut require));
+    let volume_snapshots = backup.as_ref().and_then(|backup| backup.volume_snapshots.clone());
     let (backup, snapshots) = backup.as_ref().map(|backup| backup.check(&mut require)).unwrap_or_default();
     let parsed = window.as_deref().and_then(Window::parse);
     require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
@@ -198,9 +206,11 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         .collect();
     let names_allowed = promotion_tiers.keys().all(|instance| ordinal_of(name, instance).is_some());
     require(names_allowed, "spec.promotionTiers", rules::TIER_NAMES);
+    let own = |instance: &str| ordinal_of(name, instance);
+    let endpoints = endpoints::check(endpoints, name, *mode, own, &mut require);
 
-    let from_store = bootstrap.as_ref().and_then(|bootstrap| bootstrap.store.as_ref());
-    let recovers = from_store.map(|store| store.recovery(name, backup.as_ref().map(|backup| &backup.s3)));
+    let own_store = backup.as_ref().map(|backup| &backup.s3);
+    let recovers = bootstrap.as_ref().and_then(|bootstrap| bootstrap.source(name, own_store));
     let (Some(name), true) = (ClusterName::new(name), errors.is_empty()) else { return Err(errors) };
     Ok(ValidatedCluster {
         name,
@@ -214,6 +224,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         recovers,
         backup,
         snapshots,
+        volume_snapshots,
         instances: u16::try_from(*instances).expect("it is within 1 to 16"),
         storage_nodes: u8::try_from(*nodes).expect("it is 3 or 6"),
         storage_size: size.clone(),
@@ -224,6 +235,7 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         parameters: all_parameters(realism.as_ref(), bootstrap.is_some(), parameters),
         between_nodes: *between_nodes,
         service: service.clone(),
+        endpoints,
         instance_template: instance_template.clone(),
         storage_template: storage_template.clone(),
         tiers,
@@ -332,7 +344,7 @@ fn is_image(name: &str) -> bool {
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:/@".contains(&byte))
 }
 
-fn is_subdomain(name: &str) -> bool {
+pub(crate) fn is_subdomain(name: &str) -> bool {
     let alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = name.as_bytes();
     (1..=253).contains(&bytes.len())

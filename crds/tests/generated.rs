@@ -55,6 +55,7 @@ fn the_table_of_fields_is_that_of_the_schema() {
 fn same_fields(path: &str, shape: Shape, schema: &Value) {
     match shape {
         Shape::Any => assert!(schema.get("properties").is_none(), "{path} has fields of its own"),
+        Shape::Map(inner) => same_fields(&format!("{path}.*"), *inner, &schema["additionalProperties"]),
         Shape::List(inner) => same_fields(&format!("{path}[]"), *inner, &schema["items"]),
         Shape::Object(fields) => {
             let properties =

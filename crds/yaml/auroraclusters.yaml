@@ -153,10 +153,25 @@ spec:
                     required:
                     - s3
                     type: object
+                  volumeSnapshots:
+                    description: |-
+                      Each snapshot is kept by the volumes' storage, too, as a VolumeSnapshot. It goes with the snapshot, and stays when the volume
+                      of the history is lost.
+                    nullable: true
+                    properties:
+                      className:
+                        description: Name of a VolumeSnapshotClass; the storage's usual one where absent.
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: backup.volumeSnapshots.className must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                    type: object
                 type: object
                 x-kubernetes-validations:
-                - message: backup must have a store or snapshots
-                  rule: has(self.store) || has(self.snapshots)
+                - message: backup must have a store, snapshots or volumeSnapshots
+                  rule: has(self.store) || has(self.snapshots) || has(self.volumeSnapshots)
               bootstrap:
                 description: |-
                   What a new cluster begins with; an empty volume where absent. Cannot change. Events do not run in one that begins with rows
@@ -308,12 +323,24 @@ spec:
                       rule: self == oldSelf
                     - message: bootstrap.store must have a time or a snapshot, not both
                       rule: '!has(self.time) || !has(self.snapshot)'
+                  volumeSnapshot:
+                    description: |-
+                      A VolumeSnapshot of this namespace, which a cluster has kept by backup.volumeSnapshots. Number of storage nodes, mode and
+                      instances may differ.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: bootstrap.volumeSnapshot must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                    - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                      rule: self == oldSelf
                 type: object
                 x-kubernetes-validations:
-                - message: bootstrap must have a pointInTime, a snapshot or a store
-                  rule: '[has(self.pointInTime), has(self.snapshot), has(self.store)].exists_one(given, given)'
+                - message: bootstrap must have a pointInTime, a snapshot, a store or a volumeSnapshot
+                  rule: '[has(self.pointInTime), has(self.snapshot), has(self.store), has(self.volumeSnapshot)].exists_one(given, given)'
                 - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
-                  rule: has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot)
+                  rule: has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot) && has(self.volumeSnapshot) == has(oldSelf.volumeSnapshot)
               credentials:
                 default:
                   secretName: null
@@ -346,6 +373,39 @@ spec:
                   The resource cannot be deleted until this is false. Needs Kubernetes 1.30; the condition DeletionProtected says whether
                   it is in force.
                 type: boolean
+              endpoints:
+                additionalProperties:
+                  description: An endpoint that leads to some of the instances, to those of them that serve.
+                  properties:
+                    except:
+                      description: It leads to all instances but these, in the place of instances.
+                      items:
+                        maxLength: 43
+                        type: string
+                      maxItems: 16
+                      nullable: true
+                      type: array
+                    instances:
+                      description: The instances that it leads to, such as shop-2; all where absent.
+                      items:
+                        maxLength: 43
+                        type: string
+                      maxItems: 16
+                      nullable: true
+                      type: array
+                    onlyReaders:
+                      description: It never leads to the writer. Single-master mode only.
+                      type: boolean
+                  type: object
+                  x-kubernetes-validations:
+                  - message: an endpoint must have instances or except, not both
+                    rule: '!has(self.instances) || !has(self.except)'
+                description: 'Endpoints that lead to some of the instances, by their names: the endpoint reports of shop is the Service shop-custom-reports.'
+                maxProperties: 20
+                type: object
+                x-kubernetes-validations:
+                - message: endpoints must be named with lower-case letters, digits or -, beginning with a letter and ending with a letter or digit
+                  rule: self.all(name, name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$'))
               hibernated:
                 default: false
                 description: 'Nothing runs, and the volumes stay: with false again all comes back.'
@@ -1998,6 +2058,8 @@ spec:
             x-kubernetes-validations:
             - message: 'promotionTiers are for mode SingleMaster: in mode MultiMaster every instance writes and none is promoted'
               rule: self.mode == 'SingleMaster' || !has(self.promotionTiers) || size(self.promotionTiers) == 0
+            - message: 'onlyReaders is for mode SingleMaster: in mode MultiMaster every instance writes'
+              rule: self.mode == 'SingleMaster' || !has(self.endpoints) || !self.endpoints.exists(name, has(self.endpoints[name].onlyReaders) && self.endpoints[name].onlyReaders)
             - message: 'storage.archiveSize cannot change while there is a backtrackWindow or a backup: remove that first, and the archive''s volume'
               rule: (!has(self.backup) && (!has(self.backtrackWindow) || self.backtrackWindow == '0')) || (!has(oldSelf.backup) && (!has(oldSelf.backtrackWindow) || oldSelf.backtrackWindow == '0')) || (has(self.storage.archiveSize) == has(oldSelf.storage.archiveSize) && (!has(self.storage.archiveSize) || self.storage.archiveSize == oldSelf.storage.archiveSize))
             - message: 'realism in mode MultiMaster is instanceClass alone: there is no failover, and no replica'
@@ -2255,6 +2317,10 @@ spec:
                       default: ''
                       description: The moment that it is of.
                       type: string
+                    volumeSnapshot:
+                      description: The VolumeSnapshot that has it, too, once the volumes' storage is done with it (backup.volumeSnapshots).
+                      nullable: true
+                      type: string
                   type: object
                 type: array
               storage:
@@ -2322,6 +2388,12 @@ spec:
           rule: '!self.metadata.name.endsWith(''-storage'')'
         - message: 'promotionTiers must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
           rule: '!has(self.spec.promotionTiers) || self.spec.promotionTiers.all(name, name.matches(''-([0-9]|1[0-5])$'') && name.substring(0, name.lastIndexOf(''-'')) == self.metadata.name)'
+        - message: an endpoint's name and that of its cluster must have 55 characters together at most
+          rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, size(name) + size(self.metadata.name) <= 55)'
+        - message: 'an endpoint must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
+          rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].instances) || self.spec.endpoints[name].instances.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
+        - message: 'an endpoint must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
+          rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
         - message: 'storage.size cannot be less than the volumes have: they only grow'
           rule: '!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0'
     served: true

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 
 import boto3
+import pymysql
 from botocore.exceptions import ClientError
 
 # Said here as well, so that nothing asks Amazon.
@@ -98,8 +99,12 @@ def told() -> None:
     print(messages[-1])
 
 
-def ask(sql: str) -> object:
-    answer = DATA.execute_statement(resourceArn=ARN, secretArn="login-of-boss", sql=sql)
+def run(sql: str, arn: str = ARN) -> dict:
+    return DATA.execute_statement(resourceArn=arn, secretArn="login-of-boss", sql=sql)
+
+
+def ask(sql: str, arn: str = ARN) -> object:
+    answer = run(sql, arn)
     (((field),),) = answer["records"]
     return next(iter(field.values()))
 
@@ -127,6 +132,62 @@ def change() -> None:
     assert RDS.list_tags_for_resource(ResourceName=ARN)["TagList"] == [{"Key": "team", "Value": "blue"}]
 
 
+def token() -> None:
+    """Of IAM, through a port that is passed on to an instance."""
+    run("CREATE USER app IDENTIFIED WITH AWSAuthenticationPlugin AS 'RDS'")
+
+    def login(signer: object) -> str | int:
+        password = signer.generate_db_auth_token("shop-cluster", 3306, "app")
+        there = {"host": "127.0.0.1", "port": int(os.environ["MYSQL_PORT"]), "ssl": {"check_hostname": False}}
+        try:
+            with pymysql.connect(user="app", password=password, **there) as connection, connection.cursor() as cursor:
+                cursor.execute("SELECT CURRENT_USER()")
+                return cursor.fetchone()[0]
+        except pymysql.err.OperationalError as refused:
+            return refused.args[0]
+
+    assert login(RDS) == "app@%"
+    assert login(boto3.client("rds", **HERE | {"aws_secret_access_key": "guessed"})) == 1045
+
+
+def endpoint() -> None:
+    RDS.create_db_cluster_endpoint(
+        DBClusterIdentifier="shop", DBClusterEndpointIdentifier="reports", EndpointType="ANY", StaticMembers=["shop-0"]
+    )
+
+    def reports() -> dict:
+        return RDS.describe_db_cluster_endpoints(DBClusterEndpointIdentifier="reports")["DBClusterEndpoints"][0]
+
+    until(lambda: reports()["Status"] == "available")
+    print(reports()["Endpoint"])
+
+
+def snapshot() -> None:
+    """Of a cluster whose history nobody has asked for until now."""
+    count = "SELECT COUNT(*) FROM app.borealis_e2e"
+    rows = ask(count)
+    RDS.create_db_cluster_snapshot(DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="monday")
+    RDS.get_waiter("db_cluster_snapshot_available").wait(DBClusterSnapshotIdentifier="monday", WaiterConfig=SOON)
+    run("INSERT INTO app.borealis_e2e VALUES (-1, 'later')")
+    RDS.restore_db_cluster_from_snapshot(DBClusterIdentifier="copy", SnapshotIdentifier="monday", Engine=ENGINE)
+    assert refused(RDS.delete_db_cluster_snapshot, DBClusterSnapshotIdentifier="monday") == (
+        "InvalidDBClusterSnapshotStateFault"
+    )
+    RDS.create_db_instance(
+        DBInstanceIdentifier="copy-0", DBClusterIdentifier="copy", Engine=ENGINE, DBInstanceClass="db.r6g.large"
+    )
+    RDS.get_waiter("db_instance_available").wait(DBInstanceIdentifier="copy-0", WaiterConfig=SOON)
+    arn = ARN.replace("shop", "copy")
+    RDS.enable_http_endpoint(ResourceArn=arn)
+    assert (ask(count, arn), ask(count)) == (rows, rows + 1)
+    RDS.delete_db_instance(DBInstanceIdentifier="copy-0", SkipFinalSnapshot=True)
+    RDS.get_waiter("db_instance_deleted").wait(DBInstanceIdentifier="copy-0", WaiterConfig=SOON)
+    RDS.delete_db_cluster(DBClusterIdentifier="copy", SkipFinalSnapshot=True)
+    RDS.delete_db_cluster_snapshot(DBClusterSnapshotIdentifier="monday")
+    assert RDS.describe_db_cluster_snapshots(DBClusterIdentifier="shop")["DBClusterSnapshots"] == []
+    print(f"{rows} rows")
+
+
 def strangers() -> None:
     """Whoever has not the key."""
     guessed = boto3.client("rds", **HERE | {"aws_secret_access_key": "guessed"})
@@ -141,12 +202,11 @@ def again() -> None:
         == "88"
     )
     assert SECRETS.get_secret_value(SecretId="login-of-boss")["SecretString"]
+    RDS.delete_db_cluster_endpoint(DBClusterEndpointIdentifier="reports")
+    assert cluster().get("CustomEndpoints", []) == []
 
 
 def delete() -> None:
-    assert refused(RDS.create_db_cluster_snapshot, DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="no") == (
-        "InvalidDBClusterStateFault"
-    )
     for name in INSTANCES:
         RDS.delete_db_instance(DBInstanceIdentifier=name, SkipFinalSnapshot=True)
     RDS.get_waiter("db_instance_deleted").wait(DBInstanceIdentifier=INSTANCES[0], WaiterConfig=SOON)
@@ -155,5 +215,6 @@ def delete() -> None:
     RDS.delete_db_cluster_parameter_group(DBClusterParameterGroupName="mine")
 
 
-STEPS = {step.__name__: step for step in (create, failover, told, change, strangers, again, delete)}
+ALL = (create, failover, told, change, token, endpoint, snapshot, strangers, again, delete)
+STEPS = {step.__name__: step for step in ALL}
 STEPS[sys.argv[1]]()

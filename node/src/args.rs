@@ -270,6 +270,9 @@ pub(crate) struct InstanceArgs {
     /// AWSAuthenticationPlugin. Only from the environment: command lines are visible to others.
     #[arg(long, env = "BOREALIS_IAM_KEYS", default_value = "", hide = true, hide_env_values = true)]
     pub(crate) iam_keys: TokenKeys,
+    /// Directory with another one, while there is one: the files AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    #[arg(long, value_name = "DIR", env = "BOREALIS_IAM_KEYS_DIR", hide = true)]
+    pub(crate) iam_keys_dir: Option<PathBuf>,
     /// Directory with a certificate and its key for clients that want TLS, in PEM: tls.crt and tls.key. Without them this
     /// instance makes one for itself.
     #[arg(long, value_name = "DIR")]

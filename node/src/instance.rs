@@ -112,7 +112,7 @@ fn configure(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
         side_door,
         user,
         password,
-        token_keys: args.iam_keys,
+        token_keys: args.iam_keys.and_of(args.iam_keys_dir),
         tls_dir: args.tls_dir,
         database: args.database,
         cache_bytes: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),

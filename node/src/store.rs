@@ -54,6 +54,10 @@ pub(crate) struct RecoverArgs {
     /// One of several volumes, where more than one cluster of that name has used the store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
+    /// An archive that is a copy of another cluster's, in the place of a store: of its snapshots the named one stays, or the newest,
+    /// and nothing else.
+    #[arg(long, value_name = "DIR", requires = "once", conflicts_with_all = ["store_bucket", "moment", "volume"])]
+    copied: Option<PathBuf>,
     /// An empty directory.
     #[arg(long, value_name = "DIR")]
     into: PathBuf,
@@ -105,7 +109,7 @@ impl StoreArgs {
     }
 }
 
-/// Makes a snapshot of a moment out of what the store has, and prints which moment that is.
+/// Makes a snapshot of a moment out of what the store has, or takes one that is on the volume, and prints which moment that is.
 pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
     let named = args.into.with_added_extension("name");
     if let Some(name) = &args.once {
@@ -113,6 +117,9 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
         if let Some(moment) = moment_of(&args.into).filter(|_| same) {
             println!("{}", moment.0);
             return Ok(());
+        }
+        if let Some(copied) = &args.copied {
+            return leave_one(copied, &args, (&named, name, same));
         }
         let _ = std::fs::remove_dir_all(&args.into);
         let made = std::fs::create_dir_all(&args.into);
@@ -135,6 +142,24 @@ pub(crate) async fn recover(args: RecoverArgs) -> Result<(), RoleError> {
             source,
         })?;
     }
+    println!("{}", moment.0);
+    Ok(())
+}
+
+/// Once it has been done what is on the volume is this cluster's own.
+fn leave_one(
+    copied: &Path,
+    args: &RecoverArgs,
+    (named, name, done): (&Path, &str, bool),
+) -> Result<(), RoleError> {
+    if done {
+        return Ok(());
+    }
+    let left = node_storage::leave_one(copied, args.snapshot.as_deref(), &args.into);
+    let moment = left.map_err(|error| RoleError::Role(Box::new(error)))?;
+    let written = std::fs::write(named, name);
+    written
+        .map_err(|source| RoleError::System { action: "write down which snapshot the volume has", source })?;
     println!("{}", moment.0);
     Ok(())
 }

@@ -4,9 +4,11 @@
 //! It tells the operator nothing but through the resources ([`clusters`]), and keeps nothing but in Kubernetes ([`shelf`]).
 
 mod clusters;
+mod endpoints;
 mod members;
 mod parameters;
 mod shelf;
+mod snapshots;
 mod view;
 
 use std::io;

@@ -56,7 +56,7 @@ impl Wake {
     }
 }
 
-/// Kinds of objects that a cluster owns.
+/// Kinds of objects that a cluster owns, and of those that outlive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
     StatefulSet,
@@ -64,6 +64,8 @@ pub(crate) enum Kind {
     EndpointSlice,
     PodDisruptionBudget,
     Secret,
+    PersistentVolumeClaim,
+    VolumeSnapshot,
 }
 
 impl Kind {
@@ -75,6 +77,8 @@ impl Kind {
             Kind::EndpointSlice => "EndpointSlice",
             Kind::PodDisruptionBudget => "PodDisruptionBudget",
             Kind::Secret => "Secret",
+            Kind::PersistentVolumeClaim => "PersistentVolumeClaim",
+            Kind::VolumeSnapshot => "VolumeSnapshot",
         }
     }
 }

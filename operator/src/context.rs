@@ -11,6 +11,7 @@ use kube::{Api, Client, Resource};
 use parking_lot::Mutex;
 
 use crate::children::{ChildRef, Children, ClusterRef, Pods, Version, Wake};
+use crate::controller::storage_copies::Copies;
 use crate::controller::volumes::Settled;
 use crate::metrics::Metrics;
 use crate::nodes::Nodes;
@@ -69,6 +70,8 @@ pub(crate) struct Known {
     pub(crate) peers: Option<Instant>,
     /// The volumes, if they were as specified.
     pub(crate) volumes: Option<Settled>,
+    /// Its VolumeSnapshots, and when they were looked at.
+    pub(crate) copies: Option<(Copies, Instant)>,
 }
 
 /// The Secret, when it was last looked at.

@@ -8,6 +8,7 @@ mod origin;
 mod peers;
 pub(crate) mod plan;
 pub(crate) mod status;
+pub(crate) mod storage_copies;
 pub(crate) mod volumes;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use tracing::{error, instrument};
 use crate::children::{ClusterRef, GuardedCluster, WATCH_SECONDS};
 use crate::context::Context;
 use plan::beginnings::First;
+use storage_copies::Given;
 
 /// How often a cluster is looked at though nothing seems to have changed.
 const RESYNC: Duration = Duration::from_secs(60);
@@ -37,7 +39,7 @@ const RESYNC: Duration = Duration::from_secs(60);
 const UNSETTLED: Duration = Duration::from_millis(200);
 /// How soon a cluster is looked at again while a failover is under way.
 const FAILOVER_POLL: Duration = Duration::from_secs(1);
-/// How soon volumes that grow are looked at again.
+/// How soon volumes that grow or are copied are looked at again.
 const GROWTH_POLL: Duration = Duration::from_secs(5);
 
 /// Why a pass failed. The name of the variant is the metric's label.
@@ -122,8 +124,13 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
         return Ok(Action::requeue(UNSETTLED));
     }
     origin::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
+    storage_copies::observe_given(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
+    storage_copies::observe(&context, &at, &want, &mut seen).await; // IO
     let first = plan::beginnings::choose(&want, &seen); // pure
-    seen.kept.recovers = plan::beginnings::recovers(&want, &seen);
+    seen.kept.recovers = first.recovers(&want);
+    if let Some(Given::Claimed(snapshot)) = &seen.given {
+        seen.kept.snapshot = snapshot.clone();
+    }
     if let First::From(beginning) = &first {
         seen.kept.beginning = Some(beginning.clone());
     }
@@ -158,14 +165,15 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
         || status.requested_backtrack.is_some()
         || status.updating.is_some()
         || done.told
-        || matches!(first, First::Wait(_))
+        || matches!(first, First::Wait(_) | First::Claim { .. })
         || passing.contains(&status.phase);
+    let copies = plan::snapshots::is_copying(&want, &seen);
     let grows = seen.volumes.is_some() && seen.known.volumes.is_none() && done.growth_refused.is_none();
     context.remember(&at, &seen.owner.uid, done.applied, seen.known, done.refused.is_none());
     if let Some(refused) = done.refused {
         return Err(Error::Apply(refused));
     }
-    Ok(Action::requeue(match (under_way, grows) {
+    Ok(Action::requeue(match (under_way, grows || copies) {
         (true, _) => FAILOVER_POLL,
         (false, true) => GROWTH_POLL,
         (false, false) => RESYNC,

@@ -57,6 +57,9 @@ spec:
     betweenNodes: {{ . }}
   {{- end }}
   service: {{- toYaml .Values.service | nindent 4 }}
+  {{- with .Values.endpoints }}
+  endpoints: {{- toYaml . | nindent 4 }}
+  {{- end }}
   {{- with .Values.instanceTemplate }}
   instanceTemplate: {{- toYaml . | nindent 4 }}
   {{- end }}

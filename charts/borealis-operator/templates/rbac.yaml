@@ -53,7 +53,10 @@ rules:
     verbs: [create]                         # to replace pods in an upgrade
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list, patch]                    # patch: to let volumes grow
+    verbs: [list, create, patch]            # create: one that begins with a VolumeSnapshot. patch: to let volumes grow
+  - apiGroups: [snapshot.storage.k8s.io]
+    resources: [volumesnapshots]
+    verbs: [get, list, create, delete]      # for spec.backup.volumeSnapshots
   {{- if not .Values.watchNamespace }}
   # In which zone pods run; Kubernetes tells it by itself from 1.35 on.
   - apiGroups: [""]

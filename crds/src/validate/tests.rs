@@ -76,7 +76,8 @@ fn a_backup_has_a_bucket_and_is_kept_for_a_week_unless_somebody_says_otherwise()
         365
     );
     for (wrong, says) in [
-        ("{}", "spec.backup: backup must have a store or snapshots"),
+        ("{}", "spec.backup: backup must have a store, snapshots or volumeSnapshots"),
+        ("{volumeSnapshots: {className: Fast}}", "volumeSnapshots.className must be"),
         ("{snapshots: {schedule: daily}}", "such as 0 3 * * *"),
         ("{snapshots: {schedule: 0 3 * * *, keep: 0}}", "keep must be 1 to 100"),
         ("{store: {s3: {bucket: Shop}}}", "s3.bucket must be"),
@@ -93,7 +94,10 @@ fn a_backup_has_a_bucket_and_is_kept_for_a_week_unless_somebody_says_otherwise()
 
 #[test]
 fn a_cluster_that_comes_from_a_store_is_looked_for_where_its_own_goes() {
-    let recovers = |spec: &str| shop(spec).expect("it is allowed").recovers.expect("it is asked for");
+    let recovers = |spec: &str| match shop(spec).expect("it is allowed").recovers {
+        Some(Source::Store(recovery)) => recovery,
+        other => panic!("{other:?}"),
+    };
     let own = "backup: {store: {s3: {bucket: own}}}";
     let from = recovers(&format!("{{{own}, bootstrap: {{store: {{}}}}}}"));
     assert_eq!((from.cluster.as_str(), from.moment), ("shop", None));
@@ -106,6 +110,17 @@ fn a_cluster_that_comes_from_a_store_is_looked_for_where_its_own_goes() {
     for wrong in
         ["{}", "{store: {}, pointInTime: {cluster: a}}", "{store: {volume: 7}}", "{store: {time: now}}"]
     {
+        assert!(shop(&format!("{{bootstrap: {wrong}}}")).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn a_cluster_begins_with_the_volume_snapshot_that_it_names_and_keeps_history_for_its_own() {
+    let cluster = shop("{bootstrap: {volumeSnapshot: shop-monday}, backup: {volumeSnapshots: {}}}")
+        .expect("it is allowed");
+    assert_eq!(cluster.recovers, Some(Source::Volume("shop-monday".to_owned())));
+    assert!(cluster.window().is_some(), "snapshots are made of it");
+    for wrong in ["{volumeSnapshot: Shop}", "{volumeSnapshot: shop, store: {}}"] {
         assert!(shop(&format!("{{bootstrap: {wrong}}}")).is_err(), "{wrong}");
     }
 }
@@ -165,4 +180,29 @@ fn a_change_of_mode_and_a_smaller_volume_are_refused() {
     let mut larger = AuroraClusterSpec { instances: 1, ..old.clone() };
     larger.storage.size = "11G".to_owned();
     assert!(validate_change(&old, &larger).is_ok());
+}
+
+#[test]
+fn endpoints_lead_to_those_that_they_name_or_to_all_others() {
+    let spec = "{endpoints: {some: {instances: [shop-1, shop-15]}, others: {except: [shop-1], onlyReaders: true}, all: {}, none: {instances: []}}}";
+    let all = shop(spec).expect("it is allowed").endpoints;
+    let leads = |name: &str| {
+        let one = all.iter().find(|one| one.name == name).expect("there is one");
+        [(0, true), (1, false), (2, false)].map(|(ordinal, writes)| one.has(ordinal, writes))
+    };
+    assert_eq!(
+        ["some", "others", "all", "none"].map(leads),
+        [[false, true, false], [false, false, true], [true; 3], [false; 3]]
+    );
+    for (wrong, says) in [
+        ("{a: {instances: [shop-16]}}", "must name instances"),
+        ("{a: {except: [other-1]}}", "must name instances"),
+        ("{a: {except: [], instances: []}}", "not both"),
+        ("{A: {}}", "lower-case letters"),
+        ("{a: {readers: true}}", "spec.endpoints.a.readers: unknown field"),
+        (&format!("{{{}: {{}}}}", "a".repeat(52)), "55 characters"),
+    ] {
+        assert!(refused(&format!("{{endpoints: {wrong}}}")).contains(says), "{wrong}");
+    }
+    assert!(refused("{mode: MultiMaster, endpoints: {a: {onlyReaders: true}}}").contains("every instance"));
 }

@@ -3,12 +3,18 @@
 use crate::call::Call;
 use crate::clusters::serving;
 use crate::fault::Fault;
-use crate::platform::{self, Cluster};
+use crate::platform::{self, Cluster, State};
 use crate::store::CustomEndpoint;
 use crate::xml::Xml;
 
 fn shown(call: &Call<'_>, name: &str, endpoint: &CustomEndpoint, cluster: &Cluster) -> Xml {
     let listens = cluster.customs.get(name);
+    let status = match (listens, cluster.state) {
+        (Some(_), _) => "available",
+        (None, State::Available) => "creating",
+        (None, State::Deleting) => "deleting",
+        (None, _) => "inactive",
+    };
     Xml::default()
         .text("DBClusterEndpointIdentifier", name)
         .text("DBClusterIdentifier", &endpoint.cluster)
@@ -16,13 +22,29 @@ fn shown(call: &Call<'_>, name: &str, endpoint: &CustomEndpoint, cluster: &Clust
         .text("DBClusterEndpointResourceIdentifier", format!("cluster-endpoint-{name}"))
         .text("EndpointType", "CUSTOM")
         .text("CustomEndpointType", &endpoint.kind)
-        .text("Status", if listens.is_some() { "available" } else { "inactive" })
+        .text("Status", status)
         .maybe("Endpoint", listens)
         .texts("StaticMembers", "member", endpoint.members.iter().cloned())
         .texts("ExcludedMembers", "member", endpoint.excluded.iter().cloned())
 }
 
+/// Learns what others have done, where they change endpoints as well.
+fn look(call: &mut Call<'_>) {
+    let Some(there) = call.platform.endpoints() else { return };
+    call.store.endpoints.clear();
+    for (cluster, endpoint) in there {
+        let platform::CustomEndpoint { name, only_readers, instances, except } = endpoint;
+        let to_nobody = !except && instances.is_empty();
+        let (excluded, members) = if except { (instances, vec![]) } else { (vec![], instances) };
+        let kind = if only_readers { "READER" } else { "ANY" }.to_owned();
+        // Of two clusters that both have one of this name, the first is heard.
+        let known = CustomEndpoint { cluster, kind, members, excluded, to_nobody };
+        call.store.endpoints.entry(name).or_insert(known);
+    }
+}
+
 pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
+    look(call);
     let clusters = match call.fields.get("DBClusterIdentifier") {
         Some(_) => vec![call.named_cluster()?],
         None => call.platform.clusters(),
@@ -75,16 +97,18 @@ fn change(call: &Call<'_>, cluster: &Cluster, before: CustomEndpoint) -> Result<
             return Err(Fault::value(format!("Invalid endpoint type {other}: it is ANY or READER")));
         }
     };
-    let same = members.is_empty() && excluded.is_empty();
-    let (members, excluded) = if same { (before.members, before.excluded) } else { (members, excluded) };
-    Ok(CustomEndpoint { cluster: cluster.name.clone(), kind, members, excluded })
+    let cluster = cluster.name.clone();
+    match members.is_empty() && excluded.is_empty() {
+        true => Ok(CustomEndpoint { cluster, kind, ..before }),
+        false => Ok(CustomEndpoint { cluster, kind, members, excluded, to_nobody: false }),
+    }
 }
 
-/// Has the cluster's custom endpoints listen.
-pub(crate) fn apply(call: &Call<'_>, cluster: &str) -> Result<(), Fault> {
+/// Has the cluster's custom endpoints listen, of which this one has changed.
+pub(crate) fn apply(call: &Call<'_>, cluster: &str, changed: &str) -> Result<(), Fault> {
     let own = call.store.endpoints.iter().filter(|(_, endpoint)| endpoint.cluster == cluster);
     let wanted = own.map(|(name, endpoint)| {
-        let except = endpoint.members.is_empty();
+        let except = endpoint.members.is_empty() && !endpoint.to_nobody;
         platform::CustomEndpoint {
             name: name.clone(),
             only_readers: endpoint.kind == "READER",
@@ -92,13 +116,13 @@ pub(crate) fn apply(call: &Call<'_>, cluster: &str) -> Result<(), Fault> {
             except,
         }
     });
-    call.platform.set_endpoints(cluster, wanted.collect()).map_err(Fault::cluster_state)
+    call.platform.set_endpoints(cluster, wanted.collect(), changed).map_err(Fault::cluster_state)
 }
 
 fn put(call: &mut Call<'_>, name: &str, endpoint: CustomEndpoint) -> Result<Xml, Fault> {
     let of = endpoint.cluster.clone();
     let before = call.store.endpoints.insert(name.to_owned(), endpoint.clone());
-    if let Err(fault) = apply(call, &of) {
+    if let Err(fault) = apply(call, &of, name) {
         match before {
             Some(before) => call.store.endpoints.insert(name.to_owned(), before),
             None => call.store.endpoints.remove(name),
@@ -113,20 +137,20 @@ pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
     let name = call.fields.new_identifier("DBClusterEndpointIdentifier")?;
     let cluster = call.named_cluster()?;
     call.fields.required("EndpointType")?;
+    look(call);
     if call.store.endpoints.contains_key(&name) {
         let text = format!("DB Cluster Endpoint {name} already exists");
         return Err(Fault::new("DBClusterEndpointAlreadyExistsFault", text));
     }
     serving(&cluster)?;
-    let none =
-        CustomEndpoint { cluster: String::new(), kind: String::new(), members: vec![], excluded: vec![] };
-    let endpoint = change(call, &cluster, none)?;
+    let endpoint = change(call, &cluster, CustomEndpoint::default())?;
     call.tag("cluster-endpoint", &name);
     put(call, &name, endpoint)
 }
 
 /// The endpoint that the request names.
-fn named(call: &Call<'_>) -> Result<(String, CustomEndpoint), Fault> {
+fn named(call: &mut Call<'_>) -> Result<(String, CustomEndpoint), Fault> {
+    look(call);
     let name = call.fields.identifier("DBClusterEndpointIdentifier")?;
     let endpoint = call.store.endpoints.get(&name).cloned();
     let missing =
@@ -147,6 +171,7 @@ pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
     let cluster = call.cluster(&endpoint.cluster)?;
     call.store.endpoints.remove(&name);
     call.store.tags.remove(&format!("cluster-endpoint:{name}"));
-    apply(call, &cluster.name)?;
-    Ok(shown(call, &name, &endpoint, &Cluster { customs: <_>::default(), ..cluster }))
+    apply(call, &cluster.name, &name)?;
+    let gone = Cluster { customs: <_>::default(), state: State::Deleting, ..cluster };
+    Ok(shown(call, &name, &endpoint, &gone))
 }

@@ -49,8 +49,12 @@ pub trait Platform: Send + Sync + 'static {
         tiers: &BTreeMap<String, u8>,
     ) -> Result<Vec<String>, Refused>;
     fn change_password(&self, cluster: &str, password: &str) -> Done;
-    /// All custom endpoints of a cluster.
-    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>) -> Done;
+    /// All custom endpoints of a cluster, after this one has changed or is gone.
+    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, changed: &str) -> Done;
+    /// All that there are, with their clusters, where others change them as well. `None`: only this API knows them.
+    fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
+        None
+    }
     /// Whether a server can have this variable.
     fn check_parameter(&self, name: &str, value: &str) -> Done;
     /// Keeps what the cluster has now.
@@ -58,7 +62,24 @@ pub trait Platform: Send + Sync + 'static {
     fn delete_snapshot(&self, name: &str) -> Done;
     /// The snapshots that are complete.
     fn snapshots(&self) -> Vec<String>;
+    /// All snapshots, where others make and remove them as well. `None`: only this API does.
+    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
+        None
+    }
 }
+
+/// A snapshot that there is, or will be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Snapshot {
+    /// Begins with [`AUTOMATED`] where a schedule has made it.
+    pub name: String,
+    pub cluster: String,
+    pub taken: Timestamp,
+    pub complete: bool,
+}
+
+/// What the names of snapshots begin with that nobody has ordered.
+pub const AUTOMATED: &str = "rds:";
 
 /// The server variables of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -87,7 +87,7 @@ impl Service {
         let platform = self.platform.as_ref();
         let call = Call { fields: &fields, region: "", host: "", store, chronicle, platform, now };
         if call.store.endpoints.values().any(|endpoint| endpoint.cluster == cluster)
-            && let Err(fault) = endpoints::apply(&call, cluster)
+            && let Err(fault) = endpoints::apply(&call, cluster, "")
         {
             tracing::warn!(cluster, %fault, "custom endpoints do not listen");
         }

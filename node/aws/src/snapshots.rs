@@ -1,21 +1,53 @@
 //! Snapshots of clusters, and clusters that begin from one or from what another cluster has now.
 
+use std::collections::BTreeSet;
+
 use crate::call::Call;
 use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, serving};
 use crate::fault::Fault;
-use crate::platform::{Cluster, Origin};
+use crate::platform::{AUTOMATED, Cluster, Origin};
 use crate::store::Snapshot;
 use crate::xml::Xml;
 
-fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot) -> Xml {
-    let complete = call.platform.snapshots().iter().any(|there| there == name);
+/// Names of those that are complete.
+type Complete = BTreeSet<String>;
+
+/// Learns what others have done, where they make and remove snapshots as well.
+fn look(call: &mut Call<'_>) -> Complete {
+    let Some(there) = call.platform.all_snapshots() else {
+        return call.platform.snapshots().into_iter().collect();
+    };
+    let known =
+        |name: &String, of: &Snapshot| there.iter().any(|one| one.name == *name && one.cluster == of.cluster);
+    call.store.snapshots.retain(|name, snapshot| known(name, snapshot));
+    let clusters = call.platform.clusters();
+    let mut complete = Complete::new();
+    for one in there {
+        let cluster = clusters.iter().find(|cluster| cluster.name == one.cluster);
+        let user = cluster.map(|cluster| cluster.user.clone()).unwrap_or_default();
+        let of = call.store.clusters.get(&one.cluster).cloned().unwrap_or_default();
+        let new = Snapshot { cluster: one.cluster.clone(), created: one.taken, of, user };
+        let known = call.store.snapshots.entry(one.name.clone()).or_insert(new);
+        if one.complete && known.cluster == one.cluster {
+            complete.insert(one.name);
+        }
+    }
+    complete
+}
+
+fn kind(name: &str) -> &'static str {
+    if name.starts_with(AUTOMATED) { "automated" } else { "manual" }
+}
+
+fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot, complete: &Complete) -> Xml {
+    let complete = complete.contains(name);
     Xml::default()
         .text("DBClusterSnapshotIdentifier", name)
         .text("DBClusterSnapshotArn", call.arn("cluster-snapshot", name))
         .text("DBClusterIdentifier", &snapshot.cluster)
         .text("Status", if complete { "available" } else { "creating" })
         .text("PercentProgress", if complete { 100 } else { 0 })
-        .text("SnapshotType", "manual")
+        .text("SnapshotType", kind(name))
         .text("Engine", ENGINE)
         .text("EngineMode", "provisioned")
         .text("EngineVersion", snapshot.of.said.get("EngineVersion").unwrap_or(ENGINE_VERSION))
@@ -29,6 +61,7 @@ fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot) -> Xml {
 
 /// Begins a snapshot.
 pub(crate) fn take(call: &mut Call<'_>, cluster: &Cluster, name: &str) -> Result<(), Fault> {
+    look(call);
     if call.store.snapshots.contains_key(name) {
         let text = format!(
             "Cannot create the cluster snapshot because one with the identifier {name} already exists."
@@ -48,10 +81,11 @@ fn no_snapshot(name: &str) -> Fault {
     Fault::new("DBClusterSnapshotNotFoundFault", format!("DBClusterSnapshot {name} not found."))
 }
 
-fn named(call: &Call<'_>, field: &str) -> Result<(String, Snapshot), Fault> {
+fn named(call: &mut Call<'_>, field: &str) -> Result<(String, Snapshot, Complete), Fault> {
+    let complete = look(call);
     let name = call.fields.identifier(field)?;
     let snapshot = call.store.snapshots.get(&name).cloned().ok_or_else(|| no_snapshot(&name))?;
-    Ok((name, snapshot))
+    Ok((name, snapshot, complete))
 }
 
 pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
@@ -59,37 +93,46 @@ pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
     let cluster = call.named_cluster()?;
     take(call, &cluster, &name)?;
     let snapshot = call.store.snapshots[&name].clone();
-    Ok(Xml::default().with("DBClusterSnapshot", &shown(call, &name, &snapshot)))
+    Ok(Xml::default().with("DBClusterSnapshot", &shown(call, &name, &snapshot, &Complete::new())))
 }
 
 pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let mut all: Vec<(String, Snapshot)> = match call.fields.get("DBClusterSnapshotIdentifier") {
-        Some(_) => vec![named(call, "DBClusterSnapshotIdentifier")?],
-        None => call.store.snapshots.clone().into_iter().collect(),
-    };
+    let (mut all, complete): (Vec<(String, Snapshot)>, _) =
+        match call.fields.get("DBClusterSnapshotIdentifier") {
+            Some(_) => {
+                let (name, snapshot, complete) = named(call, "DBClusterSnapshotIdentifier")?;
+                (vec![(name, snapshot)], complete)
+            }
+            None => {
+                let complete = look(call);
+                (call.store.snapshots.clone().into_iter().collect(), complete)
+            }
+        };
     if call.fields.get("DBClusterIdentifier").is_some() {
         let cluster = call.fields.identifier("DBClusterIdentifier")?;
         all.retain(|(_, snapshot)| snapshot.cluster == cluster);
     }
-    if let Some(kind) = call.fields.get("SnapshotType") {
-        all.retain(|_| kind == "manual");
+    if let Some(wanted) = call.fields.get("SnapshotType") {
+        all.retain(|(name, _)| kind(name) == wanted);
     }
     let all = call.filtered(
         all,
         &[
             ("db-cluster-id", |(_, snapshot)| snapshot.cluster.clone()),
             ("db-cluster-snapshot-id", |(name, _)| name.clone()),
-            ("snapshot-type", |_| "manual".to_owned()),
+            ("snapshot-type", |(name, _)| kind(name).to_owned()),
             ("engine", |_| ENGINE.to_owned()),
         ],
     )?;
-    let all = all.iter().map(|(name, snapshot)| (name.clone(), shown(call, name, snapshot))).collect();
+    let shown =
+        |(name, snapshot): &(String, Snapshot)| (name.clone(), shown(call, name, snapshot, &complete));
+    let all = all.iter().map(shown).collect();
     call.page("DBClusterSnapshots", "DBClusterSnapshot", all)
 }
 
 /// Nobody else can restore it.
 pub(crate) fn attributes(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, _) = named(call, "DBClusterSnapshotIdentifier")?;
+    let (name, ..) = named(call, "DBClusterSnapshotIdentifier")?;
     let restore =
         Xml::default().text("AttributeName", "restore").list("AttributeValues", "AttributeValue", []);
     let result = Xml::default().text("DBClusterSnapshotIdentifier", name).list(
@@ -101,19 +144,21 @@ pub(crate) fn attributes(call: &mut Call<'_>) -> Result<Xml, Fault> {
 }
 
 pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot) = named(call, "DBClusterSnapshotIdentifier")?;
-    let shown = shown(call, &name, &snapshot);
-    call.platform
-        .delete_snapshot(&name)
-        .map_err(|why| Fault::new("InvalidDBClusterSnapshotStateFault", why))?;
+    let (name, snapshot, complete) = named(call, "DBClusterSnapshotIdentifier")?;
+    let shown = shown(call, &name, &snapshot, &complete);
+    let refused = |why: String| Fault::new("InvalidDBClusterSnapshotStateFault", why);
+    if kind(&name) == "automated" {
+        return Err(refused("Only manual snapshots may be deleted.".to_owned()));
+    }
+    call.platform.delete_snapshot(&name).map_err(refused)?;
     call.store.snapshots.remove(&name);
     call.store.tags.remove(&format!("cluster-snapshot:{name}"));
     Ok(Xml::default().with("DBClusterSnapshot", &shown))
 }
 
 pub(crate) fn restore(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot) = named(call, "SnapshotIdentifier")?;
-    if !call.platform.snapshots().contains(&name) {
+    let (name, snapshot, complete) = named(call, "SnapshotIdentifier")?;
+    if !complete.contains(&name) {
         let text = format!("DBClusterSnapshot {name} is not in the available state.");
         return Err(Fault::new("InvalidDBClusterSnapshotStateFault", text));
     }

@@ -130,7 +130,7 @@ pub(crate) struct SubnetGroup {
     pub(crate) subnets: Vec<String>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CustomEndpoint {
     pub(crate) cluster: String,
     /// `ANY` or `READER`.
@@ -138,6 +138,9 @@ pub(crate) struct CustomEndpoint {
     pub(crate) members: Vec<String>,
     /// It leads to all but those.
     pub(crate) excluded: Vec<String>,
+    /// All its members are gone: it does not lead to all for that.
+    #[serde(default)]
+    pub(crate) to_nobody: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::http::Served;
 use crate::platform::{
-    Cluster, CustomEndpoint, Done, Instance, NewCluster, Parameters, Platform, Refused, State,
+    Cluster, CustomEndpoint, Done, Instance, NewCluster, Parameters, Platform, Refused, Snapshot, State,
 };
 use crate::store::FileShelf;
 use crate::{Keys, Service};
@@ -40,12 +40,16 @@ pub(crate) fn cluster(name: &str, instances: &[&str]) -> Cluster {
     }
 }
 
+type Others = (Vec<Snapshot>, Vec<(String, CustomEndpoint)>);
+
 /// Does at once what it is told.
 #[derive(Default)]
 struct Paper {
     clusters: Mutex<Vec<Cluster>>,
     parameters: Mutex<BTreeMap<String, String>>,
     snapshots: Mutex<Vec<String>>,
+    /// What others have made, where they may.
+    others: Mutex<Option<Others>>,
 }
 
 impl Paper {
@@ -120,7 +124,7 @@ impl Platform for Paper {
     fn change_password(&self, _: &str, _: &str) -> Done {
         Ok(())
     }
-    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>) -> Done {
+    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, _: &str) -> Done {
         let listening = endpoints.into_iter().map(|one| (one.name, "127.1.0.200".to_owned())).collect();
         self.with(cluster, |one| one.customs = listening)
     }
@@ -141,6 +145,12 @@ impl Platform for Paper {
     }
     fn snapshots(&self) -> Vec<String> {
         self.snapshots.lock().expect("nobody panics").clone()
+    }
+    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
+        self.others.lock().expect("nobody panics").as_ref().map(|(snapshots, _)| snapshots.clone())
+    }
+    fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
+        self.others.lock().expect("nobody panics").as_ref().map(|(_, endpoints)| endpoints.clone())
     }
 }
 
@@ -348,6 +358,52 @@ fn a_cluster_with_a_window_goes_back() {
     let restore = "RestoreDBClusterToPointInTime&DBClusterIdentifier=third&RestoreToTime=2026-12-24T10:00:00Z&SourceDBClusterIdentifier=";
     assert_eq!(client.fault(&format!("{restore}shop")).1, "InvalidParameterCombination");
     client.ask(&format!("{restore}other"));
+}
+
+#[test]
+fn what_others_make_and_remove_is_known() {
+    let client = Client::with_cluster();
+    let others = |names: &[(&str, bool)], endpoints: &[&str]| {
+        let snapshot = |(name, complete): &(&str, bool)| Snapshot {
+            name: (*name).to_owned(),
+            cluster: "shop".to_owned(),
+            taken: Timestamp::UNIX_EPOCH,
+            complete: *complete,
+        };
+        let endpoint = |name: &&str| {
+            let (name, instances) = ((*name).to_owned(), vec!["b".to_owned()]);
+            ("shop".to_owned(), CustomEndpoint { name, only_readers: false, instances, except: true })
+        };
+        let all = (names.iter().map(snapshot).collect(), endpoints.iter().map(endpoint).collect());
+        *client.paper.others.lock().expect("nobody panics") = Some(all);
+    };
+    others(&[("monday", true), ("rds:shop-2026-12-24-03-00", true), ("new", false)], &["reports"]);
+    let listed = client.ask("DescribeDBClusterSnapshots&SnapshotType=automated");
+    assert_eq!(listed.matches("<DBClusterSnapshotIdentifier>").count(), 1, "{listed}");
+    let listed = client.ask("DescribeDBClusterSnapshots&DBClusterIdentifier=shop");
+    for (part, count) in [
+        ("<MasterUsername>boss</MasterUsername>", 3),
+        ("<Status>available</Status>", 2),
+        ("<Status>creating</Status>", 1),
+        ("<SnapshotCreateTime>1970-01-01T00:00:00Z</SnapshotCreateTime>", 3),
+    ] {
+        assert_eq!(listed.matches(part).count(), count, "{part}: {listed}");
+    }
+    let restore =
+        "RestoreDBClusterFromSnapshot&Engine=aurora-mysql&DBClusterIdentifier=old&SnapshotIdentifier=";
+    assert_eq!(client.fault(&format!("{restore}new")).1, "InvalidDBClusterSnapshotStateFault");
+    client.ask(&format!(
+        "{restore}arn:aws:rds:eu-west-1:000000000000:cluster-snapshot:rds:shop-2026-12-24-03-00"
+    ));
+    let delete = "DeleteDBClusterSnapshot&DBClusterSnapshotIdentifier=";
+    let automated = client.fault(&format!("{delete}rds:shop-2026-12-24-03-00"));
+    assert_eq!(automated.1, "InvalidDBClusterSnapshotStateFault");
+    let endpoint = client.ask("DescribeDBClusterEndpoints&DBClusterEndpointIdentifier=reports");
+    assert!(endpoint.contains("<ExcludedMembers><member>b</member></ExcludedMembers>"), "{endpoint}");
+    others(&[], &[]);
+    assert_eq!(client.fault(&format!("{delete}monday")).1, "DBClusterSnapshotNotFoundFault");
+    let gone = "DeleteDBClusterEndpoint&DBClusterEndpointIdentifier=reports";
+    assert_eq!(client.fault(gone).1, "DBClusterEndpointNotFoundFault");
 }
 
 #[test]

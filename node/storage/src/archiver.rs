@@ -7,6 +7,7 @@
 //!    └────────────────────────────────────────────────────────────────────────┘
 //! ```
 
+mod copied;
 mod seeding;
 mod serving;
 mod snapshots;
@@ -32,6 +33,7 @@ use crate::rebuild::moment_of;
 use crate::records::RecordCopy;
 use crate::seed::now;
 use crate::transfer::{TransferError, greet};
+pub use copied::{CopiedError, leave_one};
 pub use snapshots::Snapshot;
 
 const MARK_EVERY: Duration = Duration::from_secs(1);

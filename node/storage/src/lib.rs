@@ -43,8 +43,8 @@ mod topology;
 mod transfer;
 
 pub use archiver::{
-    Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, Copying, Snapshot, Wanted, recovered,
-    run as run_archive,
+    Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, CopiedError, Copying, Snapshot, Wanted, leave_one,
+    recovered, run as run_archive,
 };
 pub use beginning::{Beginning, BeginningError};
 pub use config::StorageConfig;

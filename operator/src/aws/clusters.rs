@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crds::bootstrap::{BootstrapSpec, PointInTime};
+use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
 use crds::cluster::{AuroraCluster, AuroraClusterSpec, Mode};
 use crds::moments::shown;
 use crds::names::{ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED, LABEL_INSTANCE};
@@ -13,9 +13,10 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
+use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Resource, ResourceExt};
 use node_aws::platform::{
-    Cluster, CustomEndpoint, Done, NewCluster, Origin, Parameters, Platform, Refused, State,
+    Cluster, CustomEndpoint, Done, NewCluster, Origin, Parameters, Platform, Refused, Snapshot, State,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -23,8 +24,9 @@ use tokio::runtime::Handle;
 use tracing::warn;
 
 use super::members::{ANNOTATION_INSTANCES, Members};
-use super::parameters;
+use super::snapshots::{history, may_go};
 use super::view::{self, Memory};
+use super::{endpoints, parameters};
 use crate::children::{GuardedCluster, PodSeen, pod_row, pod_selector, selector_of};
 use crate::controller::build::{self, Credentials, Owner, read, secret_of};
 use crate::controller::in_one;
@@ -34,6 +36,8 @@ use crate::node_client::StatusStream;
 const TRIES: u32 = 30;
 /// How long a server may take to say what it thinks of its parameters.
 const HEARING: Duration = Duration::from_secs(4);
+/// How long the operator may take to do what others wait for.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The clusters of a namespace.
 pub(super) struct Clusters {
@@ -62,7 +66,7 @@ fn said(error: kube::Error) -> String {
     }
 }
 
-fn annotate(name: &str, value: impl Into<Value>) -> Value {
+pub(super) fn annotate(name: &str, value: impl Into<Value>) -> Value {
     json!({ "metadata": { "annotations": { name: value.into() } } })
 }
 
@@ -129,8 +133,14 @@ impl Clusters {
         users
     }
 
-    fn resource(&self, cluster: &str) -> Result<AuroraCluster, String> {
+    pub(super) fn resource(&self, cluster: &str) -> Result<AuroraCluster, String> {
         self.wait(self.api::<AuroraCluster>().get(cluster))
+    }
+
+    /// All that this program can read.
+    pub(super) fn resources(&self) -> Result<Vec<AuroraCluster>, String> {
+        let all = self.wait(self.api::<GuardedCluster>().list(&ListParams::default()))?;
+        Ok(all.items.into_iter().filter_map(|one| one.0.ok()).collect())
     }
 
     fn members(&self, cluster: &str) -> Result<Members, String> {
@@ -138,7 +148,7 @@ impl Clusters {
     }
 
     /// Changes a resource as it is now; again, where somebody else was quicker. Gives back how it was.
-    fn change(
+    pub(super) fn change(
         &self,
         cluster: &str,
         patch: impl Fn(&AuroraCluster) -> Result<Value, String>,
@@ -156,6 +166,22 @@ impl Clusters {
             }
         }
         Err(format!("{cluster} changes all the time: try again"))
+    }
+
+    /// Waits until the operator has done something.
+    pub(super) fn until(&self, cluster: &str, done: impl Fn(&AuroraCluster) -> bool) -> Done {
+        if done(&self.resource(cluster)?) {
+            return Ok(());
+        }
+        let done = |now: Option<&AuroraCluster>| now.is_none_or(&done);
+        let done = await_condition(self.api(), cluster, done);
+        match self.runtime.block_on(async { tokio::time::timeout(PATIENCE, done).await }) {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(error)) => Err(format!("the Kubernetes API does not answer: {error}")),
+            Err(_) => {
+                Err("the operator has yet to do what it was asked for before: try again later".to_owned())
+            }
+        }
     }
 
     /// Creates the resource, without instances, and then the Secret: meanwhile the operator keeps its hands off, or it would make
@@ -198,24 +224,25 @@ impl Clusters {
 
     /// The specification of a cluster that begins with another one's rows, and who may log in there.
     fn copy(&self, origin: &Origin) -> Result<(AuroraClusterSpec, Login), String> {
-        let (source, time) = match origin {
-            Origin::Cluster(source) => (source, None),
-            Origin::Moment(source, time) => {
-                (source, Some(shown(u64::try_from(time.as_millisecond()).unwrap_or_default())))
+        let (resource, begins) = match origin {
+            Origin::Cluster(cluster) => {
+                let resource = self.change(cluster, |now| Ok(history(now)))?;
+                (resource, from_moment(cluster, None))
             }
-            Origin::Snapshot(_) => return Err(NO_SNAPSHOTS.to_owned()),
+            Origin::Moment(cluster, time) => {
+                let time = shown(u64::try_from(time.as_millisecond()).unwrap_or_default());
+                (self.resource(cluster)?, from_moment(cluster, Some(time)))
+            }
+            Origin::Snapshot(identifier) => {
+                let (resource, name) = self.find_snapshot(identifier)?;
+                let snapshot = FromSnapshot { cluster: resource.name_any(), name, time: None };
+                (resource, BootstrapSpec { snapshot: Some(snapshot), ..BootstrapSpec::default() })
+            }
         };
-        let resource = self.resource(source)?;
-        if !resource.spec.goes_back() {
-            return Err(format!(
-                "on Kubernetes a copy is made from the history, and {source} has no BacktrackWindow"
-            ));
-        }
         let secret = self.wait(self.api::<Secret>().get(&secret_of(&resource)))?;
         let login = read(&secret, "username").zip(read(&secret, "password"));
         let (user, password) = login.ok_or("the Secret of the source has no username and password")?;
-        let point_in_time = Some(PointInTime { cluster: source.clone(), time });
-        let bootstrap = Some(BootstrapSpec { point_in_time, ..BootstrapSpec::default() });
+        let bootstrap = Some(begins);
         let spec = AuroraClusterSpec { bootstrap, storage: resource.spec.storage, ..self.template.clone() };
         Ok((AuroraClusterSpec { database: resource.spec.database, ..spec }, Login { user, password }))
     }
@@ -244,7 +271,12 @@ impl Clusters {
     }
 }
 
-fn members(resource: &AuroraCluster) -> Result<Members, String> {
+fn from_moment(cluster: &str, time: Option<String>) -> BootstrapSpec {
+    let point_in_time = Some(PointInTime { cluster: cluster.to_owned(), time });
+    BootstrapSpec { point_in_time, ..BootstrapSpec::default() }
+}
+
+pub(super) fn members(resource: &AuroraCluster) -> Result<Members, String> {
     Members::of(resource).ok_or_else(|| "the name of the resource cannot be that of a cluster".to_owned())
 }
 
@@ -253,8 +285,6 @@ struct Login {
     user: String,
     password: String,
 }
-
-const NO_SNAPSHOTS: &str = "this API makes no snapshots on Kubernetes: `kubectl aurora snapshot` does, and with a BacktrackWindow RestoreDBClusterToPointInTime makes a copy";
 
 impl Platform for Clusters {
     fn clusters(&self) -> Vec<Cluster> {
@@ -291,6 +321,7 @@ impl Platform for Clusters {
     }
 
     fn delete(&self, cluster: &str) -> Done {
+        may_go(&self.resources()?, cluster)?;
         let looked = self.clusters().into_iter().find(|one| one.name == cluster);
         let own = ListParams::default().labels(&selector_of(cluster));
         self.wait(async {
@@ -425,11 +456,16 @@ impl Platform for Clusters {
         self.wait(secrets.patch(&name, &PatchParams::default(), &patch)).map(drop)
     }
 
-    fn set_endpoints(&self, _: &str, endpoints: Vec<CustomEndpoint>) -> Done {
-        match endpoints.is_empty() {
-            true => Ok(()),
-            false => Err("on Kubernetes there are no custom endpoints: a Service of your own leads where its selector says".to_owned()),
-        }
+    fn set_endpoints(&self, cluster: &str, all: Vec<CustomEndpoint>, changed: &str) -> Done {
+        let wanted = all.iter().find(|one| one.name == changed);
+        self.change(cluster, |now| Ok(endpoints::patch(changed, wanted, &members(now)?))).map(drop)
+    }
+
+    fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
+        let all = self.resources().ok()?;
+        let own =
+            all.iter().filter_map(|one| Some((one.name_any(), endpoints::all(one, &members(one).ok()?))));
+        Some(own.flat_map(|(cluster, all)| all.into_iter().map(move |one| (cluster.clone(), one))).collect())
     }
 
     /// Whether there is such a variable, a running server says ([`Platform::go_by`]).
@@ -441,16 +477,21 @@ impl Platform for Clusters {
             .map_err(|_| format!("Could not find parameter with name: {name}"))
     }
 
-    fn take_snapshot(&self, _: &str, _: &str) -> Done {
-        Err(NO_SNAPSHOTS.to_owned())
+    fn take_snapshot(&self, cluster: &str, name: &str) -> Done {
+        self.order_snapshot(cluster, name)
     }
 
-    fn delete_snapshot(&self, _: &str) -> Done {
-        Err(NO_SNAPSHOTS.to_owned())
+    fn delete_snapshot(&self, name: &str) -> Done {
+        self.forget_snapshot(name)
     }
 
     fn snapshots(&self) -> Vec<String> {
-        vec![]
+        let all = self.all_snapshots().unwrap_or_default().into_iter();
+        all.filter(|one| one.complete).map(|one| one.name).collect()
+    }
+
+    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
+        Some(self.snapshots_of_all().ok()?.into_iter().map(|(_, one)| one).collect())
     }
 }
 

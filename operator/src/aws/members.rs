@@ -10,6 +10,8 @@ use crds::rules::INSTANCES_MAX;
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
 
+use super::endpoints;
+
 /// Annotation: the names of the instances. Empty: there are none, and the cluster is hibernated.
 pub(super) const ANNOTATION_INSTANCES: &str = "borealis.dev/aws-instances";
 /// Where nobody says otherwise.
@@ -82,6 +84,11 @@ impl Members {
         self.all.iter().zip(0..).map(|(member, ordinal)| (self.cluster.instance(ordinal), member))
     }
 
+    /// The instance in a pod.
+    pub(super) fn name(&self, pod: &str) -> Option<&str> {
+        self.pods().find(|(own, _)| own == pod).map(|(_, member)| member.name.as_str())
+    }
+
     /// The pod of an instance.
     pub(super) fn pod(&self, name: &str) -> Result<String, String> {
         let found = self.pods().find(|(_, member)| member.name == name);
@@ -112,9 +119,13 @@ impl Members {
     pub(super) fn patch(&self, now: &AuroraCluster) -> Value {
         let names: Vec<&str> = self.all.iter().map(|member| member.name.as_str()).collect();
         let mut spec = json!({ "instances": names.len().max(1) });
-        let had_none = Members::of(now).is_some_and(|before| before.all.is_empty());
-        if names.is_empty() || had_none {
+        let before = Members::of(now);
+        if names.is_empty() || before.as_ref().is_some_and(|before| before.all.is_empty()) {
             spec["hibernated"] = names.is_empty().into();
+        }
+        let moved = before.map(|before| endpoints::moved(now, &before, self)).unwrap_or_default();
+        if !moved.is_empty() {
+            spec["endpoints"] = moved.into();
         }
         if now.spec.mode == Mode::SingleMaster {
             let before = now.spec.promotion_tiers.keys().map(|pod| (pod.clone(), Value::Null));

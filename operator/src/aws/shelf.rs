@@ -18,17 +18,18 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use super::AwsError;
+use crate::controller::build::pod::{API_KEY, API_KEY_SECRET};
 use crate::controller::observe::random_word;
 
 /// Of the ConfigMap, and of the Secret with the key.
-pub(super) const NAME: &str = "borealis-aws";
+pub(super) const NAME: &str = API_KEY_SECRET;
 /// Of the Secret with everybody's names and passwords.
 const NAME_OF_SECRETS: &str = "borealis-aws-secrets";
 /// Events that are kept: a ConfigMap has a megabyte.
 const EVENTS_MAX: usize = 1_000;
-/// Variables that AWS's clients read, so that a pod can take all of the Secret.
-const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
-const KEY: &str = "AWS_SECRET_ACCESS_KEY";
+/// Like all of the Secret, variables that AWS's clients read: a pod can take it as it is.
+const KEY_ID: &str = API_KEY[0];
+const KEY: &str = API_KEY[1];
 
 pub(super) struct Objects {
     client: Client,

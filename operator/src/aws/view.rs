@@ -21,6 +21,8 @@ pub(super) struct Memory {
     /// Pods of instances that have served: what is not ready of them starts again, not for the first time.
     served: BTreeSet<String>,
     backtracks: BTreeMap<String, Way>,
+    /// Names of endpoints whose Services have been made.
+    endpoints: BTreeSet<String>,
     /// The administrators' names, by the resources' uids.
     pub(super) users: BTreeMap<String, String>,
 }
@@ -74,6 +76,9 @@ fn cluster(
         Some(way) => memory.backtracks.insert(name.clone(), way),
         None => memory.backtracks.remove(&name),
     };
+    let customs = customs(resource, &status, &own, &mut memory.endpoints);
+    let customs = customs.into_iter().map(|(name, service)| (name, ClusterName::host(&service, namespace)));
+    let customs = customs.collect();
     let zones = zones(&status);
     let instance = |(pod, member): (String, &Member)| {
         let seen = pods.get(&pod);
@@ -109,12 +114,33 @@ fn cluster(
         port: MYSQL_PORT,
         endpoint: endpoint(own.cluster_endpoint()),
         reader: endpoint(own.reader_endpoint()),
-        customs: BTreeMap::new(),
+        customs,
         instances: members.pods().map(instance).collect(),
         restorable: time(&status.earliest_restorable_time).zip(time(&status.latest_restorable_time)),
         backtrack_failed: way == Some(Way::Refused),
         name,
     }
+}
+
+/// The endpoints that lead to some instances, with their Services, once the operator has made these.
+fn customs(
+    resource: &AuroraCluster,
+    status: &AuroraClusterStatus,
+    own: &ClusterName,
+    known: &mut BTreeSet<String>,
+) -> Vec<(String, String)> {
+    let mut all: Vec<_> =
+        resource.spec.endpoints.keys().map(|name| (name.clone(), own.custom_endpoint(name))).collect();
+    if Some(status.observed_generation) == resource.metadata.generation {
+        known.extend(all.iter().map(|(_, service)| service.clone()));
+    }
+    // One that is made again begins anew.
+    let gone = |service: &String| {
+        service.starts_with(&own.custom_endpoint("")) && all.iter().all(|(_, one)| one != service)
+    };
+    known.retain(|service| !gone(service));
+    all.retain(|(_, service)| known.contains(service));
+    all
 }
 
 fn fingerprint(uid: &str) -> u64 {

@@ -27,6 +27,7 @@ use super::plan::backtrack::refuse;
 use super::plan::rollout::Rollout;
 use super::plan::{Plan, Step};
 use super::status::Note;
+use super::storage_copies;
 use crate::children::{ChildRef, ClusterRef, Kind, Version};
 use crate::context::{Applied, Context, FIELD_MANAGER};
 use crate::node_client::{self, NodeError, Trust};
@@ -65,6 +66,16 @@ pub(crate) struct Done {
     pub(crate) snapshot_refused: Option<String>,
 }
 
+impl Done {
+    /// What came of something that was asked for a snapshot's sake. False: it is under way.
+    fn hear(&mut self, done: Result<bool, OrderError>) {
+        match done {
+            Ok(done) => self.told |= !done,
+            Err(error) => self.snapshot_refused = Some(error.to_string()),
+        }
+    }
+}
+
 /// Carries the plan out.
 ///
 /// # Errors
@@ -81,11 +92,7 @@ pub(crate) async fn apply(
         requested_failover: plan.requested_failover,
         requested_backtrack: plan.requested_backtrack,
         rollout: plan.rollout,
-        notes: Vec::new(),
-        told: false,
-        refused: None,
-        growth_refused: None,
-        snapshot_refused: None,
+        ..Done::default()
     };
     let mut version = seen.version.clone();
     for step in plan.steps {
@@ -123,11 +130,15 @@ pub(crate) async fn apply(
                 }
             }
             Step::Prepare { archive, moment } => prepare(archive, moment, seen, &mut done).await,
-            Step::Snapshot { archive, name, remove } => {
-                match snapshot(context, at, archive, &SnapshotRequest { name, remove }, seen).await {
-                    Ok(made) => done.told |= !made,
-                    Err(error) => done.snapshot_refused = Some(error.to_string()),
-                }
+            Step::Snapshot { archive, name } => {
+                let request = SnapshotRequest { name, remove: false };
+                done.hear(snapshot(context, at, archive, &request, seen).await);
+            }
+            Step::Forget { archive, name, copy } => {
+                done.hear(forget(context, at, (archive, name), copy, seen).await);
+            }
+            Step::Copy(object) => {
+                done.hear(create(context, at, &object).await.map(|()| true).map_err(OrderError::Copy))
             }
             Step::Configure { instance, settings } => {
                 done.told = true;
@@ -193,6 +204,8 @@ fn api(context: &Context, at: &ClusterRef, kind: Kind) -> Api<DynamicObject> {
         Kind::EndpointSlice => ApiResource::erase::<EndpointSlice>(&()),
         Kind::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
         Kind::Secret => ApiResource::erase::<Secret>(&()),
+        Kind::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
+        Kind::VolumeSnapshot => storage_copies::resource(),
     };
     Api::namespaced_with(context.client.clone(), &at.namespace, &resource)
 }
@@ -330,6 +343,8 @@ enum OrderError {
     Node(node_client::NodeError),
     #[error("{name}: {why}")]
     Snapshot { name: String, why: String },
+    #[error("{}", super::chain(.0))]
+    Copy(ApplyError),
 }
 
 async fn resign(
@@ -364,6 +379,22 @@ async fn prepare(archive: IpAddr, moment: u64, seen: &Observed, done: &mut Done)
         // It is asked again.
         Err(error) => warn!(%archive, %error, "failed to ask the archive for a moment"),
     }
+}
+
+/// Has the archive keep a snapshot no longer.
+async fn forget(
+    context: &Context,
+    at: &ClusterRef,
+    (archive, name): (IpAddr, String),
+    copy: Option<String>,
+    seen: &Observed,
+) -> Result<bool, OrderError> {
+    if let Some(copy) = copy {
+        // First: by the snapshot that is left the next pass knows that it has to go.
+        let child = ChildRef { kind: Kind::VolumeSnapshot, name: copy };
+        delete(context, at, &child).await.map_err(OrderError::Copy)?;
+    }
+    snapshot(context, at, archive, &SnapshotRequest { name, remove: true }, seen).await
 }
 
 /// False: it is in the making.

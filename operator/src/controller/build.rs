@@ -6,6 +6,7 @@
 pub(crate) mod archive;
 pub(crate) mod beginning;
 pub(crate) mod budget;
+pub(crate) mod copies;
 pub(crate) mod frames;
 pub(crate) mod peers;
 pub(crate) mod pod;
@@ -71,8 +72,10 @@ pub(crate) struct Kept {
     pub(crate) backtracks: Option<BacktrackStage>,
     /// What the disks of storage nodes begin from, until they have.
     pub(crate) beginning: Option<Beginning>,
-    /// They begin from what a store has: the archive gets it.
+    /// They begin from what a store has, or another volume: the archive gets it.
     pub(crate) recovers: bool,
+    /// Which snapshot that is, on a volume that has it with others.
+    pub(crate) snapshot: Option<String>,
     /// No instance is left that needs the storage nodes.
     pub(crate) no_instance: bool,
 }
@@ -129,6 +132,8 @@ pub(crate) fn objects(
         objects.push(service::endpoint(want, owner, want.name.cluster_endpoint()));
         objects.push(service::endpoint(want, owner, want.name.reader_endpoint()));
     }
+    let customs = want.endpoints.iter().map(|custom| want.name.custom_endpoint(&custom.name));
+    objects.extend(customs.map(|name| service::endpoint(want, owner, name)));
     objects.extend(archive::objects(want, owner, settings, kept));
     objects.extend((0..want.instances).map(|ordinal| service::instance(want, owner, ordinal)));
     objects

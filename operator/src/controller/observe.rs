@@ -25,6 +25,7 @@ use super::build::frames::ANNOTATION_FRAMES;
 use super::build::peers::PeerCertificates;
 use super::build::workload::set_name;
 use super::build::{Credentials, Frames, Kept, Owner};
+use super::storage_copies::{Copies, Given};
 use super::volumes::{self, Volumes};
 use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, owner_uid};
 use crate::context::{Applied, Context, Known, SecretKnown};
@@ -77,6 +78,10 @@ pub(crate) struct Observed {
     pub(crate) failover_to: Option<String>,
     /// The cluster from a moment of which this one begins, until it has.
     pub(crate) origin: Option<Origin>,
+    /// The VolumeSnapshot with which this one begins, until it has.
+    pub(crate) given: Option<Given>,
+    /// Its own VolumeSnapshots, if there are to be any.
+    pub(crate) copies: Option<Copies>,
     /// The annotation that asks for a way back.
     pub(crate) backtrack_to: Option<String>,
     /// The annotation that names a snapshot which is to be made.
@@ -297,6 +302,7 @@ pub(crate) async fn observe(
         backtracks: None,
         beginning: None,
         recovers: false,
+        snapshot: None,
     };
     let asked_before = memory.passes > 0;
     let asked = |pod: &PodSeen| pod.address.is_none() || context.nodes.get(&pod.uid).asked;
@@ -309,6 +315,8 @@ pub(crate) async fn observe(
         status: cluster.status.clone().unwrap_or_default(),
         failover_to: cluster.annotations().get(ANNOTATION_FAILOVER_TO).cloned(),
         origin: None,
+        given: None,
+        copies: None,
         backtrack_to: cluster.annotations().get(ANNOTATION_BACKTRACK_TO).cloned(),
         snapshot: cluster.annotations().get(ANNOTATION_SNAPSHOT).cloned(),
         delete_snapshot: cluster.annotations().get(ANNOTATION_DELETE_SNAPSHOT).cloned(),
@@ -331,7 +339,12 @@ pub(crate) async fn observe(
         secret_changed: known_secret.changed.is_some_and(|changed| changed.elapsed() < REFRESHING),
         volumes,
         protection: if want.deletion_protection { Some(context.policies.protection().await) } else { None },
-        known: Known { secret: Some(known_secret), peers: memory.known.peers, volumes: settled },
+        known: Known {
+            secret: Some(known_secret),
+            peers: memory.known.peers,
+            volumes: settled,
+            copies: memory.known.copies,
+        },
         settled: !former && (asked_before || pods.values().filter(|pod| pod.alive).all(asked)),
     })
 }

@@ -56,8 +56,12 @@ pub(crate) enum Step {
     Take(&'static str),
     /// Has the archive make a moment.
     Prepare { archive: IpAddr, moment: u64 },
-    /// Has the archive keep a snapshot by name, or no longer.
-    Snapshot { archive: IpAddr, name: String, remove: bool },
+    /// Has the archive keep a snapshot by name.
+    Snapshot { archive: IpAddr, name: String },
+    /// Has it keep one no longer, once its VolumeSnapshot is gone, if it has one.
+    Forget { archive: IpAddr, name: String, copy: Option<String> },
+    /// Has the volumes' storage keep what is on the archive's.
+    Copy(Object),
     /// Asks the writer of that epoch to hand over, once the replicas know to whom.
     Resign { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
     /// Tells an instance what to go by from now on.
@@ -153,7 +157,7 @@ fn orphans(seen: &Observed, objects: &[Object], want: &ValidatedCluster) -> Vec<
     // Addresses of pods that are gone for long may soon be somebody else's.
     let slices = if seen.sleeps(want) { vec![] } else { endpoints::slices(want) };
     let wanted = |child: &ChildRef| match child.kind {
-        Kind::Secret => true,
+        Kind::Secret | Kind::PersistentVolumeClaim | Kind::VolumeSnapshot => true,
         Kind::EndpointSlice => slices.contains(&child.name),
         Kind::StatefulSet | Kind::Service | Kind::PodDisruptionBudget => {
             objects.iter().any(|object| object.child == *child)

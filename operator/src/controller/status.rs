@@ -116,7 +116,7 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
         earliest_restorable_time,
         latest_restorable_time,
         backup: backup::summary(want, seen),
-        snapshots: snapshots::all(seen),
+        snapshots: snapshots::all(want, seen),
         snapshot_made: made(seen).map(str::to_owned),
         bootstrap_time: bootstrap::time(want, seen),
         credentials_secret: want.secret_name.clone(),

@@ -2,7 +2,9 @@
 //! with a user's name, signed with an access key. Where that key is known here the whole token is checked; whether IAM allows
 //! the user anything is not, as there is no IAM.
 
+use std::fs;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use jiff::civil::DateTime;
@@ -16,7 +18,14 @@ const AHEAD: u64 = 300;
 
 /// Access keys: names and secrets. Without any, nobody logs in by a token.
 #[derive(Clone, Default)]
-pub struct TokenKeys(Vec<(String, String)>);
+pub struct TokenKeys {
+    given: Vec<(String, String)>,
+    /// Where another one is, while it is: each token is compared with what is there now.
+    dir: Option<PathBuf>,
+}
+
+/// The files there, named like the variables that AWS's clients read.
+const FILES: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
 impl FromStr for TokenKeys {
     type Err = &'static str;
@@ -24,17 +33,31 @@ impl FromStr for TokenKeys {
         let keys = text.split(',').filter(|key| !key.is_empty());
         let pair = |key: &str| key.split_once(':').map(|(id, secret)| (id.to_owned(), secret.to_owned()));
         let pairs: Option<Vec<_>> = keys.map(pair).collect();
-        pairs.map(TokenKeys).ok_or("must be ID:SECRET,…")
+        pairs.map(|given| TokenKeys { given, dir: None }).ok_or("must be ID:SECRET,…")
     }
 }
 
 impl std::fmt::Debug for TokenKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|(id, _)| id)).finish()
+        f.debug_list().entries(self.given.iter().map(|(id, _)| id)).entries(&self.dir).finish()
     }
 }
 
 impl TokenKeys {
+    /// With the one in a directory, whenever there is one.
+    pub fn and_of(self, dir: Option<PathBuf>) -> TokenKeys {
+        TokenKeys { dir, ..self }
+    }
+
+    fn all(&self) -> impl Iterator<Item = (String, String)> {
+        let read = |dir: &PathBuf| {
+            let [id, secret] = FILES.map(|file| fs::read_to_string(dir.join(file)).ok());
+            let (id, secret) = (id?.trim().to_owned(), secret?.trim().to_owned());
+            (!secret.is_empty()).then_some((id, secret))
+        };
+        self.given.iter().cloned().chain(self.dir.as_ref().and_then(read))
+    }
+
     /// Whether a token lets a user in, who has reached this server at that address; `now` is in seconds since 1970.
     ///
     /// # Errors
@@ -62,9 +85,9 @@ impl TokenKeys {
         }
         let (credential, date) = (said("X-Amz-Credential")?, said("X-Amz-Date")?);
         let (id, scope) = credential.split_once('/').ok_or("it is no token")?;
-        let secret = self.0.iter().find(|(known, _)| known == id);
+        let secret = self.all().find(|(known, _)| known == id);
         let (_, secret) = secret.ok_or("its access key is unknown")?;
-        let signature = signature(secret, scope, &date, place, query).ok_or("its scope is not rds-db")?;
+        let signature = signature(&secret, scope, &date, place, query).ok_or("its scope is not rds-db")?;
         if said("X-Amz-Signature")? != signature {
             return Err("it is not signed with that access key");
         }
@@ -151,6 +174,23 @@ mod tests {
         assert_eq!(token("app user", "127.1.0.2:3307", TEN), Err("it is for another host or port"));
         assert_eq!(token("app user", here, TEN + 901), Err("it has expired"));
         assert_eq!(token("app user", here, TEN - 301), Err("it has expired"));
+    }
+
+    #[test]
+    fn a_key_in_a_directory_counts_while_it_is_there() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let keys = TokenKeys::default().and_of(Some(dir.path().to_owned()));
+        let check = || keys.check(TOKEN.as_bytes(), "app user", None, TEN);
+        assert_eq!(check(), Err("its access key is unknown"));
+        for (secret, wanted) in [
+            ("", Err("its access key is unknown")),
+            ("guessed", Err("it is not signed with that access key")),
+            ("test\n", Ok(())),
+        ] {
+            fs::write(dir.path().join(FILES[0]), "test").expect("it is written");
+            fs::write(dir.path().join(FILES[1]), secret).expect("it is written");
+            assert_eq!(check(), wanted);
+        }
     }
 
     #[test]

@@ -205,7 +205,7 @@ impl Platform for Clusters {
         self.keeper(cluster)?.now(&Order::Password(password.to_owned())).map(drop)
     }
 
-    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>) -> Done {
+    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, _: &str) -> Done {
         let custom = |endpoint: CustomEndpoint| {
             let CustomEndpoint { name, only_readers, instances, except } = endpoint;
             Custom { name, only_readers, instances, except }

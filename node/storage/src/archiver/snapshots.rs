@@ -17,6 +17,8 @@ use crate::disk::{removed, sync_dir};
 use crate::reads::chain;
 use crate::rebuild::rebuild;
 
+/// Where in an archive they are.
+pub(super) const DIR: &str = "snapshots";
 const NEW: &str = ".new";
 const GONE: &str = ".gone";
 
@@ -39,7 +41,7 @@ pub(super) struct Snapshots {
 
 impl Snapshots {
     pub(super) fn of(archive: PathBuf) -> Snapshots {
-        Snapshots { dir: archive.join("snapshots"), archive }
+        Snapshots { dir: archive.join(DIR), archive }
     }
 
     /// All that can be used, the oldest first.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::http::{Method, Request, Response, StatusCode};
+use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use k8s_openapi::ByteString;
 use kube::client::Body;
 use tokio::runtime::Runtime;
@@ -98,6 +99,16 @@ impl Server {
         }
     }
 
+    /// The operator says this of a cluster.
+    fn tell(&self, cluster: &str, status: Value) {
+        let mut objects = self.objects.lock();
+        let mut all = objects.iter_mut();
+        let (_, found) = all
+            .find(|(place, _)| place.ends_with(&format!("/auroraclusters/{cluster}")))
+            .expect("it is there");
+        merge(found, json!({ "status": status }));
+    }
+
     fn object(&self, kind: &str, name: &str) -> Option<Value> {
         let objects = self.objects.lock();
         objects
@@ -175,6 +186,8 @@ fn a_cluster_begins_without_instances_and_with_the_password_that_it_was_given() 
     clusters.change_password("shop", "new").expect("it is changed");
     assert_eq!(server.text("shop-admin", "password"), "new");
     assert!(server.text("shop-admin", "uri").contains("boss:new@"));
+    clusters.change_password("shop", "a b+c").expect("it is changed");
+    assert!(server.text("shop-admin", "uri").contains("boss:a%20b%2Bc@"));
 }
 
 #[test]
@@ -218,9 +231,81 @@ fn what_kubernetes_has_not_is_refused() {
     assert_eq!(copy["spec"]["bootstrap"]["pointInTime"]["cluster"], "shop");
     assert_eq!(server.text("copy-admin", "password"), "100%", "that of the source");
     clusters.create(NewCluster { backtrack_window: 0, ..new("plain") }).expect("it is made");
-    let refused = clusters
-        .create(NewCluster { name: "copy-2".to_owned(), ..from(Origin::Cluster("plain".to_owned())) });
-    assert!(refused.expect_err("its history is not kept").contains("BacktrackWindow"));
+    clusters
+        .create(NewCluster { name: "copy-2".to_owned(), ..from(Origin::Cluster("plain".to_owned())) })
+        .expect("its history is kept from now on");
+    let plain = server.object("auroraclusters", "plain").expect("it is there");
+    assert_eq!(plain["spec"]["backtrackWindow"], "24h");
+}
+
+fn names(clusters: &Clusters) -> Vec<(String, bool)> {
+    let all = clusters.all_snapshots().expect("the server answers").into_iter();
+    all.map(|one| (one.name, one.complete)).collect()
+}
+
+#[test]
+fn snapshots_are_the_operator_s_and_stay_for_whom_they_are_needed() {
+    let (_runtime, server, clusters) = clusters();
+    clusters.create(NewCluster { backtrack_window: 0, ..new("shop") }).expect("it is made");
+    assert!(clusters.take_snapshot("shop", "monday").expect_err("nothing runs").contains("no instance"));
+    clusters.add_instance("shop", "a", 1).expect("there is room");
+    clusters.take_snapshot("shop", "monday").expect("it is ordered");
+    let shop = || server.object("auroraclusters", "shop").expect("it is there");
+    assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_SNAPSHOT], "monday");
+    assert_eq!(shop()["spec"]["backtrackWindow"], "24h", "snapshots are made of the history");
+    assert_eq!(names(&clusters), [("monday".to_owned(), false)]);
+    assert!(clusters.take_snapshot("shop", "tuesday").expect_err("one at a time").contains("monday"));
+    let time = "2026-12-24T08:30:00Z";
+    let there = |names: &[&str]| {
+        let all: Vec<_> = names.iter().map(|name| json!({ "name": name, "time": time })).collect();
+        server.tell("shop", json!({ "snapshots": all, "snapshotMade": "monday" }));
+    };
+    there(&["scheduled-2026-12-24-03-00", "monday"]);
+    assert_eq!(clusters.snapshots(), ["rds:shop-2026-12-24-03-00", "monday"]);
+    let origin = |name: &str| Some(Origin::Snapshot(name.to_owned()));
+    clusters.create(NewCluster { from: origin("monday"), ..new("copy") }).expect("it is complete");
+    let begins = server.object("auroraclusters", "copy").expect("it is there")["spec"]["bootstrap"].clone();
+    assert_eq!(begins, json!({ "snapshot": { "cluster": "shop", "name": "monday" } }));
+    assert!(clusters.delete_snapshot("monday").expect_err("it is needed").contains("copy"));
+    assert!(clusters.delete("shop").expect_err("it is needed").contains("copy"));
+    server.tell("copy", json!({ "conditions": [{ "type": "Bootstrapped", "status": "True" }] }));
+    assert!(clusters.delete("shop").expect_err("it would go as well").contains("monday"));
+    clusters.delete_snapshot("monday").expect("nobody needs it");
+    assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_DELETE_SNAPSHOT], "monday");
+    assert_eq!(clusters.snapshots(), ["rds:shop-2026-12-24-03-00"]);
+    clusters.delete("shop").expect("what the schedule has made goes with it");
+}
+
+#[test]
+fn custom_endpoints_follow_their_instances_into_other_pods() {
+    let (_runtime, server, clusters) = clusters();
+    clusters.create(new("shop")).expect("it is made");
+    for name in ["a", "b", "c"] {
+        clusters.add_instance("shop", name, 1).expect("there is room");
+    }
+    let endpoint = |name: &str, instances: &[&str], except| {
+        let instances = instances.iter().map(|one| (*one).to_owned()).collect();
+        CustomEndpoint { name: name.to_owned(), only_readers: except, instances, except }
+    };
+    let all = vec![endpoint("others", &["a"], true), endpoint("reports", &["a", "c"], false)];
+    for one in &all {
+        clusters.set_endpoints("shop", all.clone(), &one.name).expect("it is possible");
+    }
+    let spec = || server.object("auroraclusters", "shop").expect("it is there")["spec"]["endpoints"].clone();
+    let pods = |field: &str| spec()[field]["instances"].clone();
+    assert_eq!(spec()["others"], json!({ "except": ["shop-0"], "onlyReaders": true }));
+    assert_eq!(pods("reports"), json!(["shop-0", "shop-2"]));
+    let known = || -> Vec<CustomEndpoint> {
+        clusters.endpoints().expect("the server answers").into_iter().map(|(_, one)| one).collect()
+    };
+    assert_eq!(known(), all);
+    clusters.remove_instance("shop", "a").expect("it is there");
+    assert_eq!(known(), [endpoint("others", &[], true), endpoint("reports", &["c"], false)]);
+    assert_eq!(pods("reports"), json!(["shop-0"]), "the last one has moved there");
+    clusters.remove_instance("shop", "c").expect("it is there");
+    assert_eq!(pods("reports"), json!([]), "to nobody, not to all");
+    clusters.set_endpoints("shop", vec![], "reports").expect("it is there");
+    assert_eq!(known(), [endpoint("others", &[], true)]);
 }
 
 #[test]

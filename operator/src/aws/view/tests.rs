@@ -59,6 +59,20 @@ fn instances_have_the_names_that_clients_gave_them_and_the_hosts_of_their_pods()
 }
 
 #[test]
+fn a_custom_endpoint_listens_once_the_operator_has_made_it() {
+    let (mut resource, mut memory) = (resource(), Memory::default());
+    resource.spec.endpoints.insert("reports".to_owned(), Default::default());
+    let mut hosts = |generation| {
+        resource.metadata.generation = Some(generation);
+        look(&resource, &pods(|_| {}), &mut memory).customs
+    };
+    assert!(hosts(2).is_empty(), "the status is about the generation before");
+    let made = [("reports".to_owned(), "shop-custom-reports.prod.svc.cluster.local".to_owned())];
+    assert_eq!(hosts(1), made.clone().into());
+    assert_eq!(hosts(3), made.into(), "whatever else changes");
+}
+
+#[test]
 fn what_has_served_starts_again_and_what_has_not_is_new() {
     let (resource, mut memory) = (resource(), Memory::default());
     let first_ready = pods(|pod| pod.ready = pod.name == "shop-0");

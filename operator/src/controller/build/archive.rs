@@ -4,12 +4,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crds::bootstrap::Source;
 use crds::names::{ARCHIVE, Component, LABEL_COMPONENT};
 use crds::node_api::{ARCHIVE_PORT, HTTP_PORT};
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use super::{Kept, Object, Owner, Runs, merged, metadata, object, peers, pod, service, store};
+use super::{Kept, Object, Owner, Runs, copies, merged, metadata, object, peers, pod, service, store};
 use crate::children::Kind;
 use crate::context::Settings;
 
@@ -48,13 +49,7 @@ fn set(want: &ValidatedCluster, owner: &Owner, settings: &Settings, kept: &Kept,
     let size = kept.archive_size.as_ref().unwrap_or(&want.archive_size);
     let mut metadata = metadata(owner, &want.name, &want.name.archive_set(), &[]);
     metadata["annotations"] = json!({ ANNOTATION_SIZE: size });
-    let mut claim = json!({
-        "metadata": { "name": "data" },
-        "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } },
-    });
-    if let Some(class) = &want.storage_class {
-        claim["spec"]["storageClassName"] = json!(class);
-    }
+    let claim = json!({ "metadata": { "name": "data" }, "spec": volume(want, size) });
     let spec = json!({
         "spec": {
             "replicas": i32::from(Runs::of(want, kept).archive),
@@ -67,6 +62,16 @@ fn set(want: &ValidatedCluster, owner: &Owner, settings: &Settings, kept: &Kept,
         }
     });
     object(Kind::StatefulSet, "apps/v1", metadata, spec)
+}
+
+/// What it asks of its volume.
+pub(super) fn volume(want: &ValidatedCluster, size: &str) -> Value {
+    let mut claim =
+        json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } });
+    if let Some(class) = &want.storage_class {
+        claim["storageClassName"] = json!(class);
+    }
+    claim
 }
 
 /// Its pod runs where storage nodes may, with their image, and shows the certificate of those who follow them. Nobody waits for
@@ -104,8 +109,10 @@ fn template(
     if let Some(backup) = &want.backup {
         store::copy(&mut template["spec"], backup);
     }
-    if let Some(recovery) = want.recovers.as_ref().filter(|_| kept.recovers) {
-        store::recover(&mut template["spec"], recovery, &owner.uid);
+    match want.recovers.as_ref().filter(|_| kept.recovers) {
+        Some(Source::Store(recovery)) => store::recover(&mut template["spec"], recovery, &owner.uid),
+        Some(Source::Volume(_)) => copies::begin(&mut template["spec"], cluster, kept, &owner.uid),
+        None => {}
     }
     // It is the only one.
     if let Some(fields) = template["spec"].as_object_mut() {

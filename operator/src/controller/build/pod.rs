@@ -13,7 +13,7 @@ use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
 use super::frames::{ANNOTATION_REVISION, revision};
-use super::{merged, peers};
+use super::{merged, peers, store};
 use crate::context::Settings;
 
 /// Time between SIGTERM, on which a writer hands over, and SIGKILL.
@@ -31,6 +31,13 @@ pub(super) const PROGRAM: &str = "borealis-node";
 const CREDENTIALS: &str = "/etc/borealis/credentials";
 /// Name of the volume with them.
 const CREDENTIALS_VOLUME: &str = "credentials";
+/// The Secret with the key of the API of Amazon RDS, where that is served. Instances check tokens with it.
+pub(crate) const API_KEY_SECRET: &str = "borealis-aws";
+/// Its parts: variables that AWS's clients read.
+pub(crate) const API_KEY: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+const TOKEN_KEYS: &str = "/etc/borealis/iam";
+/// Name of the volume with it.
+const TOKEN_KEYS_VOLUME: &str = "iam";
 /// Variable with the promotion tiers.
 const TIERS: &str = "BOREALIS_TIERS";
 /// Option of an instance, given once for each parameter.
@@ -44,6 +51,11 @@ pub(super) fn frame(want: &ValidatedCluster, part: Component, settings: &Setting
         Component::Storage => storage(want, settings.any_address),
     };
     let mut frame = around(container, volumes);
+    if part == Component::Instance {
+        // In the environment, which images of earlier releases read over.
+        let variable = json!({ "name": "BOREALIS_IAM_KEYS_DIR", "value": TOKEN_KEYS });
+        store::extend(&mut frame["spec"]["containers"][0]["env"], vec![variable]);
+    }
     let selector = want.name.selector(part);
     let spread = |topology: &str| {
         json!({
@@ -112,6 +124,7 @@ fn instance(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
         "ports": [port("mysql", MYSQL_PORT), port("http", HTTP_PORT)],
         "volumeMounts": [
             { "name": CREDENTIALS_VOLUME, "mountPath": CREDENTIALS, "readOnly": true },
+            { "name": TOKEN_KEYS_VOLUME, "mountPath": TOKEN_KEYS, "readOnly": true },
             { "name": "tmp", "mountPath": "/tmp" },
         ],
     });
@@ -126,7 +139,11 @@ fn instance(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
             ],
         },
     });
-    (container, json!([credentials, scratch(TEMPORARY_FILES)]))
+    let key = json!({
+        "name": TOKEN_KEYS_VOLUME,
+        "secret": { "secretName": API_KEY_SECRET, "items": API_KEY.map(file), "optional": true },
+    });
+    (container, json!([credentials, key, scratch(TEMPORARY_FILES)]))
 }
 
 fn begin(want: &ValidatedCluster, role: &str, identity: &str) -> Vec<String> {

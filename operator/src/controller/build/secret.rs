@@ -39,6 +39,8 @@ impl Credentials {
             let short = format!("{service}.{namespace}");
             [ClusterName::host(&service, namespace), format!("{short}.svc"), short, service]
         });
+        // Those that lead to some instances have names of their own.
+        let names = names.chain([ClusterName::host("*", namespace)]);
         // Through a port-forward.
         let names = names.chain(["localhost".to_owned(), "127.0.0.1".to_owned()]).collect();
         let certificates = certificates::issue(want.name.as_str(), names)?;
@@ -85,6 +87,8 @@ pub(crate) fn secret(want: &ValidatedCluster, owner: &Owner, made: &Credentials)
 
 /// Where to connect, and as whom.
 pub(crate) fn uri(user: &str, password: &str, host: &str, database: &str) -> String {
-    let [user, password] = [user, password].map(|part| byte_serialize(part.as_bytes()).collect::<String>());
+    // As in a form, but for the space: in the place of a password a plus sign is itself.
+    let encoded = |part: &str| byte_serialize(part.as_bytes()).collect::<String>().replace('+', "%20");
+    let [user, password] = [user, password].map(encoded);
     format!("mysql://{user}:{password}@{host}:{MYSQL_PORT}/{database}")
 }

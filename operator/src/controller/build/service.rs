@@ -1,4 +1,5 @@
-//! Services: headless ones for peers, one for each instance, and the two endpoints of single-master mode.
+//! Services: headless ones for peers, one for each instance, the two endpoints of single-master mode, and those that lead to some
+//! instances.
 
 use std::collections::BTreeMap;
 

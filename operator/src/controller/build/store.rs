@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::{beginning, pod};
 
-/// Where the archive looks for what has come from a store.
-const RECOVERED: &str = "/data/archive/recovered";
+/// Where the archive looks for what the cluster begins with.
+pub(super) const RECOVERED: &str = "/data/archive/recovered";
 
 /// What a container needs to use a store.
 struct Access {

@@ -4,7 +4,7 @@ use crds::certificates::Certificates;
 use crds::cluster::{AuroraClusterSpec, IntOrText, PodTemplate};
 use crds::validate::validate_spec;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Secret, Service};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::jiff::Timestamp;
@@ -91,13 +91,16 @@ fn every_object_survives_a_round_trip_through_its_kubernetes_type() {
         spec.storage_template = everything();
     });
     let made = peers::PeerCertificates::new(&want.name, None, Timestamp::UNIX_EPOCH).expect("certificates");
-    for object in all(&want).into_iter().chain(peers::secrets(&want, &owner(), &made)) {
+    let claim = copies::claim(&want, &owner(), "orders-monday-7", Some("monday"));
+    for object in all(&want).into_iter().chain(peers::secrets(&want, &owner(), &made)).chain([claim]) {
         match object.child.kind {
             Kind::StatefulSet => survives::<StatefulSet>(&object.body),
             Kind::Service => survives::<Service>(&object.body),
             Kind::EndpointSlice => survives::<EndpointSlice>(&object.body),
             Kind::PodDisruptionBudget => survives::<PodDisruptionBudget>(&object.body),
             Kind::Secret => survives::<Secret>(&object.body),
+            Kind::PersistentVolumeClaim => survives::<PersistentVolumeClaim>(&object.body),
+            Kind::VolumeSnapshot => unreachable!("it is of an extension, and not the cluster's"),
         }
     }
 }
@@ -224,7 +227,7 @@ fn each_instance_finds_its_promotion_tier_in_the_list() {
     let want = shop(|spec| _ = spec.promotion_tiers.insert("shop-2".to_owned(), 0));
     let body = workload(&want, "shop");
     let variables = &body["spec"]["template"]["spec"]["containers"][0]["env"];
-    assert_eq!(variables[1], json!({ "name": "BOREALIS_TIERS", "value": "shop-2=0" }));
+    assert_eq!(variables[2], json!({ "name": "BOREALIS_TIERS", "value": "shop-2=0" }));
 }
 
 #[test]

@@ -1,15 +1,16 @@
 //! What a new cluster begins with: the rows of another one at a moment, which is settled before anything is made.
 
-use crds::bootstrap::{Origin, Recovery};
+use crds::bootstrap::{Origin, Recovery, Source};
 use crds::names::ClusterName;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{Plan, Step};
-use crate::controller::build::beginning::Beginning;
+use crate::controller::build::{self, beginning::Beginning};
 use crate::controller::observe::Observed;
 use crate::controller::status::bootstrap::has_begun;
+use crate::controller::storage_copies::Given;
 
 /// The API server tells in whole seconds when a resource was created.
 const CREATED_WITHIN: SignedDuration = SignedDuration::from_secs(1);
@@ -23,25 +24,31 @@ pub(crate) enum First {
     From(Beginning),
     /// This is the moment that the specification leaves open, there.
     Moment { of: &'static str, time: String },
-    /// The archive gets them from a store.
+    /// The archive gets them from a store, or has them on a volume that began with another's.
     Recover,
+    /// The archive needs such a volume: the VolumeSnapshot, and the snapshot on it that is meant.
+    Claim { from: String, snapshot: Option<String> },
     /// Something has to come first.
     Wait(String),
 }
 
-/// Whether it is yet to begin with what a store has.
-pub(crate) fn recovers(want: &ValidatedCluster, seen: &Observed) -> bool {
-    want.recovers.as_ref().is_some_and(|recovery| recovery.s3.is_some()) && !has_begun(seen)
-}
-
-/// What a store had goes from the archive to the storage nodes, like the rows of another cluster.
-fn recover(want: &ValidatedCluster, seen: &Observed, recovery: &Recovery) -> First {
-    if recovery.s3.is_none() {
-        return First::Wait("bootstrap.store has no s3, and there is no backup that has one".to_owned());
-    }
-    match recovered(seen) {
-        None => First::Recover,
-        Some(moment) => First::From(Beginning {
+/// What a store had, or a volume, goes from the archive to the storage nodes, like the rows of another cluster.
+fn recover(want: &ValidatedCluster, seen: &Observed, source: &Source) -> First {
+    let wait = |why: &str| First::Wait(why.to_owned());
+    match (recovered(seen), source, &seen.given) {
+        (None, Source::Store(Recovery { s3: None, .. }), _) => {
+            wait("bootstrap.store has no s3, and there is no backup that has one")
+        }
+        (None, Source::Store(_), _) | (None, Source::Volume(_), Some(Given::Claimed(_))) => First::Recover,
+        (None, Source::Volume(from), Some(Given::There(snapshot))) => {
+            First::Claim { from: from.clone(), snapshot: snapshot.clone() }
+        }
+        (None, Source::Volume(_), Some(Given::Hidden(why))) => wait(why),
+        (None, Source::Volume(from), Some(Given::Taken) | None) => First::Wait(format!(
+            "the claim {} is a former cluster's, and does not begin with {from}: remove it, or choose another name",
+            want.name.archive_claim()
+        )),
+        (Some(moment), ..) => First::From(Beginning {
             cluster: want.name.clone(),
             between_nodes: want.between_nodes.unwrap_or_default(),
             moment,
@@ -51,7 +58,7 @@ fn recover(want: &ValidatedCluster, seen: &Observed, recovery: &Recovery) -> Fir
     }
 }
 
-/// The moment that has come from a store. Once it is told it stays, whatever becomes of the archive.
+/// The moment that the archive has got. Once it is told it stays, whatever becomes of the archive.
 pub(crate) fn recovered(seen: &Observed) -> Option<u64> {
     let told: Option<Timestamp> = seen.status.bootstrap_time.as_ref().and_then(|time| time.parse().ok());
     let told = told.and_then(|time| u64::try_from(time.as_millisecond()).ok());
@@ -60,8 +67,8 @@ pub(crate) fn recovered(seen: &Observed) -> Option<u64> {
 
 /// Decides.
 pub(crate) fn choose(want: &ValidatedCluster, seen: &Observed) -> First {
-    if let Some(recovery) = want.recovers.as_ref().filter(|_| !has_begun(seen)) {
-        return recover(want, seen, recovery);
+    if let Some(source) = want.recovers.as_ref().filter(|_| !has_begun(seen)) {
+        return recover(want, seen, source);
     }
     let (Some(Origin { cluster, snapshot, time }), Some(origin)) = (&want.begins_from, &seen.origin) else {
         return First::Here;
@@ -100,12 +107,21 @@ pub(crate) fn choose(want: &ValidatedCluster, seen: &Observed) -> First {
 }
 
 impl First {
+    /// Whether the cluster is yet to begin with what the archive gets, which can do so.
+    pub(crate) fn recovers(&self, want: &ValidatedCluster) -> bool {
+        want.recovers.is_some() && matches!(self, First::Recover | First::From(_))
+    }
+
     /// What to do in the place of making the cluster; `None`: it can be made.
     pub(crate) fn instead(&self, want: &ValidatedCluster, seen: &Observed) -> Option<Plan> {
         let mut plan = super::endpoints(want, seen);
         match self {
             First::Here | First::From(_) | First::Recover => return None,
             First::Wait(_) => {}
+            First::Claim { from, snapshot } => {
+                let claim = build::copies::claim(want, &seen.owner, from, snapshot.as_deref());
+                plan.steps.push(Step::Create(claim));
+            }
             First::Moment { of, time } => {
                 plan.steps.push(Step::Specify(json!({ "bootstrap": { *of: { "time": time } } })));
             }
@@ -180,6 +196,29 @@ mod tests {
     }
 
     #[test]
+    fn a_volume_snapshot_becomes_the_archives_volume_unless_that_is_somebody_elses() {
+        let mut seen = seen("---");
+        seen.storage.iter_mut().for_each(|node| node.node = NodeSeen::default());
+        let volume_snapshot = Some("orders-monday-7".to_owned());
+        let want = shop(|spec| {
+            spec.bootstrap = Some(BootstrapSpec { volume_snapshot, ..Default::default() });
+        });
+        let mut with = |given: Given| {
+            seen.given = Some(given);
+            let first = choose(&want, &seen);
+            let recovers = first.recovers(&want);
+            (first, recovers)
+        };
+        let monday = Some("monday".to_owned());
+        let claim = First::Claim { from: "orders-monday-7".to_owned(), snapshot: monday.clone() };
+        assert_eq!(with(Given::There(monday.clone())), (claim, false));
+        assert_eq!(with(Given::Claimed(monday)), (First::Recover, true));
+        assert_eq!(with(Given::Hidden("not found".to_owned())), (First::Wait("not found".to_owned()), false));
+        let (First::Wait(why), false) = with(Given::Taken) else { panic!("it is another's") };
+        assert!(why.contains("data-shop-storage-log-0 is a former cluster's"), "{why}");
+    }
+
+    #[test]
     fn what_comes_from_a_store_is_there_before_storage_nodes_begin_and_stays_what_it_is() {
         let store = |s3: &str| {
             let store = serde_json::from_str(&format!("{{{s3}}}")).expect("it is one");
@@ -201,6 +240,6 @@ mod tests {
             (beginning.moment, beginning.cluster.as_str(), beginning.replaces),
             (7_001, "shop", false)
         );
-        assert!(recovers(&want, &seen), "others may need it");
+        assert!(choose(&want, &seen).recovers(&want), "others may need it");
     }
 }

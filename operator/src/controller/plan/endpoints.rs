@@ -3,6 +3,7 @@
 
 use crds::cluster::Mode;
 use crds::conditions::ConditionType;
+use crds::endpoints::CustomEndpoint;
 use crds::names::{LABEL_EPOCH, LABEL_ROLE};
 use crds::node_api::Role;
 use crds::validate::ValidatedCluster;
@@ -30,7 +31,11 @@ struct Published {
 pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
     match want.mode {
         Mode::SingleMaster => single_master(want, seen),
-        Mode::MultiMaster => labels(seen, |_| Some(WRITER)),
+        Mode::MultiMaster => {
+            let mut steps = other_slices(want, seen, None);
+            steps.extend(labels(seen, |_| Some(WRITER)));
+            steps
+        }
     }
 }
 
@@ -67,24 +72,51 @@ fn awaits_writer(seen: &Observed) -> bool {
 
 /// Names of the EndpointSlices that the operator writes.
 pub(super) fn slices(want: &ValidatedCluster) -> Vec<String> {
-    match want.mode {
-        Mode::MultiMaster => vec![],
-        Mode::SingleMaster => [want.name.cluster_endpoint(), want.name.reader_endpoint()]
-            .into_iter()
-            .chain((0..want.instances).map(|ordinal| want.name.instance(ordinal)))
-            .collect(),
+    let mut slices: Vec<String> =
+        want.endpoints.iter().map(|custom| want.name.custom_endpoint(&custom.name)).collect();
+    if want.mode == Mode::SingleMaster {
+        slices.extend([want.name.cluster_endpoint(), want.name.reader_endpoint()]);
+        slices.extend((0..want.instances).map(|ordinal| want.name.instance(ordinal)));
     }
+    slices
 }
 
-/// The reader endpoint and the instances' own. Unchanged while nothing is known, be it that the whole cluster
-/// is down or that this operator is cut off from it.
+/// The reader endpoint, the instances' own, and those that lead to some of them; in multi-master mode these alone. Unchanged
+/// while nothing is known, be it that the whole cluster is down or that this operator is cut off from it.
 fn other_slices(want: &ValidatedCluster, seen: &Observed, writer: Option<&InstanceSeen>) -> Vec<Step> {
     if !seen.reaches_any_instance() {
         return vec![];
     }
-    let wanted = seen.instances.iter().filter(|instance| instance.ordinal < want.instances);
-    let own = wanted.filter_map(|instance| instance_slice(want, seen, instance, writer));
-    reader_slice(want, seen, writer).into_iter().chain(own).collect()
+    let mut steps = vec![];
+    if want.mode == Mode::SingleMaster {
+        let own = seen.instances.iter().filter(|instance| instance.ordinal < want.instances);
+        steps.extend(reader_slice(want, seen, writer));
+        steps.extend(own.filter_map(|instance| instance_slice(want, seen, instance, writer)));
+    }
+    steps.extend(want.endpoints.iter().filter_map(|custom| custom_slice(want, seen, custom, writer)));
+    steps
+}
+
+/// Has a Service lead there, if it does not yet.
+fn publish(want: &ValidatedCluster, seen: &Observed, service: &str, backends: &[Backend]) -> Option<Step> {
+    let object = slice(&want.name, &seen.owner, service, backends, None, is_six(seen)?);
+    is_stale(seen, &object).then_some(Step::Apply(object))
+}
+
+/// Leads to those of its instances that serve.
+fn custom_slice(
+    want: &ValidatedCluster,
+    seen: &Observed,
+    custom: &CustomEndpoint,
+    writer: Option<&InstanceSeen>,
+) -> Option<Step> {
+    let chosen = seen.instances.iter().filter(|instance| {
+        let writes = writer.is_some_and(|writer| writer.name == instance.name);
+        instance.ordinal < want.instances && custom.has(instance.ordinal, writes) && instance.ready()
+    });
+    let backends: Vec<Backend> = chosen.filter_map(|instance| Backend::of(instance.pod.as_ref()?)).collect();
+    let service = want.name.custom_endpoint(&custom.name);
+    publish(want, seen, &service, &backends)
 }
 
 /// An instance's own endpoint: its pod, while it serves. A writer that is being deleted serves until another
@@ -102,8 +134,7 @@ fn instance_slice(
     };
     let pod = instance.pod.as_ref().filter(serves);
     let backends: Vec<Backend> = pod.and_then(Backend::of).into_iter().collect();
-    let object = slice(&want.name, &seen.owner, &instance.name, &backends, None, is_six(seen)?);
-    is_stale(seen, &object).then_some(Step::Apply(object))
+    publish(want, seen, &instance.name, &backends)
 }
 
 /// The role that an instance's label shall tell: none while it is not known.
@@ -153,6 +184,5 @@ fn reader_slice(want: &ValidatedCluster, seen: &Observed, writer: Option<&Instan
     if backends.is_empty() {
         backends.push(Backend::of(writer?.pod.as_ref()?)?);
     }
-    let object = slice(&want.name, &seen.owner, &want.name.reader_endpoint(), &backends, None, is_six(seen)?);
-    is_stale(seen, &object).then_some(Step::Apply(object))
+    publish(want, seen, &want.name.reader_endpoint(), &backends)
 }

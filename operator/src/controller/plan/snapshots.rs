@@ -1,15 +1,15 @@
 //! Which snapshots are to be made and which go: by name, as somebody has asked for, and by the schedule. What there is says the
 //! archive. What was asked for by name is made once: one that is gone by now is not made again of other rows.
 
-use std::net::IpAddr;
-
 use crds::names::ANNOTATION_DELETE_SNAPSHOT;
 use crds::node_api::SnapshotStatus;
 use crds::snapshots::{Due, is_name, scheduled_at};
 use crds::validate::ValidatedCluster;
 
 use super::Step;
+use crate::controller::build::{self, Object};
 use crate::controller::observe::Observed;
+use crate::controller::storage_copies::{CopySeen, name as copy_name};
 
 /// What the archive keeps, if it keeps any and says so now.
 pub(crate) fn kept(seen: &Observed) -> Option<&[SnapshotStatus]> {
@@ -36,10 +36,14 @@ pub(crate) fn made(seen: &Observed) -> Option<&str> {
     asked(seen)?.ok().filter(|name| before == Some(name) || there(name))
 }
 
+/// The name that was asked for, until it has been made.
+fn named(seen: &Observed) -> Option<String> {
+    asked(seen).and_then(Result::ok).filter(|_| made(seen).is_none()).map(str::to_owned)
+}
+
 /// Names of those that are to be made now.
 pub(crate) fn missing(want: &ValidatedCluster, seen: &Observed) -> Vec<String> {
-    let named = asked(seen).and_then(Result::ok).filter(|_| made(seen).is_none());
-    named.map(str::to_owned).into_iter().chain(due(want, seen).make).collect()
+    named(seen).into_iter().chain(due(want, seen).make).collect()
 }
 
 fn due(want: &ValidatedCluster, seen: &Observed) -> Due {
@@ -54,18 +58,56 @@ pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
     if seen.status.requested_backtrack.is_some() {
         return vec![];
     }
-    let mut steps = match seen.delete_snapshot.as_deref() {
-        Some(name) if kept.iter().any(|one| one.name == name) => vec![order(archive, name, true)],
-        Some(_) => vec![Step::Take(ANNOTATION_DELETE_SNAPSHOT)],
-        None => vec![],
+    let Due { make, remove } = due(want, seen);
+    let leaves = |one: &&SnapshotStatus| {
+        seen.delete_snapshot.as_ref() == Some(&one.name) || remove.contains(&one.name)
     };
-    steps.extend(missing(want, seen).iter().map(|name| order(archive, name, false)));
-    steps.extend(due(want, seen).remove.iter().map(|name| order(archive, name, true)));
+    let forget = |one: &SnapshotStatus| Step::Forget {
+        archive,
+        name: one.name.clone(),
+        copy: may_have_copy(want, seen, one).then(|| copy_name(want, &one.name, one.time)),
+    };
+    let mut steps: Vec<Step> = kept.iter().filter(leaves).map(forget).collect();
+    if seen.delete_snapshot.as_ref().is_some_and(|name| kept.iter().all(|one| one.name != *name)) {
+        steps.push(Step::Take(ANNOTATION_DELETE_SNAPSHOT));
+    }
+    steps.extend(named(seen).into_iter().chain(make).map(|name| Step::Snapshot { archive, name }));
+    steps.extend(next_copy(want, seen, leaves).map(Step::Copy));
     steps
 }
 
-fn order(archive: IpAddr, name: &str, remove: bool) -> Step {
-    Step::Snapshot { archive, name: name.to_owned(), remove }
+fn may_have_copy(want: &ValidatedCluster, seen: &Observed, one: &SnapshotStatus) -> bool {
+    let mut told = seen.status.snapshots.iter().filter(|told| told.name == one.name);
+    want.volume_snapshots.is_some() || told.any(|told| told.volume_snapshot.is_some())
+}
+
+/// Snapshots that the volumes' storage is yet to keep, the newest first, with what it says of each.
+pub(crate) fn uncopied<'a>(
+    want: &ValidatedCluster,
+    seen: &'a Observed,
+) -> Vec<(&'a SnapshotStatus, Option<&'a CopySeen>)> {
+    let Some(copies) = &seen.copies else { return vec![] };
+    let all = kept(seen).unwrap_or_default().iter().rev();
+    let told = all.map(|one| (one, copies.all.get(&copy_name(want, &one.name, one.time))));
+    told.filter(|(_, copy)| copy.is_none_or(|copy| !copy.ready)).collect()
+}
+
+/// Whether it is at work on one, or is about to be.
+pub(crate) fn is_copying(want: &ValidatedCluster, seen: &Observed) -> bool {
+    seen.copies.as_ref().is_some_and(|copies| copies.hidden.is_none()) && !uncopied(want, seen).is_empty()
+}
+
+/// One at a time: each of them has the whole volume.
+fn next_copy(
+    want: &ValidatedCluster,
+    seen: &Observed,
+    leaves: impl Fn(&&SnapshotStatus) -> bool,
+) -> Option<Object> {
+    let uncopied = uncopied(want, seen);
+    let under_way = uncopied.iter().any(|(_, copy)| copy.is_some_and(|copy| copy.trouble.is_none()));
+    let mut next = uncopied.into_iter().filter(|(one, copy)| copy.is_none() && !leaves(one));
+    let (next, _) = next.next().filter(|_| !under_way && is_copying(want, seen))?;
+    Some(build::copies::volume_snapshot(want, &seen.owner, next))
 }
 
 #[cfg(test)]
@@ -82,6 +124,7 @@ pub(crate) mod tests {
     use crate::controller::observe::ArchiveSeen;
     use crate::controller::plan::tests::seen;
     use crate::controller::status::next;
+    use crate::controller::storage_copies::Copies;
     use crate::nodes::NodeSeen;
 
     /// The operator's clock there stands at 2023-11-14T22:13:20Z.
@@ -96,7 +139,11 @@ pub(crate) mod tests {
 
     fn done(want: &ValidatedCluster, seen: &Observed) -> String {
         let words = steps(want, seen).into_iter().map(|step| match step {
-            Step::Snapshot { name, remove, .. } => format!("{}{name}", if remove { "-" } else { "+" }),
+            Step::Snapshot { name, .. } => format!("+{name}"),
+            Step::Forget { name, copy, .. } => {
+                format!("-{name}{}", copy.map(|copy| format!(" with {copy}")).unwrap_or_default())
+            }
+            Step::Copy(object) => format!("copy {}", object.child.name),
             Step::Take(annotation) => format!("take {annotation}"),
             other => panic!("{other:?}"),
         });
@@ -124,6 +171,35 @@ pub(crate) mod tests {
         gone.status = next(&want, &gone, &Done::default(), "");
         gone.archive = with(Some(&[])).archive;
         assert_eq!(done(&want, &gone), "", "its rows would be others");
+    }
+
+    #[test]
+    fn the_volumes_storage_keeps_one_after_the_other_and_loses_it_first() {
+        let want = shop(|spec| {
+            spec.backup = Some(serde_json::from_value(json!({ "volumeSnapshots": {} })).expect("it is one"));
+        });
+        let mut seen = with(Some(&["monday", "Tuesday"]));
+        assert_eq!(done(&want, &seen), "", "nobody has looked yet");
+        let mut says = |copies: &[(&str, bool, Option<&str>)], hidden: Option<&str>| {
+            let row = |(name, ready, trouble): &(&str, bool, Option<&str>)| {
+                ((*name).to_owned(), CopySeen { ready: *ready, trouble: trouble.map(str::to_owned) })
+            };
+            let hidden = hidden.map(str::to_owned);
+            seen.copies = Some(Copies { all: copies.iter().map(row).collect(), hidden });
+            done(&want, &seen)
+        };
+        let (monday, tuesday) = ("shop-monday-7001", "shop-tuesday-7001");
+        assert_eq!(says(&[], None), format!("copy {tuesday}"));
+        assert_eq!(says(&[(tuesday, false, None)], None), "");
+        assert_eq!(says(&[(tuesday, false, Some("no room"))], None), format!("copy {monday}"));
+        assert_eq!(says(&[(tuesday, true, None)], None), format!("copy {monday}"));
+        assert_eq!(says(&[], Some("there is no such API")), "");
+        assert_eq!(says(&[(monday, true, None), (tuesday, true, None)], None), "");
+        seen.delete_snapshot = Some("monday".to_owned());
+        assert_eq!(done(&want, &seen), format!("-monday with {monday}"));
+        assert_eq!(done(&shop(|_| {}), &seen), "-monday", "there never were any");
+        seen.status = next(&want, &seen, &Done::default(), "");
+        assert_eq!(done(&shop(|_| {}), &seen), format!("-monday with {monday}"), "there are no new ones");
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub(crate) fn seen(roles: &str) -> Observed {
         status: AuroraClusterStatus::default(),
         failover_to: None,
         origin: None,
+        given: None,
+        copies: None,
         backtrack_to: None,
         snapshot: None,
         delete_snapshot: None,
@@ -158,7 +160,9 @@ fn summary(steps: &[Step]) -> Vec<String> {
         Step::Release(child) => format!("release {}", child.name),
         Step::Take(annotation) => format!("take {annotation}"),
         Step::Prepare { moment, .. } => format!("prepare {moment}"),
-        Step::Snapshot { name, remove, .. } => format!("snapshot {name} {remove}"),
+        Step::Snapshot { name, .. } => format!("snapshot {name}"),
+        Step::Forget { name, .. } => format!("forget {name}"),
+        Step::Copy(object) => format!("copy {}", object.child.name),
         Step::Tell(note) => format!("tell {}", note.reason),
     });
     each.collect()
@@ -261,6 +265,27 @@ fn an_operator_that_reaches_nobody_changes_no_endpoint() {
     let mut seen = seen("xxx");
     publish(&mut seen, "shop-0 10.0.0.1", 1);
     assert_eq!(summary(&steps(&seen)), Vec::<String>::new());
+}
+
+#[test]
+fn endpoints_that_lead_to_some_instances_have_those_of_them_that_serve() {
+    let with = |endpoints: serde_json::Value| {
+        let endpoints = serde_json::from_value(endpoints).expect("they are some");
+        shop(|spec| spec.endpoints = endpoints).endpoints
+    };
+    let mut want = specified();
+    let some = serde_json::json!({ "instances": ["shop-0", "shop-1", "shop-2"] });
+    want.endpoints = with(serde_json::json!({ "readers": { "onlyReaders": true }, "some": some }));
+    let mut down = seen("Wxr");
+    publish(&mut down, "shop-0 10.0.0.1", 1);
+    let said = summary(&plan(&want, &down, vec![]).steps);
+    for wanted in ["apply shop-custom-readers shop-2", "apply shop-custom-some shop-0,shop-2"] {
+        assert!(said.contains(&wanted.to_owned()), "{wanted}: {said:?}");
+    }
+    (want.mode, want.endpoints) =
+        (Mode::MultiMaster, with(serde_json::json!({ "web": { "except": ["shop-1"] } })));
+    let said = summary(&plan(&want, &seen("WWW"), vec![]).steps);
+    assert_eq!(said[0], "apply shop-custom-web shop-0,shop-2");
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! What the status says of a cluster that begins with rows of another one, or with those that a store has.
+//! What the status says of a cluster that begins with rows of another one, or with those that a store or a volume has.
 
+use crds::bootstrap::Source;
 use crds::conditions::{ConditionType, Reason};
 use crds::moments::shown;
 use crds::validate::ValidatedCluster;
@@ -14,7 +15,7 @@ pub(crate) fn has_begun(seen: &Observed) -> bool {
         || seen.storage.iter().any(|node| node.votes())
 }
 
-/// The moment that has come from a store.
+/// The moment that the archive has got.
 pub(super) fn time(want: &ValidatedCluster, seen: &Observed) -> Option<String> {
     want.recovers.as_ref()?;
     recovered(seen).map(shown)
@@ -23,9 +24,10 @@ pub(super) fn time(want: &ValidatedCluster, seen: &Observed) -> Option<String> {
 /// The condition; there only where somebody has asked for it.
 pub(super) fn begun(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
     let told = time(want, seen);
-    let (cluster, time) = match (&want.begins_from, &want.recovers) {
-        (Some(from), _) => (from.cluster.as_str(), from.time.as_deref()),
-        (None, Some(recovery)) => (recovery.cluster.as_str(), told.as_deref()),
+    let (from, time) = match (&want.begins_from, &want.recovers) {
+        (Some(from), _) => (from.cluster.clone(), from.time.as_deref()),
+        (None, Some(Source::Store(recovery))) => (recovery.cluster.clone(), told.as_deref()),
+        (None, Some(Source::Volume(name))) => (format!("the VolumeSnapshot {name}"), told.as_deref()),
         (None, None) => return None,
     };
     let time = time.unwrap_or("its beginning");
@@ -37,16 +39,19 @@ pub(super) fn begun(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
     };
     let (reason, message) = match choose(want, seen) {
         _ if has_begun(seen) => {
-            (Reason::Begun, format!("the cluster began with the rows of {cluster} at {time}"))
+            (Reason::Begun, format!("the cluster began with the rows of {from} at {time}"))
         }
         First::Wait(why) => (Reason::Beginning, why),
-        First::Recover => (
+        First::Recover | First::Claim { .. } => (
             Reason::Beginning,
-            troubled().unwrap_or_else(|| format!("the archive gets the rows of {cluster} from the store")),
+            troubled().unwrap_or_else(|| match want.recovers {
+                Some(Source::Volume(_)) => format!("the archive gets a volume that begins with {from}"),
+                _ => format!("the archive gets the rows of {from} from the store"),
+            }),
         ),
         First::Here | First::From(_) | First::Moment { .. } => (
             Reason::Beginning,
-            troubled().unwrap_or_else(|| format!("storage nodes get the rows of {cluster} at {time}")),
+            troubled().unwrap_or_else(|| format!("storage nodes get the rows of {from} at {time}")),
         ),
     };
     let state = reason == Reason::Begun;

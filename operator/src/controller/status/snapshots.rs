@@ -2,29 +2,44 @@
 
 use crds::conditions::{ConditionType, Reason};
 use crds::moments::shown;
+use crds::node_api::SnapshotStatus;
 use crds::status::SnapshotSummary;
 use crds::validate::ValidatedCluster;
 
 use super::Draft;
 use crate::controller::apply::Done;
 use crate::controller::observe::Observed;
-use crate::controller::plan::snapshots::{asked, kept, missing};
+use crate::controller::plan::snapshots::{asked, kept, missing, uncopied};
+use crate::controller::storage_copies::name;
 
 /// Those that there are: what was last heard of them.
-pub(super) fn all(seen: &Observed) -> Vec<SnapshotSummary> {
+pub(super) fn all(want: &ValidatedCluster, seen: &Observed) -> Vec<SnapshotSummary> {
     let Some(kept) = kept(seen) else { return seen.status.snapshots.clone() };
-    let summary = |one: &crds::node_api::SnapshotStatus| SnapshotSummary {
+    let summary = |one: &SnapshotStatus| SnapshotSummary {
         name: one.name.clone(),
         time: shown(one.time),
         size: format!("{}Mi", one.bytes.div_ceil(1 << 20)),
+        volume_snapshot: copy(want, seen, one),
     };
     kept.iter().map(summary).collect()
 }
 
+/// The VolumeSnapshot that has it, too: what was last heard of that.
+fn copy(want: &ValidatedCluster, seen: &Observed, one: &SnapshotStatus) -> Option<String> {
+    let name = name(want, &one.name, one.time);
+    match seen.copies.as_ref().filter(|copies| copies.hidden.is_none()) {
+        Some(copies) => copies.all.get(&name).is_some_and(|copy| copy.ready).then_some(name),
+        None => {
+            let mut told = seen.status.snapshots.iter().filter_map(|told| told.volume_snapshot.as_ref());
+            told.any(|told| *told == name).then_some(name)
+        }
+    }
+}
+
 /// The condition; there only where somebody has asked for snapshots, or there are some.
 pub(super) fn condition(want: &ValidatedCluster, seen: &Observed, done: &Done) -> Option<Draft> {
-    let count = all(seen).len();
-    if want.snapshots.is_none() && asked(seen).is_none() && count == 0 {
+    let count = all(want, seen).len();
+    if want.snapshots.is_none() && want.volume_snapshots.is_none() && asked(seen).is_none() && count == 0 {
         return None;
     }
     let (reason, message) = judge(want, seen, done, count);
@@ -32,7 +47,7 @@ pub(super) fn condition(want: &ValidatedCluster, seen: &Observed, done: &Done) -
 }
 
 fn judge(want: &ValidatedCluster, seen: &Observed, done: &Done, count: usize) -> (Reason, String) {
-    let claim = format!("data-{}-0", want.name.archive_set());
+    let claim = want.name.archive_claim();
     let trouble = |why: String| (Reason::SnapshotTrouble, why);
     if want.window().is_none() {
         return trouble(format!(
@@ -57,12 +72,25 @@ fn judge(want: &ValidatedCluster, seen: &Observed, done: &Done, count: usize) ->
     if let Some(why) = &done.snapshot_refused {
         return trouble(why.clone());
     }
-    match missing(want, seen).as_slice() {
-        [] => (
-            Reason::Kept,
-            format!("snapshots: {count}, on the claim {claim}, which stays when the cluster is deleted"),
-        ),
-        names => (Reason::SnapshotInTheMaking, format!("{} is being made", names.join(" and "))),
+    if let names @ [_, ..] = missing(want, seen).as_slice() {
+        return (Reason::SnapshotInTheMaking, format!("{} is being made", names.join(" and ")));
+    }
+    let all = format!("snapshots: {count}, on the claim {claim}");
+    if let Some(why) = seen.copies.as_ref().and_then(|copies| copies.hidden.as_ref()) {
+        return trouble(format!("{all} alone: {why}"));
+    }
+    let uncopied = uncopied(want, seen);
+    let troubled =
+        uncopied.iter().find_map(|(one, copy)| Some((&one.name, copy.as_ref()?.trouble.as_ref()?)));
+    match (troubled, uncopied.first()) {
+        (Some((name, why)), _) => trouble(format!("{all}: {name} has no VolumeSnapshot: {why}")),
+        (None, Some((one, _))) => {
+            (Reason::SnapshotInTheMaking, format!("{all}: the VolumeSnapshot of {} is being made", one.name))
+        }
+        (None, None) if seen.copies.is_some() => {
+            (Reason::Kept, format!("{all}, and as VolumeSnapshots; both stay when the cluster is deleted"))
+        }
+        (None, None) => (Reason::Kept, format!("{all}, which stays when the cluster is deleted")),
     }
 }
 
@@ -112,9 +140,10 @@ mod tests {
     #[test]
     fn snapshots_are_remembered_while_their_archive_is_silent() {
         let mut seen = with(Some(&["monday"]));
-        let told = all(&seen);
+        let want = shop(|_| {});
+        let told = all(&want, &seen);
         assert_eq!((told[0].time.as_str(), told[0].size.as_str()), ("1970-01-01T00:00:07.001Z", "1Mi"));
         (seen.status.snapshots, seen.archive) = (told.clone(), None);
-        assert_eq!(all(&seen), told);
+        assert_eq!(all(&want, &seen), told);
     }
 }
