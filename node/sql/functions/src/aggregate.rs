@@ -13,7 +13,7 @@ use num_bigint::BigInt;
 
 use super::number::{Number, decimal_text, parse_decimal, rescale, unsigned};
 use super::raw::{Aggregate, Args, MakeAggregate, Outcome, Stop};
-use super::text::weights;
+use super::text::{text_or_bytes, weights};
 use super::wide::Wide;
 
 /// `(name, arguments, state)`.
@@ -22,9 +22,9 @@ pub(super) const AGGREGATES: &[(&str, c_int, MakeAggregate)] = &[
     ("my_average", 1, || Box::new(Sum { average: true, ..Sum::default() })),
     ("my_sum_real", 1, || Box::new(RealSum { average: false, ..RealSum::default() })),
     ("my_avg_real", 1, || Box::new(RealSum { average: true, ..RealSum::default() })),
-    ("my_bit_and", 1, || Box::new(Bits { set: |ones, rows| ones == rows, ..Bits::default() })),
-    ("my_bit_or", 1, || Box::new(Bits::default())),
-    ("my_bit_xor", 1, || Box::new(Bits { set: |ones, _| ones % 2 == 1, ..Bits::default() })),
+    ("my_bit_and", 1, || Bits::with(|ones, rows| ones == rows)),
+    ("my_bit_or", 1, || Bits::with(|ones, _| ones > 0)),
+    ("my_bit_xor", 1, || Bits::with(|ones, _| ones % 2 == 1)),
     ("my_binary_and", 1, || Box::new(BinaryBits { all: None, join: |a, b| a & b })),
     ("my_binary_or", 1, || Box::new(BinaryBits { all: None, join: |a, b| a | b })),
     ("my_binary_xor", 1, || Box::new(BinaryBits { all: None, join: |a, b| a ^ b })),
@@ -44,7 +44,7 @@ struct Sum {
     /// What had no room in it, at the same scale.
     large: BigInt,
     scale: u32,
-    count: u64,
+    count: i128,
     average: bool,
 }
 
@@ -80,25 +80,22 @@ impl Sum {
         let value = self.scaled(args)?.map(|value| value * sign);
         if let Some(total) = value.and_then(|value| self.total.checked_add(value)) {
             self.total = total;
-            return Ok(());
+        } else {
+            let number = Wide::read(args.get(0)).ok_or(Stop::Null)?;
+            self.grow(number.scale);
+            self.large += number.at(self.scale, false) * sign;
         }
-        let number = Wide::read(args.get(0)).ok_or(Stop::Null)?;
-        self.grow(number.scale);
-        self.large += number.at(self.scale, false) * sign;
+        self.count += sign;
         Ok(())
     }
 }
 
 impl Aggregate for Sum {
     fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
-        self.add(args, 1)?;
-        self.count += 1;
-        Ok(())
+        self.add(args, 1)
     }
     fn undo(&mut self, args: &Args<'_>) -> Outcome<()> {
-        self.add(args, -1)?;
-        self.count -= 1;
-        Ok(())
+        self.add(args, -1)
     }
     fn finish(&mut self, _: &Context) -> Outcome {
         let sum = if self.large == BigInt::default() {
@@ -149,9 +146,9 @@ struct Bits {
     set: fn(u64, u64) -> bool,
 }
 
-impl Default for Bits {
-    fn default() -> Self {
-        Self { ones: [0; 64], rows: 0, set: |ones, _| ones > 0 }
+impl Bits {
+    fn with(set: fn(u64, u64) -> bool) -> Box<dyn Aggregate> {
+        Box::new(Self { ones: [0; 64], rows: 0, set })
     }
 }
 
@@ -189,9 +186,7 @@ impl Aggregate for BinaryBits {
             Some(all) if all.len() == bytes.len() => {
                 all.iter_mut().zip(&*bytes).for_each(|(one, other)| *one = join(*one, *other));
             }
-            Some(_) => {
-                return Err(SqlError::invalid_bitwise_operands_size().into());
-            }
+            Some(_) => return Err(SqlError::invalid_bitwise_operands_size().into()),
         }
         Ok(())
     }
@@ -350,6 +345,6 @@ impl Aggregate for GroupConcat {
             text.truncate(std::str::from_utf8(&text).map_or(limit, |text| text.floor_char_boundary(limit)));
             session.warn(Level::Warning, 1260, "A row was cut by GROUP_CONCAT()");
         }
-        Ok(String::from_utf8(text).map_or_else(|bytes| Value::Bytes(bytes.into_bytes()), Value::Text))
+        Ok(text_or_bytes(text))
     }
 }

@@ -6,6 +6,7 @@ use node_sql_definitions::context::{Context, Level};
 use node_sql_definitions::encoding::Cell;
 use node_sql_values::error::SqlError;
 use node_sql_values::interval::{Span, composite, micros, shifted, units};
+use node_sql_values::numeric_order::leading_double;
 use node_sql_values::temporal::{
     Begin, DateTime, MAX_TIME_MICROS, ZeroDates, begin_of_datetime, begin_of_time, date_digits,
     days_from_civil, odd_delimiter, parse_datetime, parse_time, parse_zero_date, time_text,
@@ -13,7 +14,8 @@ use node_sql_values::temporal::{
 use node_sql_values::types::Value;
 use node_sql_values::zone::{Zone, local};
 
-use super::clock::{local_now, zone};
+use super::clock::{local_now, names_of_time, zone};
+use super::format::date_text;
 use super::number::{decimal_text, parse_decimal, rescale};
 use super::raw::{Args, Outcome, Scalar, Stop};
 use super::signature::{Function, function};
@@ -63,12 +65,8 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("extreme_date", extreme_date),
     // The same as a number: 0 for what is no date.
     ("extreme_date_number", |args, ctx| {
-        let texts = (3..args.len()).map(|at| args.text(at)).collect::<Outcome<Vec<_>>>()?;
-        let digits =
-            |date: String| date.chars().filter(|c| c.is_ascii_digit() || *c == '.').collect::<String>();
-        Ok(extreme_of(&texts, args, ctx)
-            .map_or(0.0, |date| node_sql_values::numeric_order::leading_double(&digits(date)))
-            .into())
+        let digits = |date: String| date.replace(|c: char| !c.is_ascii_digit() && c != '.', "");
+        Ok(extreme_of(&compared(args)?, args, ctx).map_or(0.0, |date| leading_double(&digits(date))).into())
     }),
     ("from_unixtime", from_unixtime),
     ("maketime", maketime),
@@ -77,16 +75,11 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("whole_number", |args, _| {
         let text = args.text(0)?;
         let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-        let number = whole.parse::<i64>().ok();
-        if fraction.bytes().all(|digit| digit == b'0') {
-            return Ok(number.map_or_else(|| text.to_string().into(), Value::Int));
-        }
-        // Only seconds have one.
-        let is_day = number.is_some_and(|number| (0..=99_999_999).contains(&number));
-        Ok(if is_day {
-            node_sql_values::numeric_order::leading_double(&text).into()
-        } else {
-            text.to_string().into()
+        Ok(match whole.parse() {
+            Ok(number) if fraction.bytes().all(|digit| digit == b'0') => Value::Int(number),
+            // Only seconds have one.
+            Ok(0..=99_999_999) => leading_double(&text).into(),
+            _ => text.into_owned().into(),
         })
     }),
     // A date as a text, for what reads times from texts: it begins at midnight.
@@ -414,19 +407,14 @@ fn from_unixtime(args: &Args<'_>, ctx: &Context) -> Outcome {
         return Err(Stop::Null);
     }
     let at = zone(ctx).of_utc(DateTime::from_micros(micros));
-    let text = if args.len() > 1 {
-        super::format::date_text(at, &args.text(1)?, super::clock::names_of_time(ctx))
-    } else {
-        at.text(6)
-    };
-    Ok(text.into())
+    Ok(if args.len() > 1 { date_text(at, &args.text(1)?, names_of_time(ctx)) } else { at.text(6) }.into())
 }
 
 /// `extreme_date('max' | 'min', digits, collation, a, b, …)`: GREATEST or LEAST where some are dates. Others say one too, or
 /// come before all that do; if such a one is what is looked for, all are compared as texts. NULL digits: dates without a time.
 fn extreme_date(args: &Args<'_>, ctx: &Context) -> Outcome {
     let greatest = args.text(0)? == "max";
-    let texts = (3..args.len()).map(|at| args.text(at)).collect::<Outcome<Vec<_>>>()?;
+    let texts = compared(args)?;
     if let Some(date) = extreme_of(&texts, args, ctx) {
         return Ok(date.into());
     }
@@ -436,6 +424,10 @@ fn extreme_date(args: &Args<'_>, ctx: &Context) -> Outcome {
     Ok(found.map(|(_, text)| text.into_owned()).into())
 }
 
+fn compared<'a>(args: &Args<'a>) -> Outcome<Vec<Cow<'a, str>>> {
+    (3..args.len()).map(|at| args.text(at)).collect()
+}
+
 /// The date that is looked for, if it is one.
 fn extreme_of(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Context) -> Option<String> {
     let kind = if args.get(1) == Cell::Null { "date" } else { "datetime" };
@@ -443,8 +435,7 @@ fn extreme_of(texts: &[Cow<'_, str>], args: &Args<'_>, ctx: &Context) -> Option<
         let whole = begin_of_datetime(text).map(|begin| begin.value);
         let at = whole.or_else(|| parse_zero_date(text, ZeroDates::ALL));
         if at.is_none() {
-            let text = format!("Incorrect {kind} value: '{text}'");
-            ctx.session.lock().warn(Level::Warning, 1292, text);
+            ctx.session.lock().warn(Level::Warning, 1292, format!("Incorrect {kind} value: '{text}'"));
         }
         at
     });

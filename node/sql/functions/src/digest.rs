@@ -19,7 +19,6 @@ use node_sql_values::types::Value;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
-use super::number::unsigned;
 use super::raw::{Args, Outcome, Scalar, Stop};
 use super::signature::{Function, function};
 use super::text::{MAX_RESULT, unhex};
@@ -85,13 +84,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
         };
         let parts: Option<Vec<u8>> = text.split('.').map(octet).collect();
         let parts = parts.filter(|parts| parts.len() <= 4 && !text.is_empty() && !text.ends_with('.'));
-        let parts = parts.ok_or(Stop::Null)?;
         // What is left out stands before the last.
-        let (last, first) = parts.split_last().ok_or(Stop::Null)?;
-        let first = first.iter().fold(0_u64, |all, part| all << 8 | u64::from(*part));
-        let missing = 4_usize.saturating_sub(parts.len().max(2)) * 8;
-        let first = if parts.len() == 1 { 0 } else { first << missing };
-        Ok(unsigned((first << 8 | u64::from(*last)) as i64))
+        let (last, first) = parts.as_deref().and_then(<[u8]>::split_last).ok_or(Stop::Null)?;
+        let mut octets = [0, 0, 0, *last];
+        octets[..first.len()].copy_from_slice(first);
+        Ok(Value::Int(u32::from_be_bytes(octets).into()))
     }),
     function("inet_ntoa(whole) text? 15", |args, _| {
         Ok(u32::try_from(args.int(0)?).ok().map(|a| Ipv4Addr::from(a).to_string()).into())
@@ -169,8 +166,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         if read.is_ok() && out.len() == length as usize { Ok(Value::Bytes(out)) } else { Err(damaged()) }
     }),
     function("uncompressed_length(text) int?", |args, _| {
-        let bytes = args.bytes(0)?;
-        Ok(Value::Int(i64::from(uncompressed_length(&bytes).unwrap_or(0))))
+        Ok(Value::Int(uncompressed_length(&args.bytes(0)?).unwrap_or(0).into()))
     }),
 ];
 
@@ -242,14 +238,11 @@ fn ipv6_text(address: Ipv6Addr) -> String {
     let (from, length) =
         (0..8).map(|from| (from, run(from))).rev().max_by_key(|(_, length)| *length).unwrap_or((0, 0));
     let [.., a, b, c, d] = address.octets();
-    match (from, length, words[5]) {
-        (0, 6, _) => return format!("::{}", Ipv4Addr::new(a, b, c, d)),
-        (0, 5, 0xffff) => return format!("::ffff:{}", Ipv4Addr::new(a, b, c, d)),
-        _ => {}
-    }
     let text = |words: &[u16]| words.iter().map(|word| format!("{word:x}")).collect::<Vec<_>>().join(":");
-    match length {
-        0 => text(&words),
+    match (from, length, words[5]) {
+        (0, 6, _) => format!("::{}", Ipv4Addr::new(a, b, c, d)),
+        (0, 5, 0xffff) => format!("::ffff:{}", Ipv4Addr::new(a, b, c, d)),
+        (_, 0, _) => text(&words),
         _ => format!("{}::{}", text(&words[..from]), text(&words[from + length..])),
     }
 }

@@ -5,7 +5,7 @@ use node_sql_values::error::SqlError;
 use node_sql_values::json::{Json, Map, sorted_members};
 use node_sql_values::like::like_matches;
 
-use super::json::{Step, change, document, found, parse_path, same, shown, single_path, value_of};
+use super::json::{Mode, Step, change, document, found, parse_path, same, shown, single_path, value_of};
 use super::raw::{Args, Outcome, Stop};
 use super::signature::{Function, function};
 
@@ -16,14 +16,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         for at in (1..args.len()).step_by(2) {
             let (steps, new) = (single_path(args, at)?, value_of(args, at + 1));
             let Some(old) = found(&document, &steps).first().copied().cloned() else { continue };
-            let longer = match old {
-                Json::Array(mut items) => {
-                    items.push(new);
-                    items
-                }
-                other => vec![other, new],
-            };
-            change(&mut document, &steps, Json::Array(longer), super::json::Mode::Set);
+            let mut longer = into_items(old);
+            longer.push(new);
+            change(&mut document, &steps, Json::Array(longer), Mode::Set);
         }
         shown(&document)
     }),
@@ -38,7 +33,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
                 let mut items = items.clone();
                 let place = place.place(items.len()).unwrap_or(0).min(items.len());
                 items.insert(place, new);
-                change(&mut document, around, Json::Array(items), super::json::Mode::Set);
+                change(&mut document, around, Json::Array(items), Mode::Set);
             }
         }
         shown(&document)
@@ -46,12 +41,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("json_contains_path(document, document, document, …) truth?, of document", |args, _| {
         let document = document(args, 0)?;
         let all = one_or_all(args, 1)?;
-        let mut there = Vec::new();
+        let mut there = 0;
         for at in 2..args.len() {
-            there.push(!found(&document, &parse_path(&args.text(at)?)?).is_empty());
+            there += usize::from(!found(&document, &parse_path(&args.text(at)?)?).is_empty());
         }
-        let is = |found: &bool| *found;
-        Ok(if all { there.iter().all(is) } else { there.iter().any(is) }.into())
+        Ok(if all { there + 2 == args.len() } else { there > 0 }.into())
     }),
     function("json_depth(document) int?, of document", |args, _| Ok(depth(&document(args, 0)?).into())),
     function("json_merge json_merge_preserve(json, json, …) json?, of document", |args, _| {
@@ -155,10 +149,7 @@ fn pretty(document: &Json, level: usize, out: &mut String) {
 /// RFC 7396: a member that is null takes the other's away.
 fn patch(target: Json, with: Json) -> Json {
     let Json::Object(with) = with else { return with };
-    let mut target = match target {
-        Json::Object(map) => map,
-        _ => Map::new(),
-    };
+    let mut target = if let Json::Object(map) = target { map } else { Map::new() };
     for (key, value) in with {
         let old = target.remove(&key).unwrap_or(Json::Null);
         if !value.is_null() {
@@ -181,16 +172,13 @@ fn preserve(one: Json, other: Json) -> Json {
             }
             Json::Object(one)
         }
-        (one, other) => {
-            let items = |value: Json| match value {
-                Json::Array(items) => items,
-                single => vec![single],
-            };
-            let mut all = items(one);
-            all.extend(items(other));
-            Json::Array(all)
-        }
+        (one, other) => Json::Array(into_items(one).into_iter().chain(into_items(other)).collect()),
     }
+}
+
+/// What is no array is one of itself.
+fn into_items(value: Json) -> Vec<Json> {
+    if let Json::Array(items) = value { items } else { vec![value] }
 }
 
 /// JSON_SEARCH(document, one or all, pattern, escape, path, …): the paths to strings that are like the pattern.
@@ -204,16 +192,12 @@ fn search(args: &Args<'_>, _: &Context) -> Outcome {
     let mut found = Vec::new();
     strings_like(&document, &pattern, &mut "$".to_owned(), &mut found);
     if args.len() > 4 {
-        let mut among = Vec::new();
-        for at in 4..args.len() {
-            among.push(args.text(at)?.into_owned());
-        }
-        found.retain(|path| among.iter().any(|begin| path.starts_with(begin)));
+        let among = (4..args.len()).map(|at| args.text(at)).collect::<Outcome<Vec<_>>>()?;
+        found.retain(|path| among.iter().any(|begin| path.starts_with(&**begin)));
     }
     match found.as_slice() {
         [] => Err(Stop::Null),
-        [first, ..] if !all => shown(&Json::from(first.as_str())),
-        [only] => shown(&Json::from(only.as_str())),
+        [first, more @ ..] if !all || more.is_empty() => shown(&Json::from(first.as_str())),
         many => shown(&Json::Array(many.iter().map(|path| Json::from(path.as_str())).collect())),
     }
 }
@@ -234,10 +218,8 @@ fn strings_like(value: &Json, pattern: &str, path: &mut String, found: &mut Vec<
                 let plain = key.chars().all(|c| c.is_alphanumeric() || c == '_')
                     && !key.starts_with(|c: char| c.is_ascii_digit())
                     && !key.is_empty();
-                match plain {
-                    true => path.push_str(&format!(".{key}")),
-                    false => path.push_str(&format!(".{}", Json::from(key.as_str()))),
-                }
+                let name = if plain { key.clone() } else { Json::from(key.as_str()).to_string() };
+                path.push_str(&format!(".{name}"));
                 strings_like(inner, pattern, path, found);
                 path.truncate(length);
             }

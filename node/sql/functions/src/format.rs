@@ -28,17 +28,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
     .length(formatted),
     function("format_bytes(text) text? 17", |args, _| {
         let value = args.double(0)?;
-        Ok(match in_units(value, &BYTES) {
-            Some(text) => text.into(),
-            None => format!("{value:>4} bytes").into(),
-        })
+        Ok(in_units(value, &BYTES).unwrap_or_else(|| format!("{value:>4} bytes")).into())
     }),
     function("format_pico_time(text) text? 17", |args, _| {
         let value = args.double(0)?;
-        Ok(match in_units(value, &PICOSECONDS) {
-            Some(text) => text.into(),
-            None => format!("{value:>3} ps").into(),
-        })
+        Ok(in_units(value, &PICOSECONDS).unwrap_or_else(|| format!("{value:>3} ps")).into())
     }),
     function("time_format(time, text) text? 255", time_format).length(formatted),
 ];
@@ -61,10 +55,7 @@ pub fn formatted(operands: &Operands<'_>) -> Option<u64> {
                 Some('f') => 6,
                 Some('D' | 'Y' | 'x' | 'X') => 4,
                 Some('j') => 3,
-                Some(
-                    'u' | 'U' | 'v' | 'V' | 'y' | 'm' | 'd' | 'h' | 'i' | 'I' | 'l' | 'p' | 'S' | 's' | 'c'
-                    | 'e',
-                ) => 2,
+                Some(letter) if "uUvVymdhiIlpSsce".contains(letter) => 2,
                 _ => 1,
             },
             _ => 1,
@@ -96,38 +87,34 @@ fn time_format(args: &Args<'_>, ctx: &Context) -> Outcome {
     let time = read_time(args, 0, ctx)?;
     let of_day = DateTime::from_micros(time.abs() % 3_600_000_000);
     let clock = DateTime { hour: (time.abs() / 3_600_000_000) as u32, ..of_day };
-    let mut out = if time < 0 { "-".to_owned() } else { String::new() };
-    each(&format, &mut out, |c, out| {
-        // Parts of a date are zeros of a time.
-        let zeros = match c {
-            'Y' => "0000",
-            'c' | 'e' => "0",
-            'd' | 'm' | 'y' => "00",
-            _ => return push_clock(clock, c, out),
-        };
-        out.push_str(zeros);
-        true
-    });
-    Ok(out.into())
+    let sign = if time < 0 { "-" } else { "" };
+    // Parts of a date are zeros of a time.
+    Ok(filled(sign, &format, clock, |specifier| match specifier {
+        'Y' => Some("0000".to_owned()),
+        'c' | 'e' => Some("0".to_owned()),
+        'd' | 'm' | 'y' => Some("00".to_owned()),
+        _ => None,
+    })
+    .into())
 }
 
-/// Calls for every specifier; one that is not known stands for itself.
-fn each(format: &str, out: &mut String, mut push: impl FnMut(char, &mut String) -> bool) {
-    let mut chars = format.chars();
+/// A format behind a sign, with what its specifiers stand for: a part of the date, or else of the time of day.
+fn filled(sign: &str, format: &str, at: DateTime, of_date: impl Fn(char) -> Option<String>) -> String {
+    let (mut out, mut chars) = (sign.to_owned(), format.chars());
     while let Some(c) = chars.next() {
-        match (c, if c == '%' { chars.next() } else { None }) {
-            ('%', Some(specifier)) => {
-                if !push(specifier, out) {
-                    out.push(specifier);
-                }
-            }
-            (c, _) => out.push(c),
+        match if c == '%' { chars.next() } else { None } {
+            None => out.push(c),
+            Some(specifier) => match of_date(specifier) {
+                Some(text) => out.push_str(&text),
+                None => push_clock(at, specifier, &mut out),
+            },
         }
     }
+    out
 }
 
-/// Writes a part of the time of day; false if the specifier is none.
-fn push_clock(at: DateTime, specifier: char, out: &mut String) -> bool {
+/// Writes a part of the time of day; a specifier that is not known stands for itself.
+fn push_clock(at: DateTime, specifier: char, out: &mut String) {
     let DateTime { hour, minute, second, micros, .. } = at;
     let half = (hour + 11) % 12 + 1;
     let side = if hour % 24 < 12 { "AM" } else { "PM" };
@@ -143,9 +130,8 @@ fn push_clock(at: DateTime, specifier: char, out: &mut String) -> bool {
         'r' => write!(out, "{half:02}:{minute:02}:{second:02} {side}"),
         'S' | 's' => write!(out, "{second:02}"),
         'T' => write!(out, "{hour:02}:{minute:02}:{second:02}"),
-        _ => return false,
+        _ => out.write_char(specifier),
     };
-    true
 }
 
 fn ordinal(day: u32) -> &'static str {
@@ -160,10 +146,9 @@ fn ordinal(day: u32) -> &'static str {
 
 /// A date in a format.
 pub(super) fn date_text(at: DateTime, format: &str, names: &Names) -> String {
-    let mut out = String::new();
-    each(format, &mut out, |c, out| {
+    filled("", format, at, |specifier| {
         let of_week = |mode: i64| week(at, mode);
-        let text = match c {
+        Some(match specifier {
             'a' => names.short_days[weekday(at)].to_owned(),
             'b' => of_month(&names.short_months, at.month).to_owned(),
             'c' => at.month.to_string(),
@@ -183,12 +168,9 @@ pub(super) fn date_text(at: DateTime, format: &str, names: &Names) -> String {
             'x' => format!("{:04}", of_week(3).0),
             'Y' => format!("{:04}", at.year),
             'y' => format!("{:02}", at.year % 100),
-            other => return push_clock(at, other, out),
-        };
-        out.push_str(&text);
-        true
-    });
-    out
+            _ => return None,
+        })
+    })
 }
 
 fn get_format(args: &Args<'_>, _: &Context) -> Outcome {
@@ -362,23 +344,18 @@ fn str_to_date(args: &Args<'_>, ctx: &Context) -> Outcome {
     let found = read.all(&format, &mut rest).and_then(|()| read.finish());
     let zeros = ZeroDates::of(ctx.session.lock().variables.sql_mode());
     let is_date = |at: &DateTime| at.is_valid() || parse_zero_date(&at.text(0), zeros).is_some();
-    let shown = found.filter(|at| kind == "t" || is_date(at)).map(|at| match &*kind {
-        "t" => time_text(at.time_micros(), digits(args, 3)),
-        "d" => at.date_text(),
-        _ => at.text(digits(args, 3)),
-    });
-    if shown.is_some() && !rest.trim().is_empty() {
-        let kind = match &*kind {
-            "t" => "time",
-            "d" => "date",
-            _ => "datetime",
-        };
-        let text = format!("Truncated incorrect {kind} value: '{text}'");
-        ctx.session.lock().warn(Level::Warning, 1292, text);
-    }
-    if shown.is_none() {
+    let Some(at) = found.filter(|at| kind == "t" || is_date(at)) else {
         let text = format!("Incorrect datetime value: '{text}' for function str_to_date");
         ctx.session.lock().warn(Level::Warning, 1411, text);
+        return Err(Stop::Null);
+    };
+    let (kind, shown) = match &*kind {
+        "t" => ("time", time_text(at.time_micros(), digits(args, 3))),
+        "d" => ("date", at.date_text()),
+        _ => ("datetime", at.text(digits(args, 3))),
+    };
+    if !rest.trim().is_empty() {
+        super::warn_of_cut(ctx, kind, &text);
     }
     Ok(shown.into())
 }

@@ -48,7 +48,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("st_astext st_aswkt(text[, text]) text?", |args, _| {
         Ok(geometry(args, 0)?.text(axes(args, 1)?)?.into())
     }),
-    function("st_asbinary st_aswkb(text[, text]) blob?", as_binary),
+    function("st_asbinary st_aswkb(text[, text]) blob?", |args, _| {
+        Ok(Value::Bytes(geometry(args, 0)?.binary(axes(args, 1)?)?))
+    }),
     function("st_asgeojson(text[, text, text]) json?", |args, _| {
         let of = geometry(args, 0)?;
         let digits = if args.len() > 1 { usize::try_from(args.int(1)?).unwrap_or(0) } else { usize::MAX };
@@ -127,10 +129,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("st_centroid(text) geometry?", |args, _| {
         geometry(args, 0)?.centre(args.name())?.map(|centre| bytes(&centre)).ok_or(Stop::Null)
     }),
-    function("st_convexhull(text) geometry?", |args, _| changed(args, |shape| Some(hull(&shape)))),
-    function("st_envelope(text) geometry?", |args, _| {
-        changed(args, |shape| envelope(&shape).or(Some(shape)))
-    }),
+    function("st_convexhull(text) geometry?", |args, _| changed(args, |shape| hull(&shape))),
+    function("st_envelope(text) geometry?", |args, _| changed(args, |it| envelope(&it).unwrap_or(it))),
     function("st_makeenvelope(text, text) geometry?", |args, _| {
         let (one, other) = both(args)?;
         let corners =
@@ -142,8 +142,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         if distance <= 0.0 {
             return Err(SqlError::wrong_arguments(args.name()).into());
         }
-        let of = geometry(args, 0)?;
-        shown(of.srid, simplified(&of.shape, distance))
+        changed(args, |shape| simplified(&shape, distance))
     }),
     function("st_swapxy(text) geometry?", |args, _| Ok(bytes(&geometry(args, 0)?.swapped()))),
     function("st_union(text, text) geometry?", |args, _| merge(args, Merge::Union)),
@@ -200,8 +199,7 @@ fn both(args: &Args<'_>) -> Outcome<(Geometry, Geometry)> {
 }
 
 fn unexpected(what: &str, shape: &Shape, args: &Args<'_>) -> SqlError {
-    let kind = kind_of(shape).shown();
-    SqlError::unexpected_geometry_type(what, kind, args.name())
+    SqlError::unexpected_geometry_type(what, kind_of(shape).shown(), args.name())
 }
 
 fn srid(args: &Args<'_>, at: usize) -> Outcome<u32> {
@@ -246,10 +244,6 @@ fn given(args: &Args<'_>, what: &str, read: impl FnOnce(u32, Axes) -> SqlResult<
     }
 }
 
-fn as_binary(args: &Args<'_>, _: &Context) -> Outcome {
-    Ok(Value::Bytes(geometry(args, 0)?.binary(axes(args, 1)?)?))
-}
-
 /// A coordinate of a point, or the point with another one; `degrees`: on a globe only; `second`: in the order of its system.
 fn coordinate(args: &Args<'_>, degrees: bool, second: bool) -> Outcome {
     let mut of = geometry(args, 0)?;
@@ -282,23 +276,17 @@ type Parts = (u32, Vec<Shape>);
 
 /// The points of a line; NULL for anything else.
 fn line(args: &Args<'_>) -> Outcome<Parts> {
-    match geometry(args, 0)? {
-        Geometry { srid, shape: Shape::LineString(line) } => {
-            Ok((srid, line.into_points().into_iter().map(Shape::Point).collect()))
-        }
-        _ => Err(Stop::Null),
-    }
+    let Geometry { srid, shape: Shape::LineString(line) } = geometry(args, 0)? else {
+        return Err(Stop::Null);
+    };
+    Ok((srid, line.into_points().into_iter().map(Shape::Point).collect()))
 }
 
 /// The borders of an area, the outer one first; NULL for anything else.
 fn rings(args: &Args<'_>) -> Outcome<Parts> {
-    match geometry(args, 0)? {
-        Geometry { srid, shape: Shape::Polygon(area) } => {
-            let (outer, inner) = area.into_inner();
-            Ok((srid, std::iter::once(outer).chain(inner).map(Shape::LineString).collect()))
-        }
-        _ => Err(Stop::Null),
-    }
+    let Geometry { srid, shape: Shape::Polygon(area) } = geometry(args, 0)? else { return Err(Stop::Null) };
+    let (outer, inner) = area.into_inner();
+    Ok((srid, std::iter::once(outer).chain(inner).map(Shape::LineString).collect()))
 }
 
 /// The members of a collection; NULL for what is none.
@@ -318,9 +306,9 @@ fn nth((srid, mut parts): Parts, place: i64) -> Outcome {
     }
 }
 
-fn changed(args: &Args<'_>, change: fn(Shape) -> Option<Shape>) -> Outcome {
+fn changed(args: &Args<'_>, change: impl FnOnce(Shape) -> Shape) -> Outcome {
     let of = geometry(args, 0)?;
-    shown(of.srid, change(of.shape).ok_or(Stop::Null)?)
+    shown(of.srid, change(of.shape))
 }
 
 /// Metres in the unit that an argument names.

@@ -76,7 +76,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 
 /// What the translator asks for beside them.
 pub(super) const HELPERS: &[(&str, Scalar)] = &[
-    ("json_weight", |args, _| weight(&document(args, 0)?)),
+    ("json_weight", |args, _| Ok(Value::Bytes(weight(&document(args, 0)?)))),
     // What a document is as a condition: anything but false and zero.
     ("json_holds", |args, _| {
         Ok(match document(args, 0)? {
@@ -98,7 +98,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("json_bytes", |args, _| Ok(format!("base64:type{}:{}", args.int(0)?, base64(&args.bytes(1)?)).into())),
     ("scalar_weight", |args, _| match args.get(0) {
         Cell::Null => Err(Stop::Null),
-        _ => weight(&value_of(args, 0)),
+        _ => Ok(Value::Bytes(weight(&value_of(args, 0)))),
     }),
 ];
 
@@ -122,15 +122,10 @@ pub(super) const AGGREGATES: &[(&str, c_int, MakeAggregate)] = &[
     ("json_group_object", 2, || Box::new(GroupObject(Map::new(), Gathered(0)))),
 ];
 
-fn weight(document: &Json) -> Outcome {
-    let mut bytes = Vec::new();
-    put_weight(document, &mut bytes);
-    Ok(Value::Bytes(bytes))
-}
-
 /// Bytes that order as MySQL orders documents: null, numbers, strings, objects (those with fewer members first),
 /// arrays, booleans.
-fn put_weight(document: &Json, out: &mut Vec<u8>) {
+fn weight(document: &Json) -> Vec<u8> {
+    let mut out = Vec::new();
     match document {
         Json::Null => out.push(0),
         Json::Number(number) => {
@@ -155,11 +150,9 @@ fn put_weight(document: &Json, out: &mut Vec<u8>) {
         Json::Array(items) => {
             out.push(4);
             for item in items {
-                let mut inner = Vec::new();
-                put_weight(item, &mut inner);
                 out.push(1);
                 // Zeros inside are told from the end.
-                inner.iter().for_each(|byte| match byte {
+                weight(item).iter().for_each(|byte| match byte {
                     0 => out.extend([0, 0xff]),
                     byte => out.push(*byte),
                 });
@@ -168,6 +161,7 @@ fn put_weight(document: &Json, out: &mut Vec<u8>) {
         }
         Json::Bool(value) => out.extend([5, u8::from(*value)]),
     }
+    out
 }
 
 pub(super) fn shown(document: &Json) -> Outcome {
@@ -204,8 +198,9 @@ pub(super) fn value_of(args: &Args<'_>, at: usize) -> Json {
     }
 }
 
-fn null_key(_: Stop) -> SqlError {
-    SqlError::json_document_null_key()
+/// An argument that is the name of a member.
+fn key(args: &Args<'_>, at: usize) -> SqlResult<String> {
+    args.text(at).map(String::from).map_err(|_| SqlError::json_document_null_key())
 }
 
 fn object(args: &Args<'_>, _: &Context) -> Outcome {
@@ -215,8 +210,7 @@ fn object(args: &Args<'_>, _: &Context) -> Outcome {
     }
     let mut map = Map::new();
     for at in (0..args.len()).step_by(2) {
-        let key = args.text(at).map_err(null_key)?;
-        map.insert(key.into_owned(), value_of(args, at + 1));
+        map.insert(key(args, at)?, value_of(args, at + 1));
     }
     shown(&Json::Object(map))
 }
@@ -237,8 +231,7 @@ pub(super) enum Step {
 }
 
 pub(super) fn parse_path(path: &str) -> SqlResult<Vec<Step>> {
-    let error = || SqlError::invalid_json_path(path);
-    read_path(path).ok_or_else(error)
+    read_path(path).ok_or_else(|| SqlError::invalid_json_path(path))
 }
 
 fn read_path(path: &str) -> Option<Vec<Step>> {
@@ -246,38 +239,36 @@ fn read_path(path: &str) -> Option<Vec<Step>> {
     let mut steps = Vec::new();
     while !rest.is_empty() {
         rest = rest.trim_start();
-        if let Some(after) = rest.strip_prefix("**") {
-            steps.push(Step::Below);
-            rest = after;
+        let (step, after) = if let Some(after) = rest.strip_prefix("**") {
+            (Step::Below, after)
         } else if let Some(after) = rest.strip_prefix('.') {
-            let after = after.trim_start();
-            if let Some(after) = after.strip_prefix('*') {
-                steps.push(Step::AnyMember);
-                rest = after;
-            } else if after.starts_with('"') {
-                let (name, length) = Json::quoted_name(after)?;
-                steps.push(Step::Member(name));
-                rest = &after[length..];
-            } else {
-                let end = after.find(['.', '[', '*', ' ']).unwrap_or(after.len());
-                let (name, after) = after.split_at(end);
-                if name.is_empty() {
-                    return None;
-                }
-                steps.push(Step::Member(name.to_owned()));
-                rest = after;
-            }
+            read_member(after.trim_start())?
         } else {
             let (inside, after) = rest.strip_prefix('[')?.split_once(']')?;
-            steps.push(match (inside.trim(), inside.split_once(" to ")) {
-                ("*", _) => Step::AnyItem,
-                (_, Some((first, last))) => Step::Range(Box::new([read_item(first)?, read_item(last)?])),
-                (one, None) => read_item(one)?,
-            });
-            rest = after;
-        }
+            match (inside.trim(), inside.split_once(" to ")) {
+                ("*", _) => (Step::AnyItem, after),
+                (_, Some((first, last))) => {
+                    (Step::Range(Box::new([read_item(first)?, read_item(last)?])), after)
+                }
+                (one, None) => (read_item(one)?, after),
+            }
+        };
+        steps.push(step);
+        rest = after;
     }
     if steps.last() == Some(&Step::Below) { None } else { Some(steps) }
+}
+
+/// `*`, `name` or `"name"`, and what follows it.
+fn read_member(text: &str) -> Option<(Step, &str)> {
+    if let Some(after) = text.strip_prefix('*') {
+        return Some((Step::AnyMember, after));
+    }
+    if text.starts_with('"') {
+        return Json::quoted_name(text).map(|(name, length)| (Step::Member(name), &text[length..]));
+    }
+    let (name, after) = text.split_at(text.find(['.', '[', '*', ' ']).unwrap_or(text.len()));
+    (!name.is_empty()).then(|| (Step::Member(name.to_owned()), after))
 }
 
 /// `3`, `last` or `last-3`.
@@ -308,15 +299,10 @@ pub(super) fn found<'d>(document: &'d Json, path: &[Step]) -> Vec<&'d Json> {
 }
 
 fn find<'v>(value: &'v Json, steps: &[Step], found: &mut Vec<&'v Json>) {
-    let Some((step, rest)) = steps.split_first() else {
-        found.push(value);
-        return;
-    };
+    let Some((step, rest)) = steps.split_first() else { return found.push(value) };
     match (step, value) {
         (Step::Member(name), Json::Object(map)) => {
-            if let Some(inner) = map.get(name) {
-                find(inner, rest, found);
-            }
+            map.get(name).into_iter().for_each(|v| find(v, rest, found))
         }
         (Step::AnyMember, Json::Object(map)) => map.values().for_each(|v| find(v, rest, found)),
         (Step::AnyItem, Json::Array(items)) => items.iter().for_each(|v| find(v, rest, found)),
@@ -354,10 +340,7 @@ fn is_single(steps: &[Step]) -> bool {
 /// The path in an argument, which must lead to one place.
 pub(super) fn single_path(args: &Args<'_>, at: usize) -> Outcome<Vec<Step>> {
     let steps = parse_path(&args.text(at)?)?;
-    if is_single(&steps) {
-        return Ok(steps);
-    }
-    Err(SqlError::invalid_json_path_wildcard().into())
+    if is_single(&steps) { Ok(steps) } else { Err(SqlError::invalid_json_path_wildcard().into()) }
 }
 
 fn extract(args: &Args<'_>, _: &Context) -> Outcome {
@@ -401,9 +384,7 @@ pub(super) fn change(target: &mut Json, steps: &[Step], new: Json, mode: Mode) {
     match (step, target) {
         (Step::Member(name), Json::Object(map)) => match map.get_mut(name) {
             Some(inner) => change(inner, rest, new, mode),
-            None if adds => {
-                map.insert(name.clone(), new);
-            }
+            None if adds => _ = map.insert(name.clone(), new),
             None => {}
         },
         (Step::Item(_) | Step::FromLast(_), Json::Array(items)) => {
@@ -431,17 +412,12 @@ fn modify(args: &Args<'_>, mode: Mode) -> Outcome {
 fn take_away(target: &mut Json, steps: &[Step]) {
     let Some((step, rest)) = steps.split_first() else { return };
     match (step, target) {
+        (Step::Member(name), Json::Object(map)) if rest.is_empty() => _ = map.remove(name),
         (Step::Member(name), Json::Object(map)) => {
-            if rest.is_empty() {
-                map.remove(name);
-            } else if let Some(inner) = map.get_mut(name) {
-                take_away(inner, rest);
-            }
+            map.get_mut(name).into_iter().for_each(|inner| take_away(inner, rest))
         }
         (_, Json::Array(items)) => match step.place(items.len()).filter(|at| *at < items.len()) {
-            Some(at) if rest.is_empty() => {
-                items.remove(at);
-            }
+            Some(at) if rest.is_empty() => _ = items.remove(at),
             Some(at) => take_away(&mut items[at], rest),
             None => {}
         },
@@ -479,8 +455,7 @@ pub(super) fn holds(target: &Json, candidate: &Json) -> bool {
         (Json::Object(a), Json::Object(b)) => b.iter().all(|(k, v)| a.get(k).is_some_and(|t| holds(t, v))),
         (Json::Array(a), Json::Array(b)) => b.iter().all(|v| a.iter().any(|t| holds(t, v))),
         (Json::Array(a), single) => a.iter().any(|t| holds(t, single)),
-        (Json::Number(a), Json::Number(b)) => a.as_f64() == b.as_f64(),
-        (a, b) => a == b,
+        (a, b) => same(a, b),
     }
 }
 
@@ -537,8 +512,7 @@ struct Extreme {
 
 impl Aggregate for Extreme {
     fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
-        let mut weight = Vec::new();
-        put_weight(&document(args, 0)?, &mut weight);
+        let weight = weight(&document(args, 0)?);
         if self.held.as_ref().is_none_or(|(held, _)| (weight > *held) == self.greatest && weight != *held) {
             self.held = Some((weight, args.text(0)?.into_owned()));
         }
@@ -567,9 +541,9 @@ struct GroupObject(Map, Gathered);
 
 impl Aggregate for GroupObject {
     fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
-        let key = args.text(0).map_err(null_key)?;
+        let key = key(args, 0)?;
         self.1.add(args, "json_objectagg")?;
-        self.0.insert(key.into_owned(), value_of(args, 1));
+        self.0.insert(key, value_of(args, 1));
         Ok(())
     }
     fn finish(&mut self, _: &Context) -> Outcome {

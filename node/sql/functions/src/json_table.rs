@@ -81,10 +81,8 @@ impl JsonRows {
                     JsonColumn::Value { name, ty, path, on_empty, on_error } => {
                         match found(item, &parse_path(path)?).as_slice() {
                             [] => instead(on_empty, name, ty, || SqlError::missing_json_table_value(name))?,
-                            values => match cell(values, name, ty) {
-                                Ok(cell) => cell,
-                                Err(error) => instead(on_error, name, ty, || refused(error, name, ty))?,
-                            },
+                            values => cell(values, name, ty)
+                                .or_else(|error| instead(on_error, name, ty, || refused(error, name, ty)))?,
                         }
                     }
                     JsonColumn::Nested(rows) => {
@@ -113,10 +111,10 @@ impl JsonRows {
 /// A column's value.
 fn cell(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
     let value = match values {
-        _ if *ty == ColumnType::Json => match values {
-            [one] => Value::Text(one.to_string()),
-            many => Value::Text(Json::Array(many.iter().copied().cloned().collect()).to_string()),
-        },
+        [one] if *ty == ColumnType::Json => Value::Text(one.to_string()),
+        many if *ty == ColumnType::Json => {
+            Value::Text(Json::Array(many.iter().copied().cloned().collect()).to_string())
+        }
         [Json::Null] => return Ok(Json::Null),
         [Json::Bool(value)] if ty.collation().is_none() => Value::from(*value),
         [Json::String(text)] => Value::from(text.as_str()),

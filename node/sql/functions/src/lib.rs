@@ -42,8 +42,8 @@ pub use signature::{
     Facts, Gives, Length, LengthOf, MANY, Nullable, Operand, Operands, PASSED, Signature, Takes, signatures,
 };
 
-/// Of a string that is no number, or more than one, the statement takes the beginning, and warns.
-fn warn_of_no_number(ctx: &Context, kind: &str, text: &str) {
+/// Of a string that is not all of the kind, or too long for it, the statement takes the beginning, and warns.
+fn warn_of_cut(ctx: &Context, kind: &str, text: &str) {
     ctx.session.lock().warn(Level::Warning, 1292, format!("Truncated incorrect {kind} value: '{text}'"));
 }
 
@@ -81,10 +81,8 @@ fn all() -> &'static HashMap<String, Vec<Function>> {
             let scalar = |call, flags| Function { looks_at_operands, ..Function::of_rows(call, flags) };
             for function in functions {
                 let gives = function.signature().map(|signature| signature.gives);
-                let own = if let Some(Gives::Json) = gives { DOCUMENT } else { 0 };
-                function
-                    .names()
-                    .for_each(|name| add(format!("my_{name}"), scalar(function.call, flags | own)));
+                let flags = flags | if let Some(Gives::Json) = gives { DOCUMENT } else { 0 };
+                function.names().for_each(|name| add(format!("my_{name}"), scalar(function.call, flags)));
             }
             helpers.iter().for_each(|(name, call)| add((*name).to_owned(), scalar(*call, flags)));
         }

@@ -4,6 +4,7 @@ use node_sql_definitions::context::{Context, Level};
 use node_sql_definitions::convert::integer_value;
 use node_sql_definitions::encoding::Cell;
 use node_sql_values::error::SqlError;
+use node_sql_values::numeric_order::{leading_double, leading_number};
 use node_sql_values::types::{Value, format_float};
 use num_bigint::BigInt;
 
@@ -74,7 +75,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     }),
     ("in_bigint", |args, _| match args.double(0)? {
         value if value.abs() < 2_f64.powi(63) => Ok(value.into()),
-        _ => Err(SqlError::value_out_of_range("BIGINT", "the expression").into()),
+        _ => Err(big()),
     }),
     // `in_range(number, low, high, column)`: as strict as a column of a table.
     ("in_range", |args, ctx| {
@@ -103,7 +104,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
         match number.parts().and_then(|(value, from)| rescale(value, from, scale)) {
             Some(value) => decimal(value, scale),
             None if number.is_real() => Ok(args.double(0)?.into()),
-            None => Wide { digits: wide(args, 0)?.at(scale, false), scale }.shown(),
+            None => wide(args, 0)?.rounded(scale).shown(),
         }
     }),
     ("float_text", |args, _| Ok(format_float(args.double(0)? as f32).into())),
@@ -128,7 +129,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
         let value = number(args, 0)?.double();
         Ok(Value::Int(i64::from(value > 0.0) - i64::from(value < 0.0)))
     }),
-    ("num_sub", |args, _| subtract(args)),
+    ("num_sub", |args, _| sum(args, i64::checked_sub, i128::checked_sub, |x, y| x - y, |x, y| x - y)),
     ("num_truncate", |args, _| shorten(args, |value, unit| value / unit, f64::trunc)),
     ("of_bits", |args, _| Ok(unsigned(args.int(0)?))),
     // `quantified(all, found, rows)`: what ALL or ANY says once it is known whether the comparison with the least or greatest
@@ -167,7 +168,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
         let whole = match number(args, 0)? {
             Number::Int(value) => return Ok(Value::Int(value)),
             Number::Dec(value, scale) => {
-                power(scale).and_then(|unit| (value % unit == 0).then(|| value / unit))
+                power(scale).filter(|unit| value % unit == 0).map(|unit| value / unit)
             }
             Number::Long(_) | Number::Real(_) => None,
         };
@@ -190,14 +191,14 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
 fn my_num(args: &Args<'_>, ctx: &Context) -> Outcome {
     let (Cell::Text(bytes) | Cell::Bytes(bytes)) = args.get(0) else { return real(args, |x| x) };
     let text = String::from_utf8_lossy(bytes);
-    let (number, whole, rest) = node_sql_values::numeric_order::leading_number(&text);
+    let (number, whole, rest) = leading_number(&text);
     let overlooked = match args.get(1).text().as_deref() {
         Some("all") => true,
         Some(_) => rest.len() == 2,
         None => false,
     };
     if !whole && !overlooked && !text.trim_ascii().is_empty() {
-        super::warn_of_no_number(ctx, "DOUBLE", &text);
+        super::warn_of_cut(ctx, "DOUBLE", &text);
     }
     // The text of one that is too large.
     Ok(number.clamp(f64::MIN, f64::MAX).into())
@@ -240,10 +241,7 @@ fn parse_short(text: &[u8]) -> Option<(i64, u32)> {
 /// Reads `[-]digits[.digits]`; `None` for anything else or more digits than 38.
 pub(super) fn parse_decimal(text: &str) -> Option<(i128, u32)> {
     let text = text.trim();
-    let (negative, digits) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
+    let (negative, digits) = (text.starts_with('-'), text.strip_prefix(['-', '+']).unwrap_or(text));
     let (mut value, mut scale, mut point, mut any) = (0_i128, 0, false, false);
     for c in digits.bytes() {
         match c {
@@ -318,10 +316,8 @@ impl Number {
                 let text = String::from_utf8_lossy(bytes);
                 match parse_decimal(&text) {
                     Some((value, scale)) => Self::Dec(value, scale),
-                    None if Wide::read(arg).is_some() => {
-                        Self::Long(node_sql_values::numeric_order::leading_double(&text))
-                    }
-                    None => Self::Real(node_sql_values::numeric_order::leading_double(&text)),
+                    None if Wide::read(arg).is_some() => Self::Long(leading_double(&text)),
+                    None => Self::Real(leading_double(&text)),
                 }
             }
         })
@@ -442,10 +438,6 @@ fn sum(
     }
 }
 
-fn subtract(args: &Args<'_>) -> Outcome {
-    sum(args, i64::checked_sub, i128::checked_sub, |x, y| x - y, |x, y| x - y)
-}
-
 fn mul(args: &Args<'_>, _: &Context) -> Outcome {
     let (a, b) = pair(args)?;
     if let (Number::Int(x), Number::Int(y)) = (a, b) {
@@ -463,8 +455,7 @@ fn mul(args: &Args<'_>, _: &Context) -> Outcome {
     }
     let (a, b) = (wide(args, 0)?, wide(args, 1)?);
     let product = Wide { digits: a.digits * b.digits, scale: a.scale + b.scale };
-    let scale = product.scale.min(30);
-    Wide { digits: product.at(scale, false), scale }.shown()
+    product.rounded(product.scale.min(30)).shown()
 }
 
 /// `num_div(a, b, digits)`: those after the last are cut.
@@ -474,11 +465,10 @@ fn div(args: &Args<'_>, ctx: &Context) -> Outcome {
     if a.is_real() || b.is_real() {
         return finite(a.double() / b.double());
     }
-    let exact = a
-        .parts()
-        .zip(b.parts())
-        .and_then(|((x, s), (y, t))| Some(x.checked_mul(power(t + scale)?)? / y.checked_mul(power(s)?)?));
-    match exact {
+    let parts = a.parts().zip(b.parts());
+    match parts
+        .and_then(|((x, s), (y, t))| Some(x.checked_mul(power(t + scale)?)? / y.checked_mul(power(s)?)?))
+    {
         Some(value) => decimal(value, scale),
         None => wide(args, 0)?.over(&wide(args, 1)?, scale).shown(),
     }
@@ -494,9 +484,7 @@ fn integer_divide(args: &Args<'_>, ctx: &Context) -> Outcome {
         Number::Real(value) => Wide::read(Cell::Text(value.to_string().as_bytes())).ok_or_else(big),
         _ => wide(args, at),
     };
-    let (a, b) = (digits(a, 0)?, digits(b, 1)?);
-    let scale = a.scale.max(b.scale);
-    i64::try_from(a.at(scale, false) / b.at(scale, false)).map(Value::Int).map_err(|_| big())
+    i64::try_from(digits(a, 0)?.over(&digits(b, 1)?, 0).digits).map(Value::Int).map_err(|_| big())
 }
 
 fn modulo(args: &Args<'_>, ctx: &Context) -> Outcome {
@@ -575,8 +563,8 @@ fn cast_decimal(args: &Args<'_>, ctx: &Context) -> Outcome {
     let number = number(args, 0)?;
     if let (Number::Real(_), Cell::Text(bytes)) = (number, args.get(0)) {
         let text = String::from_utf8_lossy(bytes);
-        if !node_sql_values::numeric_order::leading_number(&text).1 {
-            super::warn_of_no_number(ctx, "DECIMAL", &text);
+        if !leading_number(&text).1 {
+            super::warn_of_cut(ctx, "DECIMAL", &text);
         }
     }
     let precision = args.get(1).int().unwrap_or(65).clamp(1, 65) as u32;
@@ -594,7 +582,7 @@ fn cast_decimal(args: &Args<'_>, ctx: &Context) -> Outcome {
         Number::Real(value) => Wide::read(Cell::Text(value.to_string().as_bytes())),
         _ => Wide::read(args.get(0)),
     };
-    let number = Wide { digits: number.ok_or(Stop::Null)?.at(scale, false), scale };
+    let number = number.ok_or(Stop::Null)?.rounded(scale);
     let nearest = number.clone().within(precision);
     if nearest != number {
         warn_of_range(ctx);
@@ -644,7 +632,7 @@ fn to_bits(args: &Args<'_>, ctx: &Context) -> Outcome<i64> {
         _ => return args.int(0),
     };
     if text.trim_ascii().parse::<i64>().is_err() && text.trim_ascii().parse::<u64>().is_err() {
-        super::warn_of_no_number(ctx, "INTEGER", &text);
+        super::warn_of_cut(ctx, "INTEGER", &text);
     }
     // The upper half keeps its bits.
     Ok(leading_integer(&text).clamp(i128::from(i64::MIN), i128::from(u64::MAX)) as i64)
@@ -673,7 +661,7 @@ fn in_base(text: &str, from: i64, to: i64, ctx: &Context) -> Outcome {
     let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let base = from.unsigned_abs() as u32;
     if !digits.starts_with(|c: char| c.is_digit(base)) {
-        super::warn_of_no_number(ctx, "DECIMAL", text);
+        super::warn_of_cut(ctx, "DECIMAL", text);
     }
     let magnitude = digits
         .chars()
@@ -698,12 +686,11 @@ fn format(args: &Args<'_>, _: &Context) -> Outcome {
     let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(0, 30) as u32);
     let text = match number {
         Number::Real(value) => fixed_text(value, digits as usize),
-        _ => match (Wide { digits: wide(args, 0)?.at(digits, false), scale: digits }).shown()? {
-            Value::Text(text) => text,
-            other => other.text().into_owned(),
-        },
+        _ => wide(args, 0)?.rounded(digits).shown()?.text().into_owned(),
     };
-    let (point, separator, groups) = number_style(&args.get(2).text().unwrap_or_default());
+    let locale = args.get(2).text().unwrap_or_default();
+    let style = STYLES.iter().find(|(.., of)| of.split(' ').any(|one| one.eq_ignore_ascii_case(&locale)));
+    let (point, separator, groups, _) = style.copied().unwrap_or(('.', ",", 3, ""));
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let (sign, whole) = whole.split_at(usize::from(whole.starts_with('-')));
     let mut grouped = sign.to_owned();
@@ -720,33 +707,20 @@ fn format(args: &Args<'_>, _: &Context) -> Outcome {
     Ok(grouped.into())
 }
 
-/// What a locale puts before fractions and between thousands, and how many digits stand together above those.
-fn number_style(locale: &str) -> (char, &'static str, usize) {
-    let is = |locales: &str| locales.split(' ').any(|one| one.eq_ignore_ascii_case(locale));
-    match () {
-        () if is("en_IN ta_IN te_IN") => ('.', ",", 2),
-        () if is("ar_SA sr_RS sr_YU") => ('.', "", 3),
-        () if is("de_CH") => ('.', "'", 3),
-        () if is("it_CH rm_CH") => (',', "'", 3),
-        () if is("bg_BG") => (',', "\u{a0}", 3),
-        () if is("cs_CZ es_CR et_EE fi_FI lv_LV mk_MK ru_RU sk_SK sv_FI sv_SE") => (',', " ", 3),
-        () if is(
-            "ca_ES de_AT el_GR eu_ES fr_BE fr_CA fr_CH fr_FR fr_LU gl_ES hr_HR it_IT nl_BE nl_NL pl_PL pt_BR pt_PT \
-                  sl_SI",
-        ) =>
-        {
-            (',', "", 3)
-        }
-        () if is(
-            "be_BY da_DK de_BE de_DE de_LU es_AR es_BO es_CL es_CO es_EC es_ES es_PY es_UY es_VE fo_FO hu_HU id_ID \
-                  is_IS lt_LT mn_MN nb_NO no_NO ro_RO ru_UA sq_AL tr_TR uk_UA vi_VN",
-        ) =>
-        {
-            (',', ".", 3)
-        }
-        () => ('.', ",", 3),
-    }
-}
+/// What locales put before fractions and between thousands, and how many digits stand together above those.
+const STYLES: &[(char, &str, usize, &str)] = &[
+    ('.', ",", 2, "en_IN ta_IN te_IN"),
+    ('.', "", 3, "ar_SA sr_RS sr_YU"),
+    ('.', "'", 3, "de_CH"),
+    (',', "'", 3, "it_CH rm_CH"),
+    (',', "\u{a0}", 3, "bg_BG"),
+    (',', " ", 3, "cs_CZ es_CR et_EE fi_FI lv_LV mk_MK ru_RU sk_SK sv_FI sv_SE"),
+    (',', "", 3, "ca_ES de_AT el_GR eu_ES fr_BE fr_CA fr_CH fr_FR fr_LU gl_ES hr_HR it_IT nl_BE nl_NL"),
+    (',', "", 3, "pl_PL pt_BR pt_PT sl_SI"),
+    (',', ".", 3, "be_BY da_DK de_BE de_DE de_LU es_AR es_BO es_CL es_CO es_EC es_ES es_PY es_UY"),
+    (',', ".", 3, "es_VE fo_FO hu_HU id_ID is_IS lt_LT mn_MN nb_NO no_NO ro_RO ru_UA sq_AL"),
+    (',', ".", 3, "tr_TR uk_UA vi_VN"),
+];
 
 /// `dec_average('sum count', scale)`.
 fn average(args: &Args<'_>, _: &Context) -> Outcome {

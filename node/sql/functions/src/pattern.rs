@@ -10,7 +10,7 @@ use node_sql_definitions::context::Context;
 use node_sql_values::error::SqlError;
 use node_sql_values::types::Value;
 
-use super::raw::{Args, Outcome, Scalar, Stop};
+use super::raw::{Args, Outcome, Scalar};
 use super::text::fits;
 
 /// All take `c` or `i` first, as the collation has it, then the text and the pattern, and a match type at last.
@@ -18,7 +18,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("regexp_instr", instr),
     ("regexp_like", |args, _| {
         let text = args.text(1)?;
-        Ok(pattern(args, 3)?.is_match(&*text).map_err(|_| too_long())?.into())
+        Ok(pattern(args, 3)?.is_match(&*text).map_err(|_| SqlError::regexp_time_out())?.into())
     }),
     ("regexp_replace", replace),
     ("regexp_substr", |args, _| {
@@ -43,14 +43,6 @@ struct Compiled {
 thread_local! {
     /// The last one: a query has the same for all rows.
     static LAST: RefCell<Option<Compiled>> = const { RefCell::new(None) };
-}
-
-fn too_long() -> SqlError {
-    SqlError::regexp_time_out()
-}
-
-fn out_of_bounds() -> SqlError {
-    SqlError::regexp_index_outofbounds_error()
 }
 
 /// The pattern of a call whose match type is in the argument `how`, if there is one.
@@ -146,11 +138,9 @@ const CLASSES: &[(&str, &str)] = &[
 fn with_classes(mut pattern: String) -> String {
     if pattern.contains("[:") {
         for (name, members) in CLASSES {
-            let others = members
-                .strip_prefix('^')
-                .map_or_else(|| format!("[^{members}]"), |others| format!("[{others}]"));
+            let others = members.strip_prefix('^').map_or_else(|| format!("^{members}"), str::to_owned);
             pattern = pattern.replace(&format!("[:{name}:]"), &format!("[{members}]"));
-            pattern = pattern.replace(&format!("[:^{name}:]"), &others);
+            pattern = pattern.replace(&format!("[:^{name}:]"), &format!("[{others}]"));
         }
     }
     pattern
@@ -162,10 +152,7 @@ fn rewritten(pattern: &str) -> String {
     let (mut out, mut rest) = (String::with_capacity(pattern.len()), pattern);
     while let Some((before, escaped)) = rest.split_once('\\') {
         out.push_str(before);
-        let Some(c) = escaped.chars().next() else {
-            out.push('\\');
-            return out;
-        };
+        let Some(c) = escaped.chars().next() else { return out + "\\" };
         rest = &escaped[c.len_utf8()..];
         match c {
             'Q' => {
@@ -186,7 +173,7 @@ fn rewritten(pattern: &str) -> String {
 
 /// What stands in braces behind something: `{2}`, `{2,}` or `{2,5}`. Gives what follows.
 fn check_interval(rest: &str) -> Result<&str, SqlError> {
-    let wrong = || SqlError::regexp_bad_interval();
+    let wrong = SqlError::regexp_bad_interval;
     let (inside, after) = rest.split_once('}').ok_or_else(wrong)?;
     let (least, most) = inside.split_once(',').unwrap_or((inside, inside));
     let number = |digits: &str| digits.trim().parse::<u32>().map_err(|_| wrong());
@@ -198,7 +185,7 @@ fn check_interval(rest: &str) -> Result<&str, SqlError> {
 
 /// What stands in brackets: closed, with classes that there are, and no range backwards; and intervals.
 fn check(pattern: &str) -> Result<(), SqlError> {
-    let unclosed = || SqlError::regexp_missing_close_bracket();
+    let unclosed = SqlError::regexp_missing_close_bracket;
     let mut rest = pattern;
     while let Some(at) = rest.find(['[', '\\', '{']) {
         let found = rest.as_bytes()[at];
@@ -210,10 +197,8 @@ fn check(pattern: &str) -> Result<(), SqlError> {
         if found == b'\\' {
             rest = rest.get(rest.chars().next().map_or(0, char::len_utf8)..).unwrap_or_default();
             // `\\p{L}`, `\\x{41}`
-            rest = rest
-                .strip_prefix('{')
-                .and_then(|named| named.split_once('}'))
-                .map_or(rest, |(_, after)| after);
+            let named = rest.strip_prefix('{').and_then(|named| named.split_once('}'));
+            rest = named.map_or(rest, |(_, after)| after);
             continue;
         }
         rest = rest.strip_prefix('^').unwrap_or(rest);
@@ -261,7 +246,7 @@ fn begin(args: &Args<'_>, text: &str, at: usize) -> Outcome<usize> {
     }
     let place = usize::try_from(args.int(at)?).ok().and_then(|place| place.checked_sub(1));
     let mut places = text.char_indices().map(|(at, _)| at).chain([text.len()]);
-    Ok(place.and_then(|place| places.nth(place)).ok_or_else(out_of_bounds)?)
+    Ok(place.and_then(|place| places.nth(place)).ok_or_else(SqlError::regexp_index_outofbounds_error)?)
 }
 
 /// Begin and end of what is found: from the character in the argument `from` on, and of several the one that the next
@@ -271,7 +256,8 @@ fn find(args: &Args<'_>, text: &str, from: usize, how: usize) -> Outcome<Option<
     let begin = begin(args, text, from)?;
     let number = if args.len() > from + 1 { args.int(from + 1)?.max(1) } else { 1 };
     let number = usize::try_from(number).unwrap_or(usize::MAX);
-    let found = regex.find_iter(&text[begin..]).nth(number - 1).transpose().map_err(|_| too_long())?;
+    let found = regex.find_iter(&text[begin..]).nth(number - 1).transpose();
+    let found = found.map_err(|_| SqlError::regexp_time_out())?;
     Ok(found.map(|found| (begin + found.start(), begin + found.end())))
 }
 
@@ -279,15 +265,12 @@ fn find(args: &Args<'_>, text: &str, from: usize, how: usize) -> Outcome<Option<
 fn instr(args: &Args<'_>, _: &Context) -> Outcome {
     let text = args.text(1)?;
     let found = find(args, &text, 3, 6)?;
-    let behind = match if args.len() > 5 { args.int(5)? } else { 0 } {
-        0 => false,
-        1 => true,
-        _ => {
-            let text = "Incorrect arguments to regexp_instr: return_option must be 1 or 0.";
-            return Err(SqlError::new(1210, text).into());
-        }
-    };
-    let place = |(begin, end)| text[..if behind { end } else { begin }].chars().count() as i64 + 1;
+    let behind = if args.len() > 5 { args.int(5)? } else { 0 };
+    if !matches!(behind, 0 | 1) {
+        let text = "Incorrect arguments to regexp_instr: return_option must be 1 or 0.";
+        return Err(SqlError::new(1210, text).into());
+    }
+    let place = |(begin, end)| text[..if behind == 1 { end } else { begin }].chars().count() as i64 + 1;
     Ok(Value::Int(found.map_or(0, place)))
 }
 
@@ -299,20 +282,15 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
     let number = if args.len() > 5 { args.int(5)?.max(0) } else { 0 };
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);
     while from <= text.len() && (number == 0 || count < number) {
-        let found = regex.captures_from_pos(&*text, from).map_err(|_| too_long())?;
-        let Some((groups, whole)) = found.and_then(|groups| groups.get(0).map(|whole| (groups, whole)))
-        else {
-            break;
-        };
+        let found = regex.captures_from_pos(&*text, from).map_err(|_| SqlError::regexp_time_out())?;
+        let Some((whole, groups)) = found.and_then(|groups| Some((groups.get(0)?, groups))) else { break };
         count += 1;
         if number == 0 || count == number {
             out.push_str(&text[copied..whole.start()]);
             put_new(&new, &groups, &mut out)?;
             copied = whole.end();
         }
-        if !fits(out.len())? {
-            return Err(Stop::Null);
-        }
+        fits(out.len())?;
         let next = text[whole.end()..].chars().next().map_or(1, char::len_utf8);
         from = whole.end() + if whole.end() == whole.start() { next } else { 0 };
     }
@@ -322,7 +300,7 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
 
 /// What is put in place of a match: `$1` and `${name}` are its groups, and a backslash takes what follows as it is.
 fn put_new(new: &str, groups: &Captures<'_, str>, out: &mut String) -> Result<(), SqlError> {
-    let unknown = || SqlError::regexp_invalid_capture_group_name();
+    let unknown = SqlError::regexp_invalid_capture_group_name;
     let mut rest = new;
     while let Some(at) = rest.find(['$', '\\']) {
         out.push_str(&rest[..at]);
@@ -342,13 +320,12 @@ fn put_new(new: &str, groups: &Captures<'_, str>, out: &mut String) -> Result<()
         }
         // As many digits as there are groups.
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let number = |length: usize| rest[..length].parse::<usize>().ok().filter(|n| *n < groups.len());
-        let length = (1..=digits).rev().find(|length| number(*length).is_some());
-        let Some(length) = length else {
-            return Err(if digits == 0 { unknown() } else { out_of_bounds() });
+        let group =
+            |length: usize| Some((length, rest[..length].parse().ok().filter(|n| *n < groups.len())?));
+        let Some((length, number)) = (1..=digits).rev().find_map(group) else {
+            return Err(if digits == 0 { unknown() } else { SqlError::regexp_index_outofbounds_error() });
         };
-        let group = number(length).and_then(|number| groups.get(number));
-        out.push_str(group.map_or("", |group| group.as_str()));
+        out.push_str(groups.get(number).map_or("", |group| group.as_str()));
         rest = &rest[length..];
     }
     out.push_str(rest);

@@ -88,21 +88,17 @@ impl Cipher {
 /// That of `block_encryption_mode`, with the key in the second argument and the first block in the third.
 fn cipher(args: &Args<'_>, ctx: &Context) -> Outcome<Cipher> {
     let mode = ctx.session.lock().variables.get("block_encryption_mode")?.text().to_ascii_lowercase();
-    let (bits, chained) = match mode.as_str() {
-        "aes-128-ecb" => (128, false),
-        "aes-192-ecb" => (192, false),
-        "aes-256-ecb" => (256, false),
-        "aes-128-cbc" => (128, true),
-        "aes-192-cbc" => (192, true),
-        "aes-256-cbc" => (256, true),
-        other => return Err(SqlError::unsupported(format!("block_encryption_mode = {other}")).into()),
+    let known = mode.strip_prefix("aes-").and_then(|mode| mode.split_once('-'));
+    let Some((bits @ ("128" | "192" | "256"), chaining @ ("ecb" | "cbc"))) = known else {
+        return Err(SqlError::unsupported(format!("block_encryption_mode = {mode}")).into());
     };
+    let bits: usize = bits.parse().expect("they are digits");
     // A key of any length is folded.
     let mut key = vec![0; bits / 8];
     for (at, byte) in args.bytes(1)?.iter().enumerate() {
         key[at % (bits / 8)] ^= byte;
     }
-    let before = match chained {
+    let before = match chaining == "cbc" {
         true => Some(*args.bytes(2)?.first_chunk().ok_or_else(SqlError::aes_invalid_iv)?),
         false => None,
     };

@@ -199,17 +199,11 @@ pub struct Operand {
 
 impl Operand {
     pub fn value(&self) -> Option<&Value> {
-        match self.literal.as_deref() {
-            Some(Bind::Constant(value)) => Some(value),
-            _ => None,
-        }
+        if let Bind::Constant(value) = self.literal.as_deref()? { Some(value) } else { None }
     }
     /// The integer that it is, if one is written there.
     pub fn number(&self) -> Option<i64> {
-        match self.value() {
-            Some(Value::Int(number)) => Some(*number),
-            _ => None,
-        }
+        if let Value::Int(number) = self.value()? { Some(*number) } else { None }
     }
 }
 
@@ -230,10 +224,7 @@ impl Operands<'_> {
     }
     /// The text that is written there.
     pub(super) fn text(&self, at: usize) -> Option<&str> {
-        match self.0.get(at)?.value()? {
-            Value::Text(text) => Some(text),
-            _ => None,
-        }
+        if let Value::Text(text) = self.0.get(at)?.value()? { Some(text) } else { None }
     }
 }
 

@@ -1,17 +1,18 @@
 //! Strings.
 
-use node_sql_definitions::context::{Context, Level};
+use node_sql_definitions::context::Context;
 use node_sql_definitions::encoding::Cell;
 use node_sql_definitions::large;
 use node_sql_values::charset::{Charset, fitted};
 use node_sql_values::collation::{Comparison, compare, comparison_named, push_weights};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_values::error::SqlError;
 use node_sql_values::like::like_matches;
 use node_sql_values::literals::hex_text;
 use node_sql_values::types::Value;
 
 use super::raw::{Args, Outcome, Scalar, Stop};
 use super::signature::{Function, Operands, function};
+use super::warn_of_cut;
 
 /// MySQL's, each with what evaluates it.
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -28,8 +29,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("concat_ws(text, text, …) like, as any", |args, _| {
         let separator = args.bytes(0)?;
         let parts: Vec<_> = (1..args.len()).filter_map(|at| args.bytes(at).ok()).collect();
-        let all = parts.join(&*separator);
-        Ok(String::from_utf8(all).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text))
+        Ok(text_or_bytes(parts.join(&*separator)))
     })
     .length(|it| Some(joined(it, it.characters(0)))),
     function("elt(whole, text, …) like?, as any", |args, _| {
@@ -87,11 +87,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("quote(text) like", quote).length(|it| Some(it.characters(0) * 2 + 2)),
     function("repeat(text, whole) like", |args, _| {
         let (text, count) = (units(args, 0)?, count(args, 1)?);
-        Ok(if fits(text.len().saturating_mul(count))? {
-            of_units(args, text.repeat(count))
-        } else {
-            Value::Null
-        })
+        fits(text.len().saturating_mul(count))?;
+        Ok(of_units(args, text.repeat(count)))
     })
     .length(|it| Some(it.characters(0) * it.number(1)?)),
     function("replace(text, text, text) like, as first", replace).length(length_of_replaced),
@@ -111,7 +108,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("soundex(text) like", soundex).length(|it| Some(it.characters(0).max(4))),
     function("space(whole) letters", |args, _| {
         let count = count(args, 0)?;
-        Ok(fits(count)?.then(|| " ".repeat(count)).into())
+        fits(count)?;
+        Ok(" ".repeat(count).into())
     })
     .length(|it| it.number(0)),
     function("substring_index(text, text, whole) like, as first", substring_index),
@@ -172,8 +170,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
         for at in 0..args.len() {
             all.extend_from_slice(&args.bytes(at)?);
         }
-        // Binary strings need not be text.
-        Ok(String::from_utf8(all).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text))
+        Ok(text_or_bytes(all))
     }),
     ("my_like", like),
     ("my_locate", locate),
@@ -213,13 +210,14 @@ fn length_of_replaced(operands: &Operands<'_>) -> Option<u64> {
 /// Most bytes a function makes: `max_allowed_packet`'s default.
 pub(super) const MAX_RESULT: usize = 64 << 20;
 
-/// Whether a function may make so many. An error if there is no memory for them.
-pub(super) fn fits(bytes: usize) -> SqlResult<bool> {
-    let fits = bytes <= MAX_RESULT;
-    if fits {
-        large::hold(bytes)?;
-    }
-    Ok(fits)
+/// Whether a function may make so many: it gives NULL if not, and an error if there is no memory for them.
+pub(super) fn fits(bytes: usize) -> Outcome<()> {
+    if bytes <= MAX_RESULT { Ok(large::hold(bytes)?) } else { Err(Stop::Null) }
+}
+
+/// Binary strings need not be text.
+pub(super) fn text_or_bytes(bytes: Vec<u8>) -> Value {
+    String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
 }
 
 fn comparison_of(name: &str) -> Comparison {
@@ -303,11 +301,8 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
     if from.is_empty() {
         return Ok(of_units(args, text));
     }
-    Ok(if fits(text.matches(&*from).count().saturating_mul(to.len()))? {
-        of_units(args, text.replace(&*from, &to))
-    } else {
-        Value::Null
-    })
+    fits(text.matches(&*from).count().saturating_mul(to.len()))?;
+    Ok(of_units(args, text.replace(&*from, &to)))
 }
 
 /// `text_in(charset, bytes)`
@@ -316,13 +311,10 @@ fn text_in(args: &Args<'_>, _: &Context) -> Outcome {
     let width = match &*charset {
         "utf16" | "ucs2" => 2,
         "utf32" => 4,
-        other => {
-            let text = match Charset::by_name(other) {
-                Some(charset) => charset.decode(&bytes).into_owned(),
-                None => String::from_utf8(bytes.into_owned()).map_err(|_| Stop::Null)?,
-            };
-            return Ok(text.into());
-        }
+        other => match Charset::by_name(other) {
+            Some(charset) => return Ok(charset.decode(&bytes).into_owned().into()),
+            None => return String::from_utf8(bytes.into_owned()).map(Value::Text).map_err(|_| Stop::Null),
+        },
     };
     // Zeros in front may be missing.
     let missing = bytes.len().next_multiple_of(width) - bytes.len();
@@ -342,10 +334,11 @@ fn is_binary(args: &Args<'_>) -> bool {
 
 /// An argument beside others, one of which may be binary: then its bytes, each as the character with its number.
 fn units(args: &Args<'_>, at: usize) -> Outcome<String> {
-    Ok(match is_binary(args) {
-        true => args.bytes(at)?.iter().map(|byte| char::from(*byte)).collect(),
-        false => args.text(at)?.into_owned(),
-    })
+    if is_binary(args) { byte_units(args, at) } else { Ok(args.text(at)?.into_owned()) }
+}
+
+fn byte_units(args: &Args<'_>, at: usize) -> Outcome<String> {
+    Ok(args.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())
 }
 
 /// What is made of them.
@@ -360,9 +353,7 @@ fn of_units(args: &Args<'_>, text: String) -> Value {
 fn padded(args: &Args<'_>, join: fn(String, &str) -> String) -> Outcome {
     let (text, length, pad) = (units(args, 0)?, args.int(1)?, units(args, 2)?);
     let length = usize::try_from(length).map_err(|_| Stop::Null)?;
-    if !fits(length)? {
-        return Err(Stop::Null);
-    }
+    fits(length)?;
     let have = text.chars().count();
     let text = if length <= have {
         text.chars().take(length).collect()
@@ -377,7 +368,7 @@ fn padded(args: &Args<'_>, join: fn(String, &str) -> String) -> Outcome {
 /// `my_locate(needle, text, from, collation)`: as in MySQL only what has as many bytes is found, `É` by `é` but not by `e`.
 fn locate(args: &Args<'_>, _: &Context) -> Outcome {
     let (needle, text, from) = (args.text(0)?, args.text(1)?, args.int(2)?);
-    let comparison = comparison_named(&args.text(3)?).unwrap_or(Comparison::Binary);
+    let comparison = comparison_of(&args.text(3)?);
     let Ok(skipped) = usize::try_from(from.saturating_sub(1)) else { return Ok(Value::Int(0)) };
     let starts = text.char_indices().map(|(at, _)| at).chain([text.len()]);
     let is_there = |at: usize| {
@@ -393,10 +384,7 @@ fn like(args: &Args<'_>, _: &Context) -> Outcome {
     let escape = args.get(2).text().and_then(|e| e.chars().next());
     let collation = args.text(3)?;
     if collation == "bytes" {
-        let text = |at: usize| -> Outcome<String> {
-            Ok(args.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())
-        };
-        return Ok(like_matches(&text(0)?, &text(1)?, escape, None).into());
+        return Ok(like_matches(&byte_units(args, 0)?, &byte_units(args, 1)?, escape, None).into());
     }
     let by = comparison_named(&collation).filter(|_| collation.starts_with("ci"));
     Ok(like_matches(&args.text(0)?, &args.text(1)?, escape, by).into())
@@ -512,16 +500,9 @@ fn insert(args: &Args<'_>, _: &Context) -> Outcome {
     Ok(of_units(args, all))
 }
 
-fn warn_of_cut(ctx: &Context, kind: &str, text: &str) {
-    let text = format!("Truncated incorrect {kind} value: '{text}'");
-    ctx.session.lock().warn(Level::Warning, 1292, text);
-}
-
 fn cast_binary(args: &Args<'_>, ctx: &Context) -> Outcome {
     let (mut bytes, length) = (args.bytes(0)?.into_owned(), count(args, 1)?);
-    if !fits(length)? {
-        return Err(Stop::Null);
-    }
+    fits(length)?;
     if bytes.len() > length {
         warn_of_cut(ctx, &format!("BINARY({length})"), &String::from_utf8_lossy(&bytes));
     }

@@ -55,6 +55,10 @@ impl Wide {
         // A division cuts towards zero.
         (if self.digits < BigInt::default() { &self.digits - half } else { &self.digits + half }) / unit
     }
+    /// The same number, rounded to a scale.
+    pub(super) fn rounded(&self, scale: u32) -> Self {
+        Self { digits: self.at(scale, false), scale }
+    }
     /// With so many digits after the point; below zero places before it are zeros.
     pub(super) fn shortened(&self, places: i32, cut: bool) -> Self {
         // What has fewer digits keeps them.

@@ -3,7 +3,8 @@
 //! A path is evaluated while it is read; a predicate is read again for each node.
 
 use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlError;
+use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_values::numeric_order::leading_double;
 
 use super::raw::{Args, Outcome, Stop};
 use super::signature::{Function, function};
@@ -17,6 +18,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
 /// Those that bind less tightly come first.
 const OPERATORS: [&[&str]; 6] =
     [&["or"], &["and"], &["!=", "="], &["<=", ">=", "<", ">"], &["+", "-"], &["*", "div", "mod"]];
+
+/// How comments, instructions and declarations begin and end.
+const UNREAD: [(&str, &str); 3] = [("<!--", "-->"), ("<?", "?>"), ("<!", ">")];
 
 /// Most parentheses and predicates within each other.
 const DEPTH_MAX: usize = 50;
@@ -52,12 +56,8 @@ fn read(xml: &str) -> Option<Vec<Node<'_>>> {
             let (begin, length) = (at + 9, length?);
             nodes.push(node(Kind::Text, "", &xml[begin..begin + length], open, at, begin + length + 3));
             at = begin + length + 3;
-        } else if let Some(length) = skip("<!--", "-->") {
-            at += 4 + length? + 3;
-        } else if let Some(length) = skip("<?", "?>") {
-            at += 2 + length? + 2;
-        } else if let Some(length) = skip("<!", ">") {
-            at += 2 + length? + 1;
+        } else if let Some((mark, end)) = UNREAD.iter().find(|(mark, _)| rest.starts_with(mark)) {
+            at += mark.len() + skip(mark, end)?? + end.len();
         } else if let Some(length) = skip("</", ">") {
             let name = xml[at + 2..at + 2 + length?].trim();
             at += 2 + length? + 1;
@@ -138,10 +138,10 @@ impl<'p> Path<'_, 'p> {
         let is_word = operator.starts_with(char::is_alphabetic);
         (!is_word || name_at(self.rest.trim_start()) == Some(operator)) && self.skip(operator)
     }
-    fn wrong<T>(&self) -> Result<T, SqlError> {
+    fn wrong<T>(&self) -> SqlResult<T> {
         Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())))
     }
-    fn expect(&mut self, mark: &str) -> Result<(), SqlError> {
+    fn expect(&mut self, mark: &str) -> SqlResult<()> {
         if self.skip(mark) { Ok(()) } else { self.wrong() }
     }
 
@@ -165,7 +165,7 @@ impl<'p> Path<'_, 'p> {
     fn number(&self, found: &Found) -> f64 {
         match found {
             Found::Number(number) => *number,
-            other => node_sql_values::numeric_order::leading_double(&self.text(other)),
+            other => leading_double(&self.text(other)),
         }
     }
     fn truth(&self, found: &Found) -> bool {
@@ -176,7 +176,7 @@ impl<'p> Path<'_, 'p> {
         }
     }
 
-    fn any(&mut self, here: Here) -> Result<Found, SqlError> {
+    fn any(&mut self, here: Here) -> SqlResult<Found> {
         if self.depth == DEPTH_MAX {
             return Err(SqlError::nested_too_deeply());
         }
@@ -186,7 +186,7 @@ impl<'p> Path<'_, 'p> {
         Ok(found)
     }
     /// Operators that bind at least as tightly as those of a level.
-    fn operation(&mut self, here: Here, level: usize) -> Result<Found, SqlError> {
+    fn operation(&mut self, here: Here, level: usize) -> SqlResult<Found> {
         let Some(operators) = OPERATORS.get(level) else { return self.union(here) };
         let mut left = self.operation(here, level + 1)?;
         while let Some(operator) = operators.iter().find(|operator| self.skip_operator(operator)) {
@@ -228,23 +228,18 @@ impl<'p> Path<'_, 'p> {
         };
         left.iter().any(|a| right.iter().any(|b| holds(a, b)))
     }
-    fn union(&mut self, here: Here) -> Result<Found, SqlError> {
+    fn union(&mut self, here: Here) -> SqlResult<Found> {
         let mut found = self.primary(here)?;
         while self.skip("|") {
-            match (found, self.primary(here)?) {
-                (Found::Nodes(mut nodes), Found::Nodes(others)) => {
-                    nodes.extend(others);
-                    nodes.sort_unstable();
-                    nodes.dedup();
-                    found = Found::Nodes(nodes);
-                }
-                _ => return self.wrong(),
-            }
+            let (Found::Nodes(nodes), Found::Nodes(others)) = (found, self.primary(here)?) else {
+                return self.wrong();
+            };
+            found = Found::Nodes(united(&[nodes, others]));
         }
         Ok(found)
     }
 
-    fn primary(&mut self, here: Here) -> Result<Found, SqlError> {
+    fn primary(&mut self, here: Here) -> SqlResult<Found> {
         self.rest = self.rest.trim_start();
         if self.skip("(") {
             let found = self.any(here)?;
@@ -258,7 +253,7 @@ impl<'p> Path<'_, 'p> {
         }
         let digits = self.rest.bytes().take_while(|c| c.is_ascii_digit() || *c == b'.').count();
         if self.rest.starts_with(|c: char| c.is_ascii_digit()) {
-            let number = node_sql_values::numeric_order::leading_double(&self.rest[..digits]);
+            let number = leading_double(&self.rest[..digits]);
             self.rest = &self.rest[digits..];
             return Ok(Found::Number(number));
         }
@@ -269,7 +264,7 @@ impl<'p> Path<'_, 'p> {
         self.location(here)
     }
 
-    fn function(&mut self, name: &'p str, here: Here) -> Result<Found, SqlError> {
+    fn function(&mut self, name: &'p str, here: Here) -> SqlResult<Found> {
         let begin = self.rest;
         self.skip(name);
         let after = self.rest;
@@ -291,10 +286,7 @@ impl<'p> Path<'_, 'p> {
             ("not", [one]) => Found::Truth(!self.truth(one)),
             ("string-length", [text]) => Found::Number(self.text(text).chars().count() as f64),
             ("sum", [Found::Nodes(nodes)]) => {
-                let number = |node: &usize| {
-                    node_sql_values::numeric_order::leading_double(&self.texts(*node).concat())
-                };
-                Found::Number(nodes.iter().map(number).sum())
+                Found::Number(nodes.iter().map(|node| leading_double(&self.texts(*node).concat())).sum())
             }
             ("contains", [text, part]) => Found::Truth(self.text(text).contains(&self.text(part))),
             ("concat", [_, _, ..]) => Found::Text(args.iter().map(|arg| self.text(arg)).collect()),
@@ -309,7 +301,7 @@ impl<'p> Path<'_, 'p> {
     }
 
     /// `/a//b[1]/@c`.
-    fn location(&mut self, here: Here) -> Result<Found, SqlError> {
+    fn location(&mut self, here: Here) -> SqlResult<Found> {
         let absolute = self.rest.starts_with('/');
         let mut nodes = vec![if absolute { 0 } else { here.node }];
         let mut first = !absolute;
@@ -324,7 +316,7 @@ impl<'p> Path<'_, 'p> {
         }
     }
 
-    fn step(&mut self, from: &[usize]) -> Result<Vec<usize>, SqlError> {
+    fn step(&mut self, from: &[usize]) -> SqlResult<Vec<usize>> {
         let (mut axis, mut test) = ("child", "");
         if self.skip("..") {
             (axis, test) = ("parent", "node()");
@@ -341,14 +333,8 @@ impl<'p> Path<'_, 'p> {
         }
         if test.is_empty() {
             self.rest = self.rest.trim_start();
-            let marks = ["*", "text()", "node()"];
-            test = match marks.into_iter().find(|mark| self.rest.starts_with(mark)) {
-                Some(mark) => mark,
-                None => match name_at(self.rest) {
-                    Some(name) => name,
-                    None => return self.wrong(),
-                },
-            };
+            let mark = ["*", "text()", "node()"].into_iter().find(|mark| self.rest.starts_with(mark));
+            test = mark.or_else(|| name_at(self.rest)).map_or_else(|| self.wrong(), Ok)?;
             self.rest = &self.rest[test.len()..];
         }
         let fits = |node: &usize| {
@@ -383,10 +369,7 @@ impl<'p> Path<'_, 'p> {
             }
             self.expect("]")?;
         }
-        let mut found = groups.concat();
-        found.sort_unstable();
-        found.dedup();
-        Ok(found)
+        Ok(united(&groups))
     }
 
     /// What an axis leads to.
@@ -416,7 +399,15 @@ impl<'p> Path<'_, 'p> {
     }
 }
 
-fn evaluate<'x, 'p>(nodes: &'x [Node<'x>], path: &'p str) -> Result<(Found, Path<'x, 'p>), SqlError> {
+/// Each node once, in their order.
+fn united(groups: &[Vec<usize>]) -> Vec<usize> {
+    let mut all = groups.concat();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+fn evaluate<'x, 'p>(nodes: &'x [Node<'x>], path: &'p str) -> SqlResult<(Found, Path<'x, 'p>)> {
     let mut reader = Path { nodes, rest: path, depth: 0 };
     let found = reader.any(Here { node: 0, position: 1, last: 1 })?;
     if reader.rest.trim().is_empty() { Ok((found, reader)) } else { reader.wrong() }
@@ -439,16 +430,9 @@ fn extract(args: &Args<'_>, _: &Context) -> Outcome {
 fn update(args: &Args<'_>, _: &Context) -> Outcome {
     let (xml, path, new) = (args.text(0)?, args.text(1)?, args.text(2)?);
     let nodes = read(&xml).ok_or(Stop::Null)?;
-    match evaluate(&nodes, &path)?.0 {
-        Found::Nodes(found) => Ok(match found.as_slice() {
-            [one] => {
-                // In place of a text comes what replaces all of its element.
-                let text = nodes[*one].kind == Kind::Text;
-                let place = &nodes[if text { nodes[*one].parent } else { *one }];
-                format!("{}{new}{}", &xml[..place.begin], &xml[place.end..]).into()
-            }
-            _ => xml.into_owned().into(),
-        }),
-        _ => Err(Stop::Null),
-    }
+    let Found::Nodes(found) = evaluate(&nodes, &path)?.0 else { return Err(Stop::Null) };
+    let [one] = found[..] else { return Ok(xml.to_string().into()) };
+    // In place of a text comes what replaces all of its element.
+    let place = &nodes[if nodes[one].kind == Kind::Text { nodes[one].parent } else { one }];
+    Ok(format!("{}{new}{}", &xml[..place.begin], &xml[place.end..]).into())
 }
