@@ -2,6 +2,8 @@
 
 mod statements;
 
+use std::iter::once;
+
 use node_sql_definitions::fulltext::Mode;
 use node_sql_definitions::plan::Scope;
 use node_sql_functions::JsonRows;
@@ -20,11 +22,11 @@ pub(crate) struct Expr {
 impl PartialEq for Expr {
     /// Wherever they stand, and whatever the case of columns' names.
     fn eq(&self, other: &Self) -> bool {
+        use ExprKind::Column;
         match (&self.kind, &other.kind) {
-            (
-                ExprKind::Column { qualifier, name },
-                ExprKind::Column { qualifier: other_qualifier, name: other_name },
-            ) => qualifier == other_qualifier && name.eq_ignore_ascii_case(other_name),
+            (Column { qualifier, name }, Column { qualifier: other_qualifier, name: other_name }) => {
+                qualifier == other_qualifier && name.eq_ignore_ascii_case(other_name)
+            }
             (kind, other) => kind == other,
         }
     }
@@ -195,6 +197,12 @@ impl Expr {
     pub(crate) fn calls(&self, is: impl Fn(&Call) -> bool) -> bool {
         self.has(|part| matches!(&part.kind, ExprKind::Function(call) if is(call)))
     }
+    /// What [`Self::each`] sees, in its order.
+    pub(crate) fn flattened(&self) -> Vec<&Self> {
+        let mut all = Vec::new();
+        self.each(&mut |part| all.push(part));
+        all
+    }
     /// Itself and all that is in it, but for its subqueries.
     pub(crate) fn each<'e>(&'e self, see: &mut dyn FnMut(&'e Expr)) {
         see(self);
@@ -216,15 +224,9 @@ impl Expr {
             ExprKind::Between(value, low, high, _) => all(&[value, low, high]),
             ExprKind::Like { value, pattern, .. } => all(&[value, pattern]),
             ExprKind::DateAdd(base, interval, _) => all(&[base, &interval.amount]),
-            ExprKind::In(value, items, _) => {
-                all(&[value]);
-                items.iter().for_each(|item| item.each(see));
-            }
+            ExprKind::In(value, items, _) => once(&**value).chain(items).for_each(|one| one.each(see)),
             ExprKind::Row(items) => items.iter().for_each(|item| item.each(see)),
-            ExprKind::Match(columns, against, _) => {
-                columns.iter().for_each(|column| column.each(see));
-                against.each(see);
-            }
+            ExprKind::Match(columns, text, _) => columns.iter().chain([&**text]).for_each(|it| it.each(see)),
             ExprKind::Function(call) => call.args.iter().for_each(|arg| arg.each(see)),
             ExprKind::Case { operand, whens, otherwise } => {
                 operand.iter().chain(otherwise).for_each(|one| one.each(see));
@@ -334,6 +336,10 @@ impl Query {
         let (with, order_by, into) = (With::default(), Vec::new(), Vec::new());
         Self { with, body, order_by, limit: None, locking: None, into }
     }
+    /// Whether it has neither ORDER BY nor LIMIT.
+    pub(crate) fn is_bare(&self) -> bool {
+        self.order_by.is_empty() && self.limit.is_none()
+    }
 }
 
 /// What SELECT … INTO gives a value, or where it writes to.
@@ -421,6 +427,13 @@ pub(crate) struct Select {
     pub(crate) rollup: bool,
     pub(crate) having: Option<Expr>,
     pub(crate) windows: Vec<(String, Window)>,
+}
+
+impl Select {
+    /// Its items, WHERE and HAVING.
+    pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        self.items.iter().filter_map(Item::expr).chain(&self.filter).chain(&self.having)
+    }
 }
 
 /// A select item.

@@ -12,7 +12,8 @@ use super::ast::{
 };
 use super::binder::{Binder, NamedQuery};
 use super::columns::check_column_name;
-use super::print::{Print, string};
+use super::ddl::is_among;
+use super::print::{Print, joined, string};
 use super::scope::{Scope, ScopeTable};
 
 /// The query of a view, in which every column is named, so that it stays what it is when its tables get more. `None` for
@@ -81,7 +82,7 @@ fn first_items(body: &Body) -> &[Item] {
 fn set_of(body: &Body) -> Option<(SetOp, bool)> {
     match body {
         Body::Set { op, all, .. } => Some((*op, *all)),
-        Body::Nested(query) if query.order_by.is_empty() && query.limit.is_none() => set_of(&query.body),
+        Body::Nested(query) if query.is_bare() => set_of(&query.body),
         _ => None,
     }
 }
@@ -144,17 +145,28 @@ fn json_rows(rows: &JsonRows) -> Option<String> {
             JsonColumn::Nested(rows) => format!("nested path {}", json_rows(rows)?),
         })
     };
-    let columns = rows.columns.iter().map(column).collect::<Option<Vec<_>>>()?;
-    Some(format!("{} columns ({})", string(&rows.path), columns.join(", ")))
+    Some(format!("{} columns ({})", string(&rows.path), joined(&rows.columns, ", ", column)?))
 }
 
-/// A table as its columns are named: with its database, unless it has an alias.
-fn table_name(table: &ScopeTable) -> String {
+/// ` (a,b)` behind the name of a query, if its columns are named.
+fn column_names(names: &[String]) -> String {
+    let all: Vec<String> = names.iter().map(|name| quoted(name)).collect();
+    if all.is_empty() { String::new() } else { format!(" ({})", all.join(",")) }
+}
+
+/// What stands before a name in a database, if that is said.
+fn in_database(database: Option<&String>) -> String {
+    database.map(|database| format!("{}.", quoted(database))).unwrap_or_default()
+}
+
+/// A column with its table, and that with its database, unless it has an alias.
+fn column_name(table: &ScopeTable, column: &str) -> String {
     let source = table.source.as_ref().filter(|(_, name)| table.database.is_some() && *name == table.alias);
-    let database = source.map(|(database, _)| format!("{}.", quoted(database)));
-    database.unwrap_or_default() + &quoted(&table.alias)
+    let database = in_database(source.map(|(database, _)| database));
+    format!("{database}{}.{}", quoted(&table.alias), quoted(column))
 }
 
+/// Texts say no character set: a view has the one that it was made with.
 impl Print for Printer<'_, '_> {
     /// With the table that it is of.
     fn column(&self, qualifier: &[String], name: &str) -> Option<String> {
@@ -164,11 +176,7 @@ impl Print for Printer<'_, '_> {
         let mut scopes = self.scopes.iter().rev();
         let (scope, place) =
             scopes.find_map(|scope| Some((scope, scope.find_column(qualifier, name).ok().flatten()?)))?;
-        Some(format!("{}.{}", table_name(&scope.tables[place.0]), quoted(scope.name_of(place))))
-    }
-    /// A view has the character set that it was made with.
-    fn text(&self, text: &str) -> String {
-        string(text)
+        Some(column_name(&scope.tables[place.0], scope.name_of(place)))
     }
     fn subquery(&mut self, query: &Query) -> Option<String> {
         self.query(query, Names::Chosen)
@@ -228,9 +236,8 @@ impl Printer<'_, '_> {
             .filter(|_| !of_grammar)
             .and_then(|database| self.binder.ctx.catalog.routine(database, &call.name, true).ok().flatten());
         if stored.is_some() || call.database.is_some() {
-            let database = named.map(|database| format!("{}.", quoted(database))).unwrap_or_default();
             let name = stored.as_ref().map_or(&call.name, |stored| &stored.routine.name);
-            return Some(format!("{database}{}({})", quoted(name), self.list(&call.args)?));
+            return Some(format!("{}{}({})", in_database(named), quoted(name), self.list(&call.args)?));
         }
         if let ("week", [date]) = (call.name.as_str(), call.args.as_slice()) {
             // Which week is the first stays as it is now.
@@ -247,8 +254,7 @@ impl Printer<'_, '_> {
                     let direction = if item.descending { "DESC" } else { "ASC" };
                     Some(format!("{} {direction}", self.expr(&item.expr)?))
                 };
-                let order = call.order_by.iter().map(order).collect::<Option<Vec<_>>>()?;
-                args.push_str(&format!(" order by {}", order.join(",")));
+                args.push_str(&format!(" order by {}", joined(&call.order_by, ",", order)?));
             }
             args.push_str(&format!(" separator {}", string(call.separator.as_deref().unwrap_or(","))));
         }
@@ -272,99 +278,73 @@ impl Printer<'_, '_> {
 
     fn query_with(&mut self, query: &Query, names: Names) -> Option<String> {
         self.binder.with_clause(&query.with).ok()?;
-        let mut parts = Vec::new();
-        for cte in &query.with.queries {
-            let columns: Vec<String> = cte.columns.iter().map(|column| quoted(column)).collect();
-            let columns =
-                if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(",")) };
-            parts.push(format!(
-                "{}{columns} as ({})",
-                quoted(&cte.name),
-                self.query(&cte.query, Names::Own)?
-            ));
-        }
-        let text = self.query_body(query, names)?;
+        let parts = joined(&query.with.queries, ", ", |cte| {
+            let text = self.query(&cte.query, Names::Own)?;
+            Some(format!("{}{} as ({text})", quoted(&cte.name), column_names(&cte.columns)))
+        })?;
         let recursive = if query.with.recursive { "recursive " } else { "" };
-        Some(format!("with {recursive}{} {text}", parts.join(", ")))
+        Some(format!("with {recursive}{parts} {}", self.query_body(query, names)?))
     }
 
     /// What follows the WITH.
     fn query_body(&mut self, query: &Query, names: Names) -> Option<String> {
-        let bare = query.order_by.is_empty() && query.limit.is_none();
-        let shown = match &names {
-            Names::Given(names) => names.clone(),
-            Names::Own | Names::Chosen => Vec::new(),
-        };
+        let shown = if let Names::Given(names) = &names { names.clone() } else { Vec::new() };
         let mut text = match &query.body {
             Body::Select(select) => return self.select(select, query, names),
-            Body::Nested(inner) if bare => return self.query(inner, names),
+            Body::Nested(inner) if query.is_bare() => return self.query(inner, names),
             body => self.body(body, names)?,
         };
-        let order: Option<Vec<String>> = query
-            .order_by
-            .iter()
-            .map(|item| {
-                let name = match &item.expr.kind {
-                    ExprKind::Column { qualifier, name } if qualifier.is_empty() => name,
-                    ExprKind::Int(n) => shown.get(usize::try_from(*n).ok()?.checked_sub(1)?)?,
-                    _ => return None,
-                };
-                Some(format!("{}{}", quoted(name), if item.descending { " desc" } else { "" }))
-            })
-            .collect();
+        let term = |item: &OrderItem| {
+            let name = match &item.expr.kind {
+                ExprKind::Column { qualifier, name } if qualifier.is_empty() => name,
+                ExprKind::Int(n) => shown.get(usize::try_from(*n).ok()?.checked_sub(1)?)?,
+                _ => return None,
+            };
+            Some(format!("{}{}", quoted(name), if item.descending { " desc" } else { "" }))
+        };
         if !query.order_by.is_empty() {
-            text.push_str(&format!(" order by {}", order?.join(",")));
+            text.push_str(&format!(" order by {}", joined(&query.order_by, ",", term)?));
         }
-        text.push_str(&self.limit(query)?);
-        Some(text)
+        Some(text + &self.limit(query)?)
     }
 
     fn body(&mut self, body: &Body, names: Names) -> Option<String> {
         match body {
             Body::Select(select) => self.select(select, &Query::of(body.clone()), names),
-            Body::Nested(query) => {
-                let bare = query.order_by.is_empty() && query.limit.is_none();
-                let text = self.query(query, names)?;
-                Some(if bare { text } else { format!("({text})") })
-            }
+            Body::Nested(query) if query.is_bare() => self.query(query, names),
+            Body::Nested(query) => Some(format!("({})", self.query(query, names)?)),
             Body::Set { op, all, left, right } => {
                 let word = match op {
                     SetOp::Union => "union",
                     SetOp::Intersect => "intersect",
                     SetOp::Except => "except",
                 };
-                let all = if *all { " all" } else { "" };
                 let others = if let Names::Chosen = names { Names::Chosen } else { Names::Own };
-                let mut left_text = self.body(left, names)?;
-                if set_of(left).is_some_and(|(inner, _)| inner != *op) {
-                    left_text = format!("({left_text})");
-                }
-                let mut right_text = self.body(right, others)?;
-                if set_of(right).is_some_and(|inner| inner != (*op, !all.is_empty())) {
-                    right_text = format!("({right_text})");
-                }
-                Some(format!("{left_text} {word}{all} {right_text}"))
+                let apart = |text: String, is: bool| if is { format!("({text})") } else { text };
+                let first =
+                    apart(self.body(left, names)?, set_of(left).is_some_and(|(inner, _)| inner != *op));
+                let second =
+                    apart(self.body(right, others)?, set_of(right).is_some_and(|it| it != (*op, *all)));
+                Some(format!("{first} {word}{} {second}", if *all { " all" } else { "" }))
             }
             Body::Values(rows) => {
-                let row = |row: &Vec<Expr>| Some(format!("row({})", self.list(row)?));
-                Some(format!("values {}", rows.iter().map(row).collect::<Option<Vec<_>>>()?.join(",")))
+                let rows = joined(rows, ",", |row| Some(format!("row({})", self.list(row)?)))?;
+                Some(format!("values {rows}"))
             }
         }
     }
 
     fn limit(&mut self, query: &Query) -> Option<String> {
         let Some(limit) = &query.limit else { return Some(String::new()) };
-        let offset = match &limit.offset {
-            Some(offset) => format!("{},", self.expr(offset)?),
-            None => String::new(),
-        };
-        Some(format!(" limit {offset}{}", self.expr(&limit.count)?))
+        Some(format!(
+            " limit {}",
+            joined(limit.offset.iter().chain([&limit.count]), ",", |it| self.expr(it))?
+        ))
     }
 
     /// Terms, which may be numbers of items of the list. Literals say nothing there.
     fn order(&mut self, items: &[OrderItem], list: &[Shown]) -> Option<String> {
-        let mut terms = Vec::new();
-        for item in items {
+        joined(items, ",", |item| {
             let place = match item.expr.kind {
                 ExprKind::Int(n) => usize::try_from(n).ok().and_then(|n| list.get(n.checked_sub(1)?)),
                 _ => None,
@@ -374,36 +354,29 @@ impl Printer<'_, '_> {
                 None if !is_literal(&item.expr) => self.expr(&item.expr)?,
                 _ => "''".to_owned(),
             };
-            terms.push(format!("{text}{}", if item.descending { " desc" } else { "" }));
-        }
-        Some(terms.join(","))
+            Some(format!("{text}{}", if item.descending { " desc" } else { "" }))
+        })
     }
 
     /// WINDOW, of which those are left that are named.
     fn windows(&mut self, select: &Select, order_by: &[OrderItem]) -> Option<String> {
         let mut named: Vec<String> = Vec::new();
         let items = select.items.iter().filter_map(Item::expr);
-        for expr in items.chain(order_by.iter().map(|item| &item.expr)) {
-            expr.each(&mut |part| {
-                if let ExprKind::Function(call) = &part.kind {
-                    named.extend(call.over.as_ref().and_then(|window| window.name.clone()));
-                }
-            });
+        for part in items.chain(order_by.iter().map(|item| &item.expr)).flat_map(Expr::flattened) {
+            if let ExprKind::Function(call) = &part.kind {
+                named.extend(call.over.as_ref().and_then(|window| window.name.clone()));
+            }
         }
-        let is_named =
-            |name: &str, named: &[String]| named.iter().any(|other| other.eq_ignore_ascii_case(name));
         for (name, window) in select.windows.iter().rev() {
-            if is_named(name, &named) {
+            if is_among(name, &named) {
                 named.extend(window.name.clone());
             }
         }
-        let mut parts = Vec::new();
-        for (name, window) in &select.windows {
-            if is_named(name, &named) {
-                parts.push(format!("{} AS {}", quoted(name), self.window(window)?));
-            }
-        }
-        Some(if parts.is_empty() { String::new() } else { format!(" window {}", parts.join(",")) })
+        let used = select.windows.iter().filter(|(name, _)| is_among(name, &named));
+        let text = joined(used, ",", |(name, window)| {
+            Some(format!("{} AS {}", quoted(name), self.window(window)?))
+        })?;
+        Some(if text.is_empty() { text } else { format!(" window {text}") })
     }
 
     fn select(&mut self, select: &Select, query: &Query, names: Names) -> Option<String> {
@@ -430,31 +403,26 @@ impl Printer<'_, '_> {
         };
         let (mut items, mut aliases) = (Vec::new(), Vec::new());
         for item in &select.items {
-            match item {
+            self.items += 1;
+            let (expr, alias) = match item {
+                Item::Expr(expr, alias) => (expr, alias),
                 Item::Star(qualifier) => {
                     items.extend(self.star(qualifier)?);
-                    self.items += 1;
+                    continue;
                 }
-                Item::Expr(expr, alias) => {
-                    self.items += 1;
-                    let place = self.items;
-                    let own = match (alias, &expr.kind) {
-                        (Some(alias), _) => Some(alias.clone()),
-                        (None, _) if matches!(names, Names::Chosen) => None,
-                        (None, ExprKind::Column { name: text, .. } | ExprKind::Str(text)) => {
-                            Some(text.clone())
-                        }
-                        (None, _) => Some(self.binder.written(expr)),
-                    };
-                    let own = own.map(|name| match check_column_name(&name) {
-                        Err(_) if alias.is_none() => format!("Name_exp_{place}"),
-                        _ => name,
-                    });
-                    aliases.extend(alias.clone());
-                    let text = self.expr(expr)?;
-                    items.push(Shown { text, name: own, literal: is_literal(expr) });
-                }
-            }
+            };
+            let name = match (alias, &expr.kind) {
+                (Some(alias), _) => Some(alias.clone()),
+                (None, _) if matches!(names, Names::Chosen) => None,
+                (None, ExprKind::Column { name: text, .. } | ExprKind::Str(text)) => Some(text.clone()),
+                (None, _) => Some(self.binder.written(expr)),
+            };
+            let name = name.map(|name| match check_column_name(&name) {
+                Err(_) if alias.is_none() => format!("Name_exp_{}", self.items),
+                _ => name,
+            });
+            aliases.extend(alias.clone());
+            items.push(Shown { text: self.expr(expr)?, name, literal: is_literal(expr) });
         }
         if let Names::Given(names) = names {
             items.iter_mut().zip(names).for_each(|(item, name)| item.name = Some(name));
@@ -470,8 +438,8 @@ impl Printer<'_, '_> {
             text.push_str(&format!(" where {}", self.truth(filter)?));
         }
         if !select.group_by.is_empty() {
-            let new = aliases.iter().filter(|alias| self.column(&[], alias).is_none()).cloned().collect();
-            self.aliases = new;
+            self.aliases =
+                aliases.iter().filter(|alias| self.column(&[], alias).is_none()).cloned().collect();
             let rollup = if select.rollup { " with rollup" } else { "" };
             text.push_str(&format!(" group by {}{rollup}", self.order(&select.group_by, &items)?));
         }
@@ -483,20 +451,18 @@ impl Printer<'_, '_> {
         if !query.order_by.is_empty() {
             text.push_str(&format!(" order by {}", self.order(&query.order_by, &items)?));
         }
-        text.push_str(&self.limit(query)?);
-        Some(text)
+        Some(text + &self.limit(query)?)
     }
 
     /// What `*` shows now.
     fn star(&self, qualifier: &[String]) -> Option<Vec<Shown>> {
         let scope = self.scopes.last()?;
-        let places = scope.shown_by(qualifier);
         let column = |place: (usize, usize)| {
-            let (table, name) = (&scope.tables[place.0], scope.name_of(place));
-            let text = format!("{}.{}", table_name(table), quoted(name));
+            let name = scope.name_of(place);
+            let text = column_name(&scope.tables[place.0], name);
             Shown { text, name: Some(name.to_owned()), literal: false }
         };
-        Some(places.into_iter().map(column).collect())
+        Some(scope.shown_by(qualifier).into_iter().map(column).collect())
     }
 
     /// USING as an ON; `None` without names.
@@ -505,16 +471,12 @@ impl Printer<'_, '_> {
         let column = |name: &String, range: &Range<usize>| {
             tables[range.clone()].iter().find_map(|table| {
                 let column = table.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))?;
-                Some(format!("{}.{}", table_name(table), quoted(&column.name)))
+                Some(column_name(table, &column.name))
             })
         };
         let pair = |name| Some(format!("({} = {})", column(name, &left)?, column(name, &right)?));
-        let pairs = names.iter().map(pair).collect::<Option<Vec<_>>>()?;
-        match pairs.as_slice() {
-            [] => None,
-            [pair] => Some(pair.clone()),
-            pairs => Some(format!("({})", pairs.join(" and "))),
-        }
+        let pairs = joined(names, " and ", pair).filter(|_| !names.is_empty())?;
+        Some(if names.len() == 1 { pairs } else { format!("({pairs})") })
     }
 
     /// The condition of a join of the tables in these places, if it has one; NATURAL may have none.
@@ -534,7 +496,7 @@ impl Printer<'_, '_> {
                     tables.iter().flat_map(|table| &table.columns).map(|it| it.name.clone()).collect()
                 };
                 let (mut common, others) = (names(&tables[left.clone()]), names(&tables[right.clone()]));
-                common.retain(|name| others.iter().any(|other| other.eq_ignore_ascii_case(name)));
+                common.retain(|name| is_among(name, &others));
                 Some(self.alike(&common, left, right))
             }
         }
@@ -550,8 +512,7 @@ impl Printer<'_, '_> {
                 let is_named = |named: &NamedQuery| named.name.eq_ignore_ascii_case(&name.name);
                 let default = self.binder.ctx.session.database.as_ref();
                 let default = default.filter(|_| !self.binder.named.iter().any(is_named));
-                let database = name.database.as_ref().or(default);
-                let database = database.map(|database| format!("{}.", quoted(database)));
+                let database = in_database(name.database.as_ref().or(default));
                 let alias = alias.as_ref().filter(|alias| **alias != name.name);
                 let alias = alias.map(|alias| format!(" {}", quoted(alias)));
                 let hint = |hint: &IndexHint| {
@@ -565,23 +526,15 @@ impl Printer<'_, '_> {
                     }
                 };
                 let hints: String = hints.iter().map(hint).collect();
-                let database = database.unwrap_or_default();
                 format!("{database}{}{}{hints}", quoted(&name.name), alias.unwrap_or_default())
             }
             TableRef::Derived { query, alias, columns, lateral } => {
-                let (word, text) = if *lateral {
-                    ("lateral ", self.query(query, Names::Own))
-                } else {
-                    // It sees nothing of what stands beside it.
-                    let scope = self.scopes.pop()?;
-                    let text = self.query(query, Names::Own);
-                    self.scopes.push(scope);
-                    ("", text)
-                };
-                let columns: Vec<String> = columns.iter().map(|column| quoted(column)).collect();
-                let columns =
-                    if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(",")) };
-                format!("{word}({}) {}{columns}", text?, quoted(alias))
+                // Unless it is lateral it sees nothing of what stands beside it.
+                let hidden = if *lateral { None } else { Some(self.scopes.pop()?) };
+                let text = self.query(query, Names::Own);
+                self.scopes.extend(hidden);
+                let word = if *lateral { "lateral " } else { "" };
+                format!("{word}({}) {}{}", text?, quoted(alias), column_names(columns))
             }
             TableRef::JsonTable { document, rows, alias } => {
                 let rows = json_rows(rows)?;

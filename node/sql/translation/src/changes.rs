@@ -8,8 +8,8 @@ use std::sync::Arc;
 use node_sql_definitions::catalog::{CheckOption, Default, TableDef};
 use node_sql_definitions::convert::implicit_default;
 use node_sql_definitions::plan::{
-    Access, Bind, Cell, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, OnDuplicate,
-    Query, Statement, TableName, Through,
+    Access, Bind, Cell, Delete, DeleteTarget, Insert, InsertRow, InsertSource, OnDuplicate, Query, Statement,
+    TableName, Through,
 };
 use node_sql_values::coercibility::Coercibility;
 use node_sql_values::error::{SqlError, SqlResult};
@@ -92,14 +92,10 @@ impl Binder<'_> {
             }
         };
         let on_duplicate = self.on_duplicate(insert, &table, &all_columns, selected)?;
-        let kind = match (insert.replace, insert.ignore) {
-            (true, _) => InsertKind::Replace,
-            (false, true) => InsertKind::Ignore,
-            (false, false) => InsertKind::Insert,
-        };
         // Those of a table behind a view may have had the view's names until here.
         let table = if view.is_some() { self.as_stored(&table)? } else { table };
-        Ok(Statement::Insert(Insert { table, kind, columns: all_columns, source, on_duplicate, through }))
+        let (kind, columns) = (insert.kind, all_columns);
+        Ok(Statement::Insert(Insert { table, kind, columns, source, on_duplicate, through }))
     }
 
     /// ON DUPLICATE KEY UPDATE names no columns of a grouped SELECT or a UNION, and none that the table has too.
@@ -125,18 +121,13 @@ impl Binder<'_> {
                 _ => Ok(()),
             };
         };
-        let (scope, mut twin) = (self.scope_of(from)?, None);
-        for assignment in &insert.on_duplicate {
-            assignment.value.each(&mut |part| {
-                if let ExprKind::Column { qualifier, name } = &part.kind
-                    && qualifier.last().is_none_or(|of| *of == table.name)
-                    && table.column(name).is_some()
-                    && !matches!(scope.find_column(qualifier, name), Ok(None))
-                {
-                    twin = Some(full_name(qualifier, name));
-                }
-            });
-        }
+        let scope = self.scope_of(from)?;
+        let twin = named_on_duplicate(insert).filter(|(_, qualifier, name)| {
+            qualifier.last().is_none_or(|of| *of == table.name)
+                && table.column(name).is_some()
+                && !matches!(scope.find_column(qualifier, name), Ok(None))
+        });
+        let twin = twin.last().map(|(_, qualifier, name)| full_name(qualifier, name));
         twin.map_or(Ok(()), |name| Err(SqlError::ambiguous_column(&name, "field list")))
     }
 
@@ -237,8 +228,7 @@ impl Binder<'_> {
             checks.extend(self.look_at(&named_table(checked), id)?);
             self.local_check = false;
         }
-        let view = TableName::of(view);
-        Ok(Some(Through { view, checks, partitions: false }))
+        Ok(Some(Through { view: TableName::of(view), checks, partitions: false }))
     }
 
     /// The same of a change of rows of some partitions.
@@ -249,8 +239,7 @@ impl Binder<'_> {
         let name = Name { database: Some(table.database.clone()), name: table.name.clone() };
         let some = TableRef::Table { name, alias: None, partitions: partitions.to_vec(), hints: Vec::new() };
         let checks = self.look_at(&some, table.id)?.into_iter().collect();
-        let view = TableName::of(table);
-        Ok(Some(Through { view, checks, partitions: true }))
+        Ok(Some(Through { view: TableName::of(table), checks, partitions: true }))
     }
 
     /// Gives a row if the one of the table with the number that has a key ([`Bind::Old`] 0) is among those that are shown.
@@ -259,11 +248,10 @@ impl Binder<'_> {
         self.scopes.push(Scope { changes_all: true, ..Scope::new() });
         let from = self.tables_clause(shown, None)?;
         let scope = self.scopes.pop().unwrap_or_default();
-        let mut query = None;
-        if let Some(base) = scope.tables[0].bases.iter().find(|base| base.table.id == id) {
+        let query = scope.tables[0].bases.iter().find(|base| base.table.id == id).map(|base| {
             let sql = sql!("SELECT 1 FROM {} WHERE {} = {}", from, &base.key, Sql::bound(Bind::Old(0)));
-            query = Some(self.finish(&sql, Vec::new()));
-        }
+            self.finish(&sql, Vec::new())
+        });
         self.tables = tables;
         Ok(query)
     }
@@ -277,15 +265,11 @@ impl Binder<'_> {
         let width = columns.len();
         let mut result = Vec::with_capacity(rows.len());
         for (n, row) in rows.iter().enumerate() {
-            if row.is_empty() && width > 0 {
-                let cells = vec![Cell::Default; width];
-                result.push(InsertRow { cells, expressions: None });
-                continue;
-            }
-            if row.len() != width {
-                return Err(SqlError::column_count(n + 1));
-            }
-            result.push(self.insert_row(row, table, columns)?);
+            result.push(match row.len() {
+                0 if width > 0 => InsertRow { cells: vec![Cell::Default; width], expressions: None },
+                length if length == width => self.insert_row(row, table, columns)?,
+                _ => return Err(SqlError::column_count(n + 1)),
+            });
         }
         Ok(result)
     }
@@ -297,37 +281,15 @@ impl Binder<'_> {
             self.scopes.push(scope);
         }
         let mut cells = Vec::with_capacity(row.len());
-        let mut list = Vec::new();
-        let mut metas = Vec::new();
+        let (mut list, mut metas) = (Vec::new(), Vec::new());
         for (expr, &column) in row.iter().zip(columns) {
             let ty = &table.columns[column].ty;
-            // Most cells are literals: they take no way through SQLite.
-            let direct = match &expr.kind {
-                ExprKind::Default(None) => Some(Cell::Default),
-                _ if named => None,
-                kind if self.field(kind).is_some() => {
-                    self.field(kind).map(|n| Cell::Bind(Bind::Parameter(n)))
-                }
-                ExprKind::Param(n) => Some(Cell::Bind(Bind::Parameter(*n))),
-                ExprKind::Str(text) if class(ty) == Class::Blob => {
-                    Some(Cell::Bind(Bind::Constant(Value::Bytes(self.as_sent(text)))))
-                }
-                ExprKind::Str(text) => Some(Cell::Bind(Bind::Constant(Value::Text(text.clone())))),
-                ExprKind::Null => Some(Cell::Bind(Bind::Constant(Value::Null))),
-                ExprKind::Using(text, charset) | ExprKind::Introduced(text, charset)
-                    if charset == "binary" =>
-                {
-                    match &text.kind {
-                        ExprKind::Str(text) => Some(self.as_sent(text)),
-                        ExprKind::Bytes(bytes) => Some(bytes.clone()),
-                        _ => None,
-                    }
-                    .map(|bytes| Cell::Bind(Bind::Constant(Value::Bytes(bytes))))
-                }
-                _ => None,
-            };
-            if let Some(cell) = direct {
-                cells.push(cell);
+            if expr.kind == ExprKind::Default(None) {
+                cells.push(Cell::Default);
+                continue;
+            }
+            if !named && let Some(bind) = self.direct(&expr.kind, ty) {
+                cells.push(Cell::Bind(bind));
                 continue;
             }
             if has_aggregate(expr) {
@@ -352,6 +314,27 @@ impl Binder<'_> {
         let expressions =
             (!list.is_empty()).then(|| self.finish(&sql!("SELECT {}", Sql::join(list, ",")), metas));
         Ok(InsertRow { cells, expressions })
+    }
+
+    /// Most cells are literals: they take no way through SQLite.
+    fn direct(&self, kind: &ExprKind, ty: &ColumnType) -> Option<Bind> {
+        if let Some(field) = self.field(kind) {
+            return Some(Bind::Parameter(field));
+        }
+        Some(Bind::Constant(match kind {
+            ExprKind::Param(n) => return Some(Bind::Parameter(*n)),
+            ExprKind::Str(text) if class(ty) == Class::Blob => Value::Bytes(self.as_sent(text)),
+            ExprKind::Str(text) => Value::Text(text.clone()),
+            ExprKind::Null => Value::Null,
+            ExprKind::Using(text, charset) | ExprKind::Introduced(text, charset) if charset == "binary" => {
+                match &text.kind {
+                    ExprKind::Str(text) => Value::Bytes(self.as_sent(text)),
+                    ExprKind::Bytes(bytes) => Value::Bytes(bytes.clone()),
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        }))
     }
 
     /// A row before it is given any value: columns stand for their defaults.
@@ -402,13 +385,9 @@ impl Binder<'_> {
             selected,
         });
         self.scopes.push(Scope::new());
-        let mut ordinals = Vec::new();
-        let mut list = Vec::new();
-        let mut metas = Vec::new();
+        let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
         for Assignment { column: name, value, .. } in &insert.on_duplicate {
-            let Some(ordinal) = table.column(name) else {
-                return Err(SqlError::unknown_column(name, "field list"));
-            };
+            let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
             // A generated column is what it is anyway.
             if table.columns[ordinal].generated.is_some() && value.kind == ExprKind::Default(None) {
                 continue;
@@ -484,10 +463,8 @@ impl Binder<'_> {
         // There is one table: its key is read like a column.
         if let Some(table) = self.scope_mut().tables.first_mut() {
             let key = table.bases.first().map(|base| base.key.clone()).unwrap_or_default();
-            table.columns.push(ScopeColumn {
-                invisible: true,
-                ..ScopeColumn::new("", key_meta().ty, key, Source::Computed)
-            });
+            let column = ScopeColumn::new("", key_meta().ty, key, Source::Computed);
+            table.columns.push(ScopeColumn { invisible: true, ..column });
         }
         let rows = self.read_first(&sql, &limit);
         if let Some(table) = self.scope_mut().tables.first_mut()
@@ -499,19 +476,14 @@ impl Binder<'_> {
     }
 
     /// With `sql_safe_updates`, the changed tables, whose rows must be found by an index; 1175 without any condition.
-    fn keyed(
-        &self,
-        rows: &ChangedRows,
-        scope: &Scope,
-        changed: impl Iterator<Item = usize>,
-    ) -> SqlResult<Vec<String>> {
+    fn keyed(&self, rows: &ChangedRows, scope: &Scope) -> SqlResult<Vec<String>> {
         if rows.limit.is_some() || self.ctx.session.variables.number("sql_safe_updates") == 0 {
             return Ok(Vec::new());
         }
         if rows.filter.is_none() && matches!(rows.tables, TableRef::Table { .. }) {
             return Err(SqlError::safe_update());
         }
-        Ok(changed.map(|at| scope.tables[at].sql.clone()).collect())
+        Ok(scope.changed.iter().map(|at| scope.tables[*at].sql.clone()).collect())
     }
 
     /// The scope that the tables make, of which nothing else is kept: to know which of them are changed.
@@ -534,18 +506,16 @@ impl Binder<'_> {
         let from = self.changed_rows(rows, changed.clone(), "DELETE")?;
         self.changed.clear();
         let scope = self.scopes.pop().unwrap_or_default();
-        let keyed = self.keyed(rows, &scope, changed.iter().copied())?;
-        let mut list = Vec::new();
-        let mut targets = Vec::new();
+        let keyed = self.keyed(rows, &scope)?;
+        let (mut list, mut targets) = (Vec::new(), Vec::new());
         for at in &changed {
             let reached = &scope.tables[*at];
             let Base { table, key } = match reached.bases.as_slice() {
                 [base] => base.clone(),
                 [] => return Err(SqlError::non_updatable_table(&reached.alias, "DELETE")),
                 _ => {
-                    let name =
-                        format!("{}.{}", reached.database.as_deref().unwrap_or_default(), reached.alias);
-                    return Err(SqlError::view_delete_merge_view(&name));
+                    let database = reached.database.as_deref().unwrap_or_default();
+                    return Err(SqlError::view_delete_merge_view(format!("{database}.{}", reached.alias)));
                 }
             };
             targets.push(DeleteTarget { table, key: list.len(), through: None });
@@ -587,11 +557,10 @@ impl Binder<'_> {
             Statement::Query(query) | Statement::SelectInto(query, _) => Ok(query),
             Statement::Update(update) => Ok(update.select),
             Statement::Delete(delete) => Ok(delete.select),
-            Statement::Insert(insert) => match insert.source {
+            Statement::Insert(Insert { source, .. }) => match source {
                 InsertSource::Select(query) => Ok(query),
                 InsertSource::Rows(_) => {
-                    let meta = ColumnMeta::expression("1", ColumnType::BIGINT);
-                    Ok(self.finish(&sql!("SELECT 1"), vec![meta]))
+                    Ok(self.finish(&sql!("SELECT 1"), vec![ColumnMeta::expression("1", ColumnType::BIGINT)]))
                 }
                 InsertSource::File { .. } => Err(SqlError::unsupported("EXPLAIN of LOAD DATA")),
             },
@@ -600,19 +569,18 @@ impl Binder<'_> {
     }
 }
 
+/// The columns in the values of ON DUPLICATE KEY UPDATE, each with its qualifier and name.
+fn named_on_duplicate(insert: &InsertStatement) -> impl Iterator<Item = (&Expr, &[String], &str)> {
+    insert.on_duplicate.iter().flat_map(|it| it.value.flattened()).filter_map(|part| match &part.kind {
+        ExprKind::Column { qualifier, name } => Some((part, &**qualifier, &**name)),
+        _ => None,
+    })
+}
+
 /// What ON DUPLICATE KEY UPDATE names of the tables that the rows come from.
 fn columns_of_select(insert: &InsertStatement, table: &TableDef) -> Vec<Expr> {
-    let mut named = Vec::new();
-    for assignment in &insert.on_duplicate {
-        assignment.value.each(&mut |part| {
-            if let ExprKind::Column { .. } = part.kind {
-                named.push(part);
-            }
-        });
-    }
     let mut found: Vec<Expr> = Vec::new();
-    for column in named {
-        let ExprKind::Column { qualifier, name } = &column.kind else { continue };
+    for (column, qualifier, name) in named_on_duplicate(insert) {
         let own = match (qualifier.last(), &insert.row_alias) {
             (Some(of), Some((alias, _))) if of.eq_ignore_ascii_case(alias) => true,
             (Some(of), _) => *of == insert.table.name,
@@ -627,8 +595,7 @@ fn columns_of_select(insert: &InsertStatement, table: &TableDef) -> Vec<Expr> {
 }
 
 pub(crate) fn named_table(table: &TableDef) -> TableRef {
-    let name = Name { database: Some(table.database.clone()), name: table.name.clone() };
-    TableRef::of(name)
+    TableRef::of(Name { database: Some(table.database.clone()), name: table.name.clone() })
 }
 
 fn has_twins(columns: &[(usize, usize)]) -> bool {
@@ -650,9 +617,7 @@ fn insert_columns(table: &TableDef, names: Option<&[String]>) -> SqlResult<Vec<u
     };
     let mut columns = Vec::with_capacity(names.len());
     for name in names {
-        let Some(ordinal) = table.column(name) else {
-            return Err(SqlError::unknown_column(name, "field list"));
-        };
+        let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
         if columns.contains(&ordinal) {
             return Err(SqlError::field_specified_twice(name));
         }

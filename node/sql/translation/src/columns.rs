@@ -12,6 +12,7 @@ use node_sql_values::zone::Zone;
 
 use super::ast::{CollationSpec, ColumnSpec};
 use super::binder::Binder;
+use super::ddl::is_among;
 
 impl CollationSpec {
     /// What is named; `None` if nothing is.
@@ -70,28 +71,26 @@ pub(crate) fn rename(mut columns: Vec<ColumnMeta>, names: &[String]) -> SqlResul
     Ok(columns)
 }
 
+/// What has no name at all, or a blank at its end, is `wrong`.
+pub(crate) fn check_name<'n>(name: &'n str, wrong: fn(&'n str) -> SqlError) -> SqlResult<()> {
+    if name.is_empty() || name.ends_with(' ') { Err(wrong(name)) } else { check_length(name) }
+}
+
 /// 1103 for what no table can be called.
 pub(crate) fn check_table_name(name: &str) -> SqlResult<()> {
-    if name.is_empty() || name.ends_with(' ') {
-        return Err(SqlError::wrong_table_name(name));
-    }
-    check_length(name)
+    check_name(name, SqlError::wrong_table_name)
 }
 
 /// 1102 for what no database can be called.
 pub(crate) fn check_database_name(name: &str) -> SqlResult<()> {
-    if name.is_empty() || name.ends_with(' ') {
-        return Err(SqlError::wrong_db_name(name));
-    }
-    check_length(name)
+    check_name(name, SqlError::wrong_db_name)
 }
 
 pub(crate) fn check_column_name(name: &str) -> SqlResult<()> {
-    let hidden = ["DB_ROW_ID", "DB_TRX_ID", "DB_ROLL_PTR"];
-    if name.is_empty() || name.ends_with(' ') || hidden.iter().any(|own| own.eq_ignore_ascii_case(name)) {
+    if is_among(name, &["DB_ROW_ID", "DB_TRX_ID", "DB_ROLL_PTR"]) {
         return Err(SqlError::wrong_column_name(name));
     }
-    check_length(name)
+    check_name(name, SqlError::wrong_column_name)
 }
 
 /// Members of an ENUM or SET lose their blanks at the end, and are all different.
@@ -135,26 +134,21 @@ fn settle_length(column: &mut ColumnDef, strict: bool) -> SqlResult<()> {
             ColumnType::Text { kind, collation }
         }
         ColumnType::VarBinary(_) if !strict => ColumnType::Blob(LobKind::of_bytes(length.into())),
-        _ => {
-            let name = &column.name;
-            return Err(SqlError::too_big_fieldlength(name, most));
-        }
+        _ => return Err(SqlError::too_big_fieldlength(&column.name, most)),
     };
     Ok(())
 }
 
 /// A default as the column would show it: with the digits after the point and the zeros in front that it has.
 fn shown_number(value: &Value, ty: &ColumnType) -> String {
+    use ColumnType::{Double, Float};
     match (value, ty) {
         (
             Value::Double(number),
-            ColumnType::Float { digits: Some((_, scale)), .. }
-            | ColumnType::Double { digits: Some((_, scale)), .. },
+            Float { digits: Some((_, scale)), .. } | Double { digits: Some((_, scale)), .. },
         ) => format!("{number:.*}", usize::from(*scale)),
-        (Value::Double(number), ColumnType::Float { .. }) => format_float(*number as f32),
-        (value, ty) if ty.is_zerofill() => {
-            format!("{:0>1$}", value.text(), ty.protocol_length() as usize)
-        }
+        (Value::Double(number), Float { .. }) => format_float(*number as f32),
+        (value, ty) if ty.is_zerofill() => format!("{:0>1$}", value.text(), ty.protocol_length() as usize),
         (value, _) => value.text().into_owned(),
     }
 }
@@ -162,6 +156,7 @@ fn shown_number(value: &Value, ty: &ColumnType) -> String {
 impl Binder<'_> {
     /// The column, whose table has this collation, with the errors of what it may not be.
     pub(super) fn column_def(&self, spec: &ColumnSpec, table: Collation) -> SqlResult<ColumnDef> {
+        use ColumnType::{Double, Float, Int};
         let strict = self.ctx.session.variables.strict();
         let mut column = spec.column.clone();
         column.ty = with_collation(column.ty, spec.collation.resolve_or(table)?);
@@ -172,10 +167,7 @@ impl Binder<'_> {
         }
         settle_length(&mut column, strict)?;
         settle_members(&mut column, strict)?;
-        let counts = matches!(
-            column.ty,
-            ColumnType::Int { .. } | ColumnType::Float { .. } | ColumnType::Double { .. }
-        );
+        let counts = matches!(column.ty, Int { .. } | Float { .. } | Double { .. });
         if column.auto_increment && !counts {
             return Err(SqlError::wrong_field_spec(&column.name));
         }
@@ -186,13 +178,8 @@ impl Binder<'_> {
             });
         }
         column.nullable &= !column.auto_increment;
-        column.default = self.checked_default(&column)?;
-        if column.default.is_none() && column.nullable {
-            column.default = Some(Default::Null);
-        }
-        if column.auto_increment || column.generated.is_some() {
-            column.default = None;
-        }
+        let default = self.checked_default(&column)?.or(column.nullable.then_some(Default::Null));
+        column.default = default.filter(|_| !column.auto_increment && column.generated.is_none());
         Ok(column)
     }
 
@@ -211,29 +198,24 @@ impl Binder<'_> {
         };
         if let ColumnType::Enum { labels, collation } = &column.ty {
             // Members are named, not numbered.
-            let label =
-                labels.iter().find(|label| collation.compare(label, text.trim_end_matches(' ')).is_eq());
-            return label
-                .map(|label| Some(Default::Literal(label.clone())))
-                .ok_or_else(|| SqlError::invalid_default(name));
+            let named = |label: &&String| collation.compare(label, text.trim_end_matches(' ')).is_eq();
+            let label = labels.iter().find(named).ok_or_else(|| SqlError::invalid_default(name))?;
+            return Ok(Some(Default::Literal(label.clone())));
         }
         let variables = &self.ctx.session.variables;
         let zeros = if variables.strict() { ZeroDates::of(variables.sql_mode()) } else { ZeroDates::ALL };
         let mut conversion =
             Conversion { strict: true, row: 1, zone: Zone::UTC, zeros, warn: &mut |_, _| {} };
-        let value = conversion
-            .convert(default_literal(text, &column.ty), column)
-            .map_err(|_| SqlError::invalid_default(name))?;
+        let value = conversion.convert(default_literal(text, &column.ty), column);
         // Numbers and times are shown as the column has them.
-        Ok(match value {
-            Value::Int(0) if column.ty == ColumnType::Year => Some(Default::Literal("0000".to_owned())),
-            value if column.ty.collation().is_none() && !matches!(value, Value::Bytes(_) | Value::Null) => {
-                Some(Default::Literal(shown_number(&value, &column.ty)))
-            }
+        Ok(Some(Default::Literal(match value.map_err(|_| SqlError::invalid_default(name))? {
+            Value::Int(0) if column.ty == ColumnType::Year => "0000".to_owned(),
+            Value::Bytes(_) | Value::Null => text.clone(),
+            value if column.ty.collation().is_none() => shown_number(&value, &column.ty),
             // Without the blanks that are too many, and members in their order.
-            Value::Text(kept) if column.ty.collation().is_some() => Some(Default::Literal(kept)),
-            _ => column.default.clone(),
-        })
+            Value::Text(kept) => kept,
+            _ => text.clone(),
+        })))
     }
 
     /// The column that a result column makes: a table's keeps its default and its comment.

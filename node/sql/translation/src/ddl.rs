@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{
-    CheckOption, ColumnDef, Default, ForeignKey, Generated, IndexDef, MadeWith, OF_INDEX, TableDef, View,
-    ViewAlgorithm, places,
+    ColumnDef, Default, ForeignKey, Generated, IndexDef, MadeWith, OF_INDEX, TableDef, View, ViewAlgorithm,
+    places,
 };
 use node_sql_definitions::indexes::{check_key_part, make_index};
 use node_sql_definitions::plan::{
@@ -16,8 +16,8 @@ use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{ColumnType, LobKind};
 
 use super::ast::{
-    AlterItem, CollationSpec, ColumnSpec, CreateTable, ExprKind, ForeignSpec, Name, ProgramOptions, Query,
-    TableItem, TableOptions,
+    AlterItem, CollationSpec, ColumnSpec, CreateTable, CreateView, ExprKind, ForeignSpec, Name,
+    ProgramOptions, Query, TableItem, TableOptions,
 };
 use super::binder::Binder;
 use super::canonical::{canonical_view, name_apart};
@@ -40,21 +40,17 @@ impl Binder<'_> {
         Ok(TableName { database: self.database_of(name.database.as_deref())?, table: name.name.clone() })
     }
 
-    fn default_collation(&self, database: &str, options: &TableOptions) -> SqlResult<Collation> {
-        if let Some(own) = options.collation.resolve()? {
-            return Ok(own);
-        }
-        Ok(self.ctx.catalog.database(database)?.map(|d| d.collation).unwrap_or_default())
+    fn database_collation(&self, database: &str) -> SqlResult<Collation> {
+        Ok(self.ctx.catalog.database(database)?.map(|found| found.collation).unwrap_or_default())
     }
 
     /// 1286 for an engine that nobody knows, and 1031 for rows that InnoDB has not.
     fn check_options(&self, options: &TableOptions, table: &str) -> SqlResult<()> {
         let known = |name: &String| is_among(name, ENGINES) || is_among(name, WITHOUT_FOREIGN_KEYS);
-        if let Some(name) = options.engine.as_ref().filter(|name| !known(name)) {
-            let unknown = SqlError::unknown_storage_engine(name);
-            if self.ctx.session.variables.sql_mode().contains("NO_ENGINE_SUBSTITUTION") {
-                return Err(unknown);
-            }
+        if let Some(name) = options.engine.as_ref().filter(|name| !known(name))
+            && self.ctx.session.variables.sql_mode().contains("NO_ENGINE_SUBSTITUTION")
+        {
+            return Err(SqlError::unknown_storage_engine(name));
         }
         if options.others.iter().any(|(name, value)| *name == "ROW_FORMAT" && value == "FIXED") {
             return Err(SqlError::illegal_ha(table));
@@ -68,8 +64,8 @@ impl Binder<'_> {
         check_table_name(&name.table)?;
         self.known_database(&name.database)?;
         let (if_not_exists, temporary) = (create.if_not_exists, create.temporary);
-        let made = self.new_table(&name, create);
-        let Err(error) = made else { return made };
+        let planned = self.new_table(&name, create);
+        let Err(error) = planned else { return planned };
         // That it is there already is said first.
         let found = self.ctx.catalog.table(&name.database, &name.table)?;
         match found.filter(|found| found.temporary.is_some() == temporary && error.code != 1146) {
@@ -86,7 +82,8 @@ impl Binder<'_> {
         self.check_options(&create.options, &name.table)?;
         let engine = create.options.engine.as_deref();
         let has_foreign_keys = engine.is_none_or(|engine| !is_among(engine, WITHOUT_FOREIGN_KEYS));
-        let collation = self.default_collation(&name.database, &create.options)?;
+        let named = create.options.collation.resolve()?;
+        let collation = named.map_or_else(|| self.database_collation(&name.database), Ok)?;
         let others = create.options.others.into_iter().filter(|(_, value)| !value.is_empty());
         let mut table = TableDef {
             database: name.database.clone(),
@@ -113,23 +110,20 @@ impl Binder<'_> {
                 }
                 TableItem::Index(spec) => indexes.push(spec),
                 TableItem::Foreign(spec) => {
-                    let index_name = spec.index_name.clone();
-                    let key = foreign_key(spec, &table.database, &table.name, &table.foreign_keys);
-                    key_indexes.push((index_of_key(&table.name, &key).or(index_name), indexes.len()));
+                    let (key, index) = foreign_key(spec, &table, &table.foreign_keys);
+                    key_indexes.push((index, indexes.len()));
                     table.foreign_keys.push(key);
                 }
                 TableItem::Check(check) => table.checks.push(check),
             }
         }
-        let select = match &create.select {
-            Some((kind, query)) => Some(self.add_selected(&mut table, *kind, query)?),
-            None => None,
-        };
+        let select =
+            create.select.map(|(kind, query)| self.add_selected(&mut table, kind, &query)).transpose()?;
         // A foreign key has an index of its columns, where it stands among the others.
         let mut added = 0;
-        for (key, (name, place)) in table.foreign_keys.iter().zip(key_indexes) {
+        for (key, (generated, place)) in table.foreign_keys.iter().zip(key_indexes) {
             if !indexes.iter().any(|index| replaces_generated(index, &key.columns)) {
-                indexes.insert(place + added, index_for(key, name));
+                indexes.insert(place + added, generated);
                 added += 1;
             }
         }
@@ -158,15 +152,11 @@ impl Binder<'_> {
         }
         check_definition(&table, self.ctx)?;
         self.refuse_twins(&table, None)?;
-        if create.temporary && !table.foreign_keys.is_empty() {
+        let CreateTable { if_not_exists, temporary, .. } = create;
+        if temporary && !table.foreign_keys.is_empty() {
             return Err(SqlError::no_foreign_key());
         }
-        Ok(Ddl::CreateTable {
-            table: Box::new(table),
-            if_not_exists: create.if_not_exists,
-            select,
-            temporary: create.temporary,
-        })
+        Ok(Ddl::CreateTable { table: Box::new(table), if_not_exists, select, temporary })
     }
 
     /// Checks and foreign keys have names of their own in a database. `but`: a table that gets another definition.
@@ -192,10 +182,8 @@ impl Binder<'_> {
 
     /// `sql_require_primary_key`.
     fn may_lack_primary_key(&self) -> SqlResult<()> {
-        if !self.ctx.session.variables.is_on("sql_require_primary_key") {
-            return Ok(());
-        }
-        Err(SqlError::table_without_pk())
+        let required = self.ctx.session.variables.is_on("sql_require_primary_key");
+        if required { Err(SqlError::table_without_pk()) } else { Ok(()) }
     }
 
     /// Gives a new table the columns of a query, behind those that it has alone.
@@ -218,16 +206,9 @@ impl Binder<'_> {
     }
 
     /// CREATE VIEW.
-    pub(crate) fn create_view(
-        &mut self,
-        name: &Name,
-        replace: bool,
-        mut names: Vec<String>,
-        query: &Query,
-        text: String,
-        mut options: ProgramOptions,
-        check: Option<CheckOption>,
-    ) -> SqlResult<Ddl> {
+    pub(crate) fn create_view(&mut self, create: CreateView) -> SqlResult<Ddl> {
+        let CreateView { ref name, replace, columns: mut names, ref query, text, mut options, check } =
+            create;
         if self.ctx.session.locked.is_some() {
             return Err(SqlError::has_locked_tables());
         }
@@ -258,15 +239,13 @@ impl Binder<'_> {
         if renamed && canonical.is_none() {
             names = shown_columns.iter().map(|column| column.name.clone()).collect();
         }
-        let text = canonical.unwrap_or(text);
-        let definer = self.definer_of(options.definer)?;
-        let (session, database) = (self.ctx.session, name.database.clone());
+        let (definer, session) = (self.definer_of(options.definer)?, self.ctx.session);
         let mut table = TableDef {
-            database: name.database,
+            database: name.database.clone(),
             name: name.table,
             engine: "InnoDB".to_owned(),
             view: Some(View {
-                query: text,
+                query: canonical.unwrap_or(text),
                 columns: names.clone(),
                 database: session.database.clone(),
                 sql_mode: session.variables.sql_mode().to_owned(),
@@ -276,7 +255,7 @@ impl Binder<'_> {
                 updatable,
                 temptable,
                 merge: options.algorithm == Some(ViewAlgorithm::Merge),
-                made_with: self.made_with(&database)?,
+                made_with: self.made_with(&name.database)?,
             }),
             ..TableDef::default()
         };
@@ -289,18 +268,22 @@ impl Binder<'_> {
 
     /// What ALTER VIEW does not say stays as it is.
     fn keep_view_options(&mut self, name: &Name, options: &mut ProgramOptions) -> SqlResult<()> {
-        // Not a temporary table of its name.
-        self.view_depth += 1;
-        let altered = self.table(name);
-        self.view_depth -= 1;
-        let altered = altered?;
-        let Some(view) = &altered.view else {
-            return Err(SqlError::wrong_kind(&altered.database, &altered.name, "VIEW"));
-        };
+        let (_, view) = self.view_named(name)?;
         options.algorithm.get_or_insert(view.algorithm());
         options.invoker.get_or_insert(view.invoker);
         options.definer.get_or_insert_with(|| Who::of_definer(&view.definer));
         Ok(())
+    }
+
+    /// A view, which no temporary table of its name hides.
+    pub(super) fn view_named(&mut self, name: &Name) -> SqlResult<(Arc<TableDef>, View)> {
+        self.view_depth += 1;
+        let table = self.table(name);
+        self.view_depth -= 1;
+        let table = table?;
+        let view =
+            table.view.clone().ok_or_else(|| SqlError::wrong_kind(&table.database, &table.name, "VIEW"))?;
+        Ok((table, view))
     }
 
     /// Refuses what would not be there when somebody else reads the view: variables, temporary tables and the view itself.
@@ -313,10 +296,7 @@ impl Binder<'_> {
         if let Some(used) = tables.iter().find(|used| used.table.temporary.is_some()) {
             return Err(SqlError::view_select_tmptable(&used.table.name));
         }
-        let itself = |used: &TableUse| {
-            used.table.view.is_some()
-                && (&used.table.database, &used.table.name) == (&view.database, &view.table)
-        };
+        let itself = |used: &TableUse| used.table.view.is_some() && TableName::of(&used.table) == *view;
         if tables.iter().any(itself) {
             return Err(SqlError::no_such_table(&view.database, &view.table));
         }
@@ -326,7 +306,7 @@ impl Binder<'_> {
     /// What a program or view is made with in a database.
     pub(super) fn made_with(&self, database: &str) -> SqlResult<MadeWith> {
         let variable = |name| Ok::<_, SqlError>(self.ctx.session.variables.get(name)?.text().into_owned());
-        let collation = self.ctx.catalog.database(database)?.map(|found| found.collation).unwrap_or_default();
+        let collation = self.database_collation(database)?;
         Ok(MadeWith {
             client: variable("character_set_client")?,
             connection: variable("collation_connection")?,
@@ -348,8 +328,7 @@ impl Binder<'_> {
                     let column = self.column_def(&spec, collation)?;
                     refuse_changing_default(&column)?;
                     actions.push(AlterAction::AddColumn(column, position));
-                    actions.extend(column_indexes(&spec).into_iter().map(AlterAction::AddIndex));
-                    actions.extend(spec.checks.into_iter().map(AlterAction::AddCheck));
+                    actions.extend(column_constraints(&spec));
                     nulls.extend(spec.null.then_some(spec.column.name));
                 }
                 AlterItem::Modify(old_name, spec, position) => {
@@ -361,16 +340,15 @@ impl Binder<'_> {
                         nulls.extend([old_name.clone(), column.name.clone()]);
                     }
                     actions.push(AlterAction::ModifyColumn { old_name, column, position });
-                    actions.extend(column_indexes(&spec).into_iter().map(AlterAction::AddIndex));
-                    actions.extend(spec.checks.into_iter().map(AlterAction::AddCheck));
+                    actions.extend(column_constraints(&spec));
                 }
                 AlterItem::AddForeignKey(spec) => {
-                    let index_name = spec.index_name.clone();
-                    let key = foreign_key(spec, &table.database, &table.name, &keys);
+                    let (key, index) = foreign_key(spec, &table, &keys);
                     added.foreign_keys.push(key.clone());
                     keys.push(key.clone());
-                    let index = generated_index(&table, &actions, &key, index_name);
-                    actions.extend(index.map(AlterAction::AddIndex));
+                    if !has_index_for(&key, &table, &actions) {
+                        actions.push(AlterAction::AddIndex(index));
+                    }
                     actions.push(AlterAction::AddForeignKey(key));
                 }
                 AlterItem::Rename(new) => {
@@ -391,9 +369,7 @@ impl Binder<'_> {
                         actions.push(AlterAction::Options(others.collect()));
                     }
                 }
-                AlterItem::Convert(spec) => {
-                    collation = self.converted_to(&table, &spec, &mut actions)?;
-                }
+                AlterItem::Convert(spec) => collation = converted_to(&table, &spec, &mut actions)?,
                 AlterItem::OrderBy(columns) => {
                     // Rows are in the order of their keys, whatever is wanted.
                     let unknown = columns.iter().find(|column| table.column(column).is_none());
@@ -429,39 +405,6 @@ impl Binder<'_> {
         Ok(Ddl::Alter { table: TableName::of(&table), actions })
     }
 
-    /// CONVERT TO CHARACTER SET: its texts get another collation, and a type that still has room for them.
-    fn converted_to(
-        &self,
-        table: &TableDef,
-        spec: &CollationSpec,
-        actions: &mut Vec<AlterAction>,
-    ) -> SqlResult<Collation> {
-        let chosen = spec.resolve_or(table.collation)?;
-        for column in table.columns.iter().filter(|column| column.of_index().is_none()) {
-            let Some(before) = column.ty.collation() else { continue };
-            let ty = match &column.ty {
-                ColumnType::Text { kind, collation }
-                    if chosen.character_bytes() > before.character_bytes() =>
-                {
-                    let kind = match kind {
-                        LobKind::Tiny => LobKind::Normal,
-                        LobKind::Normal => LobKind::Medium,
-                        LobKind::Medium | LobKind::Long => LobKind::Long,
-                    };
-                    ColumnType::Text { kind, collation: *collation }
-                }
-                ty => ty.clone(),
-            };
-            actions.push(AlterAction::ModifyColumn {
-                old_name: column.name.clone(),
-                column: ColumnDef { ty: with_collation(ty, chosen), ..column.clone() },
-                position: Position::Default,
-            });
-        }
-        actions.push(AlterAction::Collation(chosen));
-        Ok(chosen)
-    }
-
     /// The columns that an index needs for its expressions and the table has not.
     fn columns_of_index(&self, table: &TableDef, index: &IndexSpec) -> SqlResult<Vec<ColumnDef>> {
         let mut columns: Vec<ColumnDef> = Vec::new();
@@ -491,18 +434,14 @@ impl Binder<'_> {
                 return Err(SqlError::functional_index_on_lob());
             }
             let generated = Some(Generated { expression: expression.to_owned(), stored: false });
-            columns.push(ColumnDef {
-                generated,
-                default: None,
-                invisible: true,
-                ..ColumnDef::new(name.clone(), ty)
-            });
+            let column = ColumnDef::new(name.clone(), ty);
+            columns.push(ColumnDef { generated, default: None, invisible: true, ..column });
         }
         Ok(columns)
     }
 
     /// Columns that only indexes have come and go with them.
-    pub(crate) fn with_columns_of_indexes(
+    fn with_columns_of_indexes(
         &self,
         table: &TableDef,
         actions: Vec<AlterAction>,
@@ -545,6 +484,32 @@ impl Binder<'_> {
     }
 }
 
+/// CONVERT TO CHARACTER SET: its texts get another collation, and a type that still has room for them.
+fn converted_to(
+    table: &TableDef,
+    spec: &CollationSpec,
+    actions: &mut Vec<AlterAction>,
+) -> SqlResult<Collation> {
+    let chosen = spec.resolve_or(table.collation)?;
+    for mut column in table.columns.iter().filter(|column| column.of_index().is_none()).cloned() {
+        let Some(before) = column.ty.collation() else { continue };
+        if let ColumnType::Text { kind, .. } = &mut column.ty
+            && chosen.character_bytes() > before.character_bytes()
+        {
+            *kind = match kind {
+                LobKind::Tiny => LobKind::Normal,
+                LobKind::Normal => LobKind::Medium,
+                LobKind::Medium | LobKind::Long => LobKind::Long,
+            };
+        }
+        column.ty = with_collation(column.ty, chosen);
+        let old_name = column.name.clone();
+        actions.push(AlterAction::ModifyColumn { old_name, column, position: Position::Default });
+    }
+    actions.push(AlterAction::Collation(chosen));
+    Ok(chosen)
+}
+
 fn add_column(table: &mut TableDef, column: ColumnDef) -> SqlResult<()> {
     if table.column(&column.name).is_some() {
         return Err(SqlError::duplicate_column(&column.name));
@@ -563,41 +528,27 @@ fn replaces_generated(index: &IndexSpec, key: &[String]) -> bool {
     !index.fulltext && index.columns.len() >= key.len() && begins && !descending
 }
 
-/// The index that comes with a new foreign key, unless one that is there or being made does its work.
-fn generated_index(
-    table: &TableDef,
-    actions: &[AlterAction],
-    key: &ForeignKey,
-    name: Option<String>,
-) -> Option<IndexSpec> {
+/// Whether an index that is there or being made does the work of the one that would come with a new foreign key.
+fn has_index_for(key: &ForeignKey, table: &TableDef, actions: &[AlterAction]) -> bool {
     let places = places(table, &key.columns);
     let of_table = |index: &IndexDef| places.len() == key.columns.len() && index.replaces_generated(&places);
     let of_statement = |action: &AlterAction| matches!(action, AlterAction::AddIndex(spec) if replaces_generated(spec, &key.columns));
-    if table.indexes.iter().any(of_table) || actions.iter().any(of_statement) {
-        return None;
-    }
-    Some(index_for(key, index_of_key(&table.name, key).or(name)))
+    table.indexes.iter().any(of_table) || actions.iter().any(of_statement)
 }
 
-fn index_for(key: &ForeignKey, name: Option<String>) -> IndexSpec {
-    let columns = key.columns.iter().map(|column| (column.clone(), None)).collect();
-    IndexSpec { name, columns, generated: true, ..IndexSpec::default() }
-}
-
-/// `others`: the foreign keys that the table has already.
-fn foreign_key(spec: ForeignSpec, database: &str, table: &str, others: &[ForeignKey]) -> ForeignKey {
-    let prefix = format!("{table}_ibfk_");
+/// A foreign key and the index that comes with it, which has the key's name if that was given one. `others`: the foreign keys
+/// that the table has already.
+fn foreign_key(spec: ForeignSpec, table: &TableDef, others: &[ForeignKey]) -> (ForeignKey, IndexSpec) {
+    let prefix = format!("{}_ibfk_", table.name);
     let numbers = others.iter().filter_map(|key| key.name.strip_prefix(&prefix)?.parse::<usize>().ok());
     let number = numbers.max().unwrap_or(0) + 1;
-    ForeignKey {
-        name: spec.name.unwrap_or_else(|| format!("{prefix}{number}")),
-        columns: spec.columns,
-        parent_database: spec.parent.database.unwrap_or_else(|| database.to_owned()),
-        parent_table: spec.parent.name,
-        parent_columns: spec.parent_columns,
-        on_delete: spec.on_delete,
-        on_update: spec.on_update,
+    let mut key = ForeignKey { name: spec.name.unwrap_or_else(|| format!("{prefix}{number}")), ..spec.key };
+    if key.parent_database.is_empty() {
+        key.parent_database.clone_from(&table.database);
     }
+    let name = if key.name.starts_with(&prefix) { spec.index_name } else { Some(key.name.clone()) };
+    let columns = key.columns.iter().map(|column| (column.clone(), None)).collect();
+    (key, IndexSpec { name, columns, generated: true, ..IndexSpec::default() })
 }
 
 /// 1674: each row would get a value that nobody can tell again.
@@ -628,9 +579,8 @@ fn drops_index(actions: &[AlterAction], index: &str) -> bool {
 fn check_changed_keys(table: &TableDef, actions: &[AlterAction]) -> SqlResult<()> {
     for action in actions {
         let AlterAction::ModifyColumn { old_name, column, .. } = action else { continue };
-        for index in
-            table.indexes.iter().filter(|index| !index.fulltext && !drops_index(actions, &index.name))
-        {
+        let stays = |index: &&IndexDef| !index.fulltext && !drops_index(actions, &index.name);
+        for index in table.indexes.iter().filter(stays) {
             let is = |ordinal: &usize| table.columns[*ordinal].name.eq_ignore_ascii_case(old_name);
             if let Some(part) = index.columns.iter().position(is) {
                 // A short column is in its keys as a whole.
@@ -659,27 +609,22 @@ fn has_null(index: &IndexSpec, nulls: &[String]) -> bool {
     index.primary && index.columns.iter().any(|(name, _)| is_among(name, nulls))
 }
 
-fn is_among(name: &str, names: &[impl AsRef<str>]) -> bool {
+pub(super) fn is_among(name: &str, names: &[impl AsRef<str>]) -> bool {
     names.iter().any(|other| other.as_ref().eq_ignore_ascii_case(name))
 }
 
-/// The name of the index that comes with a foreign key: the key's, if it was given one.
-fn index_of_key(table: &str, key: &ForeignKey) -> Option<String> {
-    (!key.name.starts_with(&format!("{table}_ibfk_"))).then(|| key.name.clone())
+/// The indexes that a column's own attributes make.
+fn column_indexes(spec: &ColumnSpec) -> impl Iterator<Item = IndexSpec> {
+    let index =
+        IndexSpec { columns: vec![(spec.column.name.clone(), None)], unique: true, ..IndexSpec::default() };
+    let primary = IndexSpec { name: Some("PRIMARY".to_owned()), primary: true, ..index.clone() };
+    spec.primary.then_some(primary).into_iter().chain(spec.unique.then_some(index))
 }
 
-/// The indexes that a column's own attributes make.
-fn column_indexes(spec: &ColumnSpec) -> Vec<IndexSpec> {
-    let columns = vec![(spec.column.name.clone(), None)];
-    let index = IndexSpec { columns, unique: true, ..IndexSpec::default() };
-    let mut all = Vec::new();
-    if spec.primary {
-        all.push(IndexSpec { name: Some("PRIMARY".to_owned()), primary: true, ..index.clone() });
-    }
-    if spec.unique {
-        all.push(index);
-    }
-    all
+/// The same and its checks, as parts of ALTER TABLE.
+fn column_constraints(spec: &ColumnSpec) -> impl Iterator<Item = AlterAction> {
+    let checks = spec.checks.iter().cloned().map(AlterAction::AddCheck);
+    column_indexes(spec).map(AlterAction::AddIndex).chain(checks)
 }
 
 /// Gives indexes their names and places: the primary key first, then unique ones, then the others, FULLTEXT last.

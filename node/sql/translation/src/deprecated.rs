@@ -3,6 +3,7 @@
 use node_sql_values::collation::Collation;
 use node_sql_values::error::SqlError;
 
+use super::ddl::is_among;
 use super::lexer::{LexMode, Tok, Token};
 
 const INTEGERS: &[&str] = &[
@@ -29,6 +30,8 @@ const BEFORE_EXPRESSIONS: &[&str] = &[
 ];
 /// SET after these begins a statement of a program.
 const BEFORE_STATEMENTS: &[&str] = &["BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT", "ROW"];
+
+const GOES: &str = "is deprecated and will be removed in a future release";
 
 /// The tokens of a statement, looked at by their places.
 struct Text<'t> {
@@ -75,21 +78,20 @@ pub(super) fn warnings(text: &str, mode: LexMode, tokens: &[Token]) -> Vec<SqlEr
 }
 
 impl Text<'_> {
+    fn tok(&self, place: usize) -> &Tok {
+        self.tokens.get(place).map_or(&Tok::End, |token| &token.tok)
+    }
     fn is(&self, place: usize, words: &[&str]) -> bool {
-        let Some(Tok::Word(it)) = self.tokens.get(place).map(|token| &token.tok) else { return false };
-        words.iter().any(|word| it.eq_ignore_ascii_case(word))
+        matches!(self.tok(place), Tok::Word(it) if is_among(it, words))
     }
     fn is_op(&self, place: usize, op: &str) -> bool {
-        matches!(self.tokens.get(place).map(|token| &token.tok), Some(Tok::Op(it)) if *it == op)
+        matches!(self.tok(place), Tok::Op(it) if *it == op)
     }
     fn old(&mut self, code: u16, text: &str) {
         self.found.push(SqlError::new(code, text));
     }
     fn instead(&mut self, what: &str, other: &str) {
-        let text = format!(
-            "{what} is deprecated and will be removed in a future release. Please use {other} instead"
-        );
-        self.old(1287, &text);
+        self.old(1287, &format!("{what} {GOES}. Please use {other} instead"));
     }
     /// `SHOW SLAVE HOSTS`, `STOP REPLICA`, `SHOW PROFILES` and the like.
     fn command(&mut self) {
@@ -152,8 +154,8 @@ impl Text<'_> {
         let called = self.is_op(place + 1, "(");
         if self.is(place, INTEGERS) || self.is(place, REALS) || self.is(place, DECIMALS) {
             self.number(place);
-        } else if called && self.is(place, &["YEAR"]) && self.is_int(place + 2, "4") {
-            if self.is(0, &["CREATE", "ALTER"]) {
+        } else if called && self.is(place, &["YEAR"]) && self.is(0, &["CREATE", "ALTER"]) {
+            if matches!(self.tok(place + 2), Tok::Int(digits) if digits == "4") {
                 self.instead("'YEAR(4)'", "YEAR");
             }
         } else if self.is(place, &["NVARCHAR"]) && called
@@ -177,10 +179,6 @@ impl Text<'_> {
         }
     }
 
-    fn is_int(&self, place: usize, digits: &str) -> bool {
-        matches!(self.tokens.get(place).map(|token| &token.tok), Some(Tok::Int(it)) if it == digits)
-    }
-
     /// A type with digits in parentheses, UNSIGNED or ZEROFILL.
     fn number(&mut self, place: usize) {
         let mut next = place + 1 + usize::from(self.is(place + 1, &["PRECISION"]));
@@ -200,10 +198,7 @@ impl Text<'_> {
         }
         if self.is(place, INTEGERS) {
             if open {
-                self.old(
-                    1681,
-                    "Integer display width is deprecated and will be removed in a future release.",
-                );
+                self.old(1681, &format!("Integer display width {GOES}."));
             }
             return;
         }
@@ -219,8 +214,7 @@ impl Text<'_> {
     fn binary(&mut self, place: usize) {
         let Some(before) = place.checked_sub(1) else { return };
         let opens = self.is_op(place + 1, "(");
-        let ends = self.tokens.get(place + 1).is_none_or(|next| next.tok == Tok::End)
-            || [")", ",", ";"].iter().any(|op| self.is_op(place + 1, op));
+        let ends = matches!(self.tok(place + 1), Tok::End | Tok::Op(")" | "," | ";"));
         let charset = self.is_op(before, "=") && self.is(before - 1, &["CHARSET", "SET", "COLLATE"]);
         let other = ends || charset || opens && self.is_op(before, ",");
         let operand = matches!(&self.tokens[before].tok, Tok::Op(op) if !matches!(*op, ")" | "."));

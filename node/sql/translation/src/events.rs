@@ -23,8 +23,7 @@ impl Parser<'_> {
         let mut event = Box::new(EventSpec { name: self.table_name()?, ..EventSpec::default() });
         let (mut when, begin) = (None, self.start());
         if create || self.is_word_at(1, "SCHEDULE") {
-            self.expect_word("ON SCHEDULE")?;
-            when = Some(self.schedule()?);
+            when = Some(self.following("ON SCHEDULE", Self::schedule)?);
         }
         if self.skip_word("ON COMPLETION") {
             event.preserve = Some(!self.skip_word("NOT"));
@@ -33,21 +32,19 @@ impl Parser<'_> {
         if !create && self.skip_word("RENAME TO") {
             event.rename = Some(self.table_name()?);
         }
-        event.status = match self.skip_any(&["ENABLE", "DISABLE"]) {
-            Some("ENABLE") => Some(Status::Enabled),
-            Some(_) if self.skip_word("ON SLAVE") || self.skip_word("ON REPLICA") => Some(Status::Elsewhere),
-            Some(_) => Some(Status::Disabled),
-            None => None,
-        };
+        event.status = self.one_of(&[
+            ("ENABLE", Status::Enabled),
+            ("DISABLE ON SLAVE", Status::Elsewhere),
+            ("DISABLE ON REPLICA", Status::Elsewhere),
+            ("DISABLE", Status::Disabled),
+        ]);
         event.comment = self.after("COMMENT", Self::comment)?;
         if create || self.is_word("DO") {
             self.expect_word("DO")?;
             event.body = Some(self.rest_of_text()).filter(|body| !body.is_empty());
-            event.body.as_ref().ok_or_else(|| self.unexpected())?;
+            self.refuse_if(event.body.is_none())?;
         }
-        if self.start() == begin {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(self.start() == begin)?;
         Ok(Statement::Event { event, create: create.then_some(if_not_exists), when, definer })
     }
 
@@ -55,8 +52,7 @@ impl Parser<'_> {
         if self.skip_word("AT") {
             return Ok(When::At(self.expr()?));
         }
-        self.expect_word("EVERY")?;
-        let (amount, unit) = (self.expr()?, self.unit()?);
+        let (amount, unit) = (self.following("EVERY", Self::expr)?, self.unit()?);
         if unit.contains("MICROSECOND") {
             return Err(SqlError::unsupported("MICROSECOND"));
         }

@@ -167,52 +167,33 @@ impl<'a> Lexer<'a> {
     }
 
     fn scan(&mut self, start: usize) -> SqlResult<Tok> {
-        let b = self.byte(0);
-        match b {
-            b'\'' => return Ok(Tok::Str(self.quoted(b'\'', true)?)),
-            b'"' if self.mode.ansi_quotes => return Ok(Tok::Quoted(narrow(self.quoted(b'"', false)?))),
-            b'"' => return Ok(Tok::Str(self.quoted(b'"', true)?)),
-            b'`' => return Ok(Tok::Quoted(narrow(self.quoted(b'`', false)?))),
-            b'?' => {
-                self.at += 1;
-                return Ok(Tok::Param);
-            }
-            b'@' => return self.variable(),
-            b'0'..=b'9' => {
-                if let Some(after) = self.cut_number() {
-                    self.at = after;
-                    return self.scan(after);
-                }
-                return Ok(self.number());
+        let (tok, length) = match (self.byte(0), self.byte(1)) {
+            (b'"', _) if self.mode.ansi_quotes => return Ok(Tok::Quoted(narrow(self.quoted(b'"', false)?))),
+            (b'`', _) => return Ok(Tok::Quoted(narrow(self.quoted(b'`', false)?))),
+            (quote @ (b'\'' | b'"'), _) => return Ok(Tok::Str(self.quoted(quote, true)?)),
+            (b'?', _) => (Tok::Param, 1),
+            (b'@', b'@') => (Tok::AtAt, 2),
+            (b'@', next) if is_word(next) || b".'\"`".contains(&next) => return self.variable(start),
+            (b'0'..=b'9', _) => {
+                let Some(after) = self.cut_number() else { return Ok(self.number()) };
+                self.at = after;
+                return self.scan(after);
             }
             // Two that stand together are one.
-            b'!' if self.byte(1) == b'!' => {
-                self.at += 2;
-                return Ok(Tok::Op("!"));
+            (b'!', b'!') => (Tok::Op("!"), 2),
+            (b'.', b'0'..=b'9') if !self.after_name(start) => return Ok(self.number()),
+            (b'x' | b'X', b'\'') => return self.radix_string(16),
+            (b'b' | b'B', b'\'') => return self.radix_string(2),
+            (b'n' | b'N', b'\'') => (Tok::Introducer("utf8mb3".to_owned()), 1),
+            (first, _) if is_word_start(first) => return Ok(self.word(start)),
+            (first, _) if joins(first) => return self.comparison(start),
+            _ => {
+                let op = OPS.iter().find(|op| self.bytes[start..].starts_with(op.as_bytes()));
+                op.map(|op| (Tok::Op(op), op.len())).ok_or_else(|| self.error(start))?
             }
-            b'.' if self.byte(1).is_ascii_digit() && !self.after_name(start) => return Ok(self.number()),
-            _ => {}
-        }
-        if matches!(b, b'x' | b'X' | b'b' | b'B') && self.byte(1) == b'\'' {
-            return self.radix_string(if b.eq_ignore_ascii_case(&b'x') { 16 } else { 2 });
-        }
-        if matches!(b, b'n' | b'N') && self.byte(1) == b'\'' {
-            self.at += 1;
-            return Ok(Tok::Introducer("utf8mb3".to_owned()));
-        }
-        if is_word_start(b) {
-            return Ok(self.word(start));
-        }
-        if joins(b) {
-            return self.comparison(start);
-        }
-        for op in OPS {
-            if self.bytes[self.at..].starts_with(op.as_bytes()) {
-                self.at += op.len();
-                return Ok(Tok::Op(op));
-            }
-        }
-        Err(self.error(start))
+        };
+        self.at += length;
+        Ok(tok)
     }
 
     /// All signs that follow count as one operator, as MySQL has it: `1=!0` has none that it knows.
@@ -250,27 +231,14 @@ impl<'a> Lexer<'a> {
         Tok::Word(word.to_owned())
     }
 
-    fn variable(&mut self) -> SqlResult<Tok> {
-        if self.byte(1) == b'@' {
-            self.at += 2;
-            return Ok(Tok::AtAt);
+    /// `@name`, `@'name'`.
+    fn variable(&mut self, start: usize) -> SqlResult<Tok> {
+        self.at += 1;
+        if let quote @ (b'\'' | b'"' | b'`') = self.byte(0) {
+            return Ok(Tok::UserVar(self.quoted(quote, quote != b'`')?));
         }
-        match self.byte(1) {
-            quote @ (b'\'' | b'"' | b'`') => {
-                self.at += 1;
-                Ok(Tok::UserVar(self.quoted(quote, quote != b'`')?))
-            }
-            next if is_word(next) || next == b'.' => {
-                self.at += 1;
-                let start = self.at;
-                self.skip_while(|b| is_word(b) || b == b'.');
-                Ok(Tok::UserVar(self.text[start..self.at].to_owned()))
-            }
-            _ => {
-                self.at += 1;
-                Ok(Tok::Op("@"))
-            }
-        }
+        self.skip_while(|b| is_word(b) || b == b'.');
+        Ok(Tok::UserVar(self.text[start + 1..self.at].to_owned()))
     }
 
     /// Where an operator follows `1.e`: MySQL reads over a number that ends before its exponent does.
@@ -282,6 +250,13 @@ impl<'a> Lexer<'a> {
         let after = power + 1 + usize::from(matches!(rest.get(power + 1), Some(b'+' | b'-')));
         let cut = matches!(rest.get(power), Some(b'e' | b'E')) && b"()*/%^&|,.<>=".contains(rest.get(after)?);
         cut.then_some(self.at + after)
+    }
+
+    /// How much of an exponent that begins there stands before its digits.
+    fn exponent(&self, ahead: usize) -> Option<usize> {
+        let length = 1 + usize::from(matches!(self.byte(ahead + 1), b'+' | b'-'));
+        (matches!(self.byte(ahead), b'e' | b'E') && self.byte(ahead + length).is_ascii_digit())
+            .then_some(length)
     }
 
     fn number(&mut self) -> Tok {
@@ -298,19 +273,14 @@ impl<'a> Lexer<'a> {
         self.skip_while(|b| b.is_ascii_digit());
         let whole = self.at;
         let mut kind: fn(String) -> Tok = Tok::Int;
-        let exponent = |at: usize| {
-            let sign = usize::from(matches!(self.byte(at + 1), b'+' | b'-'));
-            matches!(self.byte(at), b'e' | b'E') && self.byte(at + 1 + sign).is_ascii_digit()
-        };
-        if self.byte(0) == b'.' && (!is_word_start(self.byte(1)) || exponent(1)) {
+        if self.byte(0) == b'.' && (!is_word_start(self.byte(1)) || self.exponent(1).is_some()) {
             kind = Tok::Decimal;
             self.at += 1;
             self.skip_while(|b| b.is_ascii_digit());
         }
-        let sign = usize::from(matches!(self.byte(1), b'+' | b'-'));
-        if matches!(self.byte(0), b'e' | b'E') && self.byte(1 + sign).is_ascii_digit() {
+        if let Some(length) = self.exponent(0) {
             kind = Tok::Float;
-            self.at += 1 + sign;
+            self.at += length;
             self.skip_while(|b| b.is_ascii_digit());
         }
         if self.at == whole && is_word_start(self.byte(0)) {
@@ -436,15 +406,11 @@ fn radix_bytes(digits: &str, radix: u32) -> Vec<u8> {
 /// All tokens of a statement; the last is [`Tok::End`].
 pub(crate) fn tokens(text: &str, mode: LexMode) -> SqlResult<Vec<Token>> {
     let mut lexer = Lexer::new(text, mode);
-    let mut all = Vec::with_capacity(text.len() / 4 + 4);
-    loop {
-        let token = lexer.token()?;
-        let last = token.tok == Tok::End;
-        all.push(token);
-        if last {
-            return Ok(all);
-        }
+    let mut all: Vec<Token> = Vec::with_capacity(text.len() / 4 + 4);
+    while !matches!(all.last(), Some(Token { tok: Tok::End, .. })) {
+        all.push(lexer.token()?);
     }
+    Ok(all)
 }
 
 /// Those before the first place that nobody can read, such as a string without an end.

@@ -78,8 +78,7 @@ use node_sql_values::types::{ColumnMeta, ColumnType, Value};
 
 pub use functions::functions;
 use lexer::LexMode;
-pub use lexer::no_parameters;
-pub use lexer::{first_statement, statement_text};
+pub use lexer::{first_statement, no_parameters, statement_text};
 pub use out_of_range::out_of_range_expression;
 pub use parse_ddl::option_place;
 pub use parse_partitions::{numbered as numbered_partitions, subpartition};
@@ -119,11 +118,13 @@ pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated>
 fn translated(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
     let mode = LexMode::of(ctx.session.variables.sql_mode());
     let (statement, parameters, warnings) = parser::parse_warned(sql, mode)?;
-    let mut planned = statements::plan(statement, sql, ctx)?;
-    if let Statement::Query(query) = &mut planned.statement {
+    let mut binder = binder::Binder::new(ctx, sql);
+    let mut statement = binder.plan(statement)?;
+    if let Statement::Query(query) = &mut statement {
         query.time_limit = hinted_time_limit(sql);
     }
-    Ok(Translated { parameters, warnings, ..planned })
+    let binder::Binder { cacheable, typed_by_parameters, .. } = binder;
+    Ok(Translated { statement, parameters, cacheable, typed_by_parameters, warnings })
 }
 
 /// `SELECT /*+ MAX_EXECUTION_TIME(milliseconds) */ …`: the one hint that changes what an application gets.
@@ -153,8 +154,7 @@ fn translated_piece(program: &Program, piece: &Piece, ctx: &TranslateContext<'_>
     binder.database = Some(program.database.clone());
     binder.definer.clone_from(&program.definer);
     binder.full_groups = grouping::has_full_groups(&program.sql_mode);
-    let statement = binder.statement(statement)?;
-    binder.authorize(&statement)?;
+    let statement = binder.plan(statement)?;
     // Sessions share the plans of programs: what one of them may do says nothing of others.
     let cacheable = binder.cacheable && program.definer.is_some();
     Ok(Translated { statement, parameters, cacheable, typed_by_parameters: false, warnings: Vec::new() })
@@ -169,7 +169,7 @@ pub fn translate_on_row(text: &str, table: &Arc<TableDef>, ctx: &TranslateContex
 pub fn translate_for_column(
     text: &str,
     table: &Arc<TableDef>,
-    ty: Option<&node_sql_values::types::ColumnType>,
+    ty: Option<&ColumnType>,
     ctx: &TranslateContext<'_>,
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
@@ -203,21 +203,17 @@ pub fn translate_where(
 
 /// The names of the columns in an expression.
 pub fn columns_of_expression(text: &str) -> SqlResult<Vec<String>> {
-    let mut columns = Vec::new();
-    parse_expression_text(text)?.each(&mut |part| {
-        if let ast::ExprKind::Column { name, .. } = &part.kind {
-            columns.push(name.clone());
-        }
-    });
-    Ok(columns)
+    let name = |part: &ast::Expr| match &part.kind {
+        ast::ExprKind::Column { name, .. } => Some(name.clone()),
+        _ => None,
+    };
+    Ok(parse_expression_text(text)?.flattened().into_iter().filter_map(name).collect())
 }
 
 /// A CREATE PROCEDURE or CREATE FUNCTION that names its database.
 pub fn parse_routine(text: &str) -> SqlResult<Routine> {
     match parser::parse(text, LexMode::default())?.0 {
-        ast::Statement::CreateRoutine { name, routine, .. } => {
-            Ok(Routine { database: name.database.unwrap_or_default(), name: name.name, ..*routine })
-        }
+        ast::Statement::CreateRoutine { routine, .. } => Ok(*routine),
         _ => Err(node_sql_values::error::SqlError::syntax(text, 1)),
     }
 }

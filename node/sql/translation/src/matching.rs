@@ -10,18 +10,10 @@ use super::binder::Binder;
 use super::sql::{Sql, sql};
 use super::typed::Typed;
 
-/// A search in SQLite's SQL.
-struct Matching {
-    /// What `match_rank` and `match_rows` are to search.
-    arguments: Sql,
-    /// The key of the row.
-    key: Sql,
-}
-
 impl Binder<'_> {
     /// What the row is worth.
     pub(crate) fn match_rank(&mut self, columns: &[Expr], against: &Expr, mode: Mode) -> SqlResult<Typed> {
-        let Matching { arguments, key } = self.matching(columns, against, mode)?;
+        let (arguments, key) = self.matching(columns, against, mode)?;
         Ok(Typed::new(sql!("match_rank({},{})", arguments, key), ColumnType::DOUBLE).not_null())
     }
 
@@ -29,16 +21,15 @@ impl Binder<'_> {
     pub(crate) fn match_condition(&mut self, expr: &Expr) -> SqlResult<Option<Sql>> {
         let (search, more) = match &expr.kind {
             ExprKind::Match(..) => (expr, false),
-            ExprKind::Binary(BinaryOp::Greater, search, least) if is_positive(least, true) => {
-                (&**search, true)
-            }
-            ExprKind::Binary(BinaryOp::GreaterEqual, search, least) if is_positive(least, false) => {
+            ExprKind::Binary(op @ (BinaryOp::Greater | BinaryOp::GreaterEqual), search, least)
+                if is_positive(least, *op == BinaryOp::Greater) =>
+            {
                 (&**search, true)
             }
             _ => return Ok(None),
         };
         let ExprKind::Match(columns, against, mode) = &search.kind else { return Ok(None) };
-        let Matching { arguments, key } = self.matching(columns, against, *mode)?;
+        let (arguments, key) = self.matching(columns, against, *mode)?;
         // A row that an outer join has made up is not found, rather than unknown.
         let rows = sql!("SELECT unhex(value) FROM json_each(match_rows({}))", arguments);
         let found = sql!("({} IN ({}) AND {} IS NOT NULL)", &key, rows, &key);
@@ -50,16 +41,14 @@ impl Binder<'_> {
 
     /// Rows that a search finds come in the order of their worth, unless another is asked for.
     pub(crate) fn match_order(&mut self, select: &Select) -> SqlResult<Sql> {
-        let Some(ExprKind::Match(columns, against, mode)) =
-            select.filter.as_ref().and_then(first_match).map(|found| &found.kind)
-        else {
-            return Ok(Sql::default());
-        };
-        let Matching { arguments, key } = self.matching(columns, against, *mode)?;
+        let found = select.filter.as_ref().and_then(first_match).map(|found| &found.kind);
+        let Some(ExprKind::Match(columns, against, mode)) = found else { return Ok(Sql::default()) };
+        let (arguments, key) = self.matching(columns, against, *mode)?;
         Ok(sql!(" ORDER BY match_rank({},{}) DESC,{}", arguments, &key, &key))
     }
 
-    fn matching(&mut self, columns: &[Expr], against: &Expr, mode: Mode) -> SqlResult<Matching> {
+    /// What `match_rank` and `match_rows` are to search, and the key of the row.
+    fn matching(&mut self, columns: &[Expr], against: &Expr, mode: Mode) -> SqlResult<(Sql, Sql)> {
         let no_index = SqlError::no_fulltext_index;
         let (mut searched, mut ordinals) = (None, Vec::new());
         for column in columns {
@@ -97,7 +86,7 @@ impl Binder<'_> {
         let search = Typed::literal(Value::Text(search), ColumnType::Json).sql();
         // The search runs in the statement's transaction.
         self.calls = true;
-        Ok(Matching { arguments: sql!("{},{}", search, text), key: base.key })
+        Ok((sql!("{},{}", search, text), base.key))
     }
 }
 

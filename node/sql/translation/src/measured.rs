@@ -5,12 +5,8 @@ use node_sql_definitions::plan::{Checksum, Histograms, Measured, Statement, Tabl
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::literals::quoted;
 
-use super::ast::{
-    Assignment, Body, ChangedRows, Expr, Item, Name, Query, Select, Statement as Ast, TableRef,
-};
+use super::ast::{Assignment, Body, ChangedRows, Expr, Item, Name, Query, Select, TableRef};
 use super::binder::Binder;
-use super::lexer::LexMode;
-use super::parser;
 use crate::system_tables;
 
 /// What can be switched, by tables and the columns that name their rows.
@@ -26,14 +22,9 @@ impl Binder<'_> {
         assignments: &[Assignment],
     ) -> SqlResult<Option<Statement>> {
         let TableRef::Table { name, .. } = &rows.tables else { return Ok(None) };
-        if !self.database_of(name.database.as_deref()).is_ok_and(|database| database == "performance_schema")
-        {
-            return Ok(None);
-        }
-        let Some((table, key)) = SWITCHES.iter().find(|(table, _)| table.eq_ignore_ascii_case(&name.name))
-        else {
-            return Ok(None);
-        };
+        let measures = self.database_of(name.database.as_deref()).is_ok_and(|it| it == "performance_schema");
+        let found = SWITCHES.iter().find(|(table, _)| measures && table.eq_ignore_ascii_case(&name.name));
+        let Some((table, key)) = found else { return Ok(None) };
         let mut items = vec![Item::Expr(Expr::column(key), None)];
         let mut columns = Vec::new();
         for assignment in assignments {
@@ -49,9 +40,7 @@ impl Binder<'_> {
         let query = Box::new(self.whole_query(&query)?);
         Ok(Some(Statement::Measured(Measured::Set { table: (*table).to_owned(), columns, query })))
     }
-}
 
-impl Binder<'_> {
     pub(super) fn checksum(&mut self, names: &[Name], quick: bool) -> SqlResult<Statement> {
         let mut tables = Vec::new();
         for name in names {
@@ -94,9 +83,7 @@ impl Binder<'_> {
             let of = quoted(&column);
             let from = format!("{}.{}", quoted(&table.database), quoted(&table.name));
             let sql = format!("SELECT {of}, COUNT(*) FROM {from} GROUP BY {of} ORDER BY {of}");
-            let (counted, _) = parser::parse(&sql, LexMode::default())?;
-            let Ast::Query(counted) = counted else { return Err(SqlError::internal("no query")) };
-            all.push((column, Ok(self.whole_query(&counted)?)));
+            all.push((column, Ok(self.own_query(&sql)?)));
         }
         self.cacheable = false;
         Ok(Statement::Histograms(Histograms { table, columns: all, buckets }))

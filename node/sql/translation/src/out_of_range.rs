@@ -4,11 +4,11 @@
 use node_sql_values::literals::quoted;
 
 use super::TranslateContext;
-use super::ast::{BinaryOp, Body, Call, Expr, ExprKind, InsertValues, Item, Query, Statement, TableRef};
+use super::ast::{BinaryOp, Body, Expr, ExprKind, InsertValues, Statement, TableRef};
 use super::binder::Binder;
 use super::lexer::LexMode;
 use super::parser::parse;
-use super::print::{Print, string};
+use super::print::Print;
 use super::scope::Scope;
 
 /// Columns with the database and the table that they are of.
@@ -21,15 +21,6 @@ impl Print for Named {
         let database =
             of.source.as_ref().map_or(String::new(), |(database, _)| format!("{}.", quoted(database)));
         Some(format!("{database}{}.{}", quoted(&of.alias), quoted(self.0.name_of((table, column)))))
-    }
-    fn text(&self, text: &str) -> String {
-        string(text)
-    }
-    fn subquery(&mut self, _: &Query) -> Option<String> {
-        None
-    }
-    fn function(&mut self, call: &Call) -> Option<String> {
-        self.native_call(call)
     }
 }
 
@@ -52,10 +43,7 @@ pub fn out_of_range_expression(sql: &str, real: bool, ctx: &TranslateContext<'_>
     let (statement, _) = parse(sql, mode).ok()?;
     let (from, exprs): (Option<&TableRef>, Vec<&Expr>) = match &statement {
         Statement::Query(query) => match &query.body {
-            Body::Select(select) => {
-                let items = select.items.iter().filter_map(Item::expr);
-                (select.from.as_ref(), items.chain(&select.filter).chain(&select.having).collect())
-            }
+            Body::Select(select) => (select.from.as_ref(), select.exprs().collect()),
             _ => return None,
         },
         Statement::Update(rows, assignments) => {
@@ -69,14 +57,12 @@ pub fn out_of_range_expression(sql: &str, real: bool, ctx: &TranslateContext<'_>
         },
         _ => return None,
     };
-    let within = |of_function| {
-        let mut found = Vec::new();
-        for expr in &exprs {
-            expr.each(&mut |part| found.extend(may_leave_range(part, of_function).then_some(part)));
-        }
-        found
+    let suspects = |of_function| -> Vec<&Expr> {
+        let parts = exprs.iter().flat_map(|expr| expr.flattened());
+        parts.filter(|part| may_leave_range(part, of_function)).collect()
     };
-    let found = Some(within(true)).filter(|found| real && !found.is_empty()).unwrap_or_else(|| within(false));
+    let found =
+        Some(suspects(true)).filter(|found| real && !found.is_empty()).unwrap_or_else(|| suspects(false));
     let [one] = found.as_slice() else { return None };
     let scope = match from {
         Some(from) => Binder::new(ctx, sql).scope_of(from).ok()?,

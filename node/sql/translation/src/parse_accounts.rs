@@ -31,16 +31,13 @@ impl Parser<'_> {
             return Ok(Who::default());
         }
         let user = self.identifier_or_string()?;
-        let host = match self.peek() {
-            Tok::UserVar(host) => {
-                self.advance();
-                host.to_lowercase()
-            }
-            Tok::Op("@") => {
-                self.advance();
-                self.identifier_or_string()?.to_lowercase()
-            }
-            _ => "%".to_owned(),
+        let host = if let Tok::UserVar(host) = self.peek() {
+            self.advance();
+            host.to_lowercase()
+        } else if self.skip_op("@") {
+            self.identifier_or_string()?.to_lowercase()
+        } else {
+            "%".to_owned()
         };
         // Without any name it is nobody's; the own account has none here.
         let host = if user.is_empty() && host.is_empty() { "%".to_owned() } else { host };
@@ -55,13 +52,10 @@ impl Parser<'_> {
     /// What follows CREATE USER, CREATE ROLE.
     pub(crate) fn create_accounts(&mut self, role: bool) -> SqlResult<Statement> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
-        let accounts = match role {
-            true => {
-                let role = |who| AccountSpec { who, locked: Some(true), ..AccountSpec::default() };
-                self.list(Self::account_name)?.into_iter().map(role).collect()
-            }
-            false => self.account_specs()?,
+        let new_role = |p: &mut Self| {
+            Ok(AccountSpec { who: p.account_name()?, locked: Some(true), ..AccountSpec::default() })
         };
+        let accounts = if role { self.list(new_role)? } else { self.account_specs()? };
         Ok(statement(AccountChange::Create { accounts, if_not_exists, role }))
     }
 
@@ -88,30 +82,23 @@ impl Parser<'_> {
 
     /// What follows RENAME USER.
     pub(crate) fn rename_accounts(&mut self) -> SqlResult<Statement> {
-        let pairs = self.list(|p| {
-            let from = p.account_name()?;
-            p.expect_word("TO")?;
-            Ok((from, p.account_name()?))
-        })?;
+        let pairs = self.list(|p| Ok((p.account_name()?, p.following("TO", Self::account_name)?)))?;
         Ok(statement(AccountChange::Rename(pairs)))
     }
 
     /// Accounts with their passwords, then what holds for all of them.
     fn account_specs(&mut self) -> SqlResult<Vec<AccountSpec>> {
         let mut accounts = self.list(|p| {
-            let who = p.account_name()?;
-            let mut spec = AccountSpec { who, ..AccountSpec::default() };
+            let mut spec = AccountSpec { who: p.account_name()?, ..AccountSpec::default() };
             if p.skip_word("IDENTIFIED") {
                 spec.credential = Some(p.credential()?);
                 spec.replaces = p.after("REPLACE", Self::string)?;
             }
             Ok(spec)
         })?;
-        let mut all = AccountSpec::default();
-        if self.skip_word("DEFAULT ROLE") {
-            all.default_roles = self.list(Self::account_name)?;
-        }
-        while !matches!(self.peek(), Tok::End | Tok::Op(";")) {
+        let default_roles = self.list_after("DEFAULT ROLE", Self::account_name)?;
+        let mut all = AccountSpec { default_roles, ..AccountSpec::default() };
+        while !self.at_end() {
             self.account_option(&mut all)?;
         }
         for account in &mut accounts {
@@ -127,8 +114,7 @@ impl Parser<'_> {
         if self.skip_word("WITH") {
             let written = self.identifier_or_string()?;
             if written.eq_ignore_ascii_case(IAM) {
-                self.expect_word("AS")?;
-                self.string()?;
+                self.following("AS", Self::string)?;
                 return Ok(Credential::of_iam());
             }
             let name = written.to_ascii_lowercase();
@@ -140,6 +126,7 @@ impl Parser<'_> {
         if self.is_word("BY") && self.is_word_at(1, "RANDOM") {
             return Err(SqlError::unsupported("IDENTIFIED BY RANDOM PASSWORD"));
         }
+        let native = plugin.as_deref() == Some("mysql_native_password");
         let credential = if self.skip_word("BY") {
             Credential::with_salt(&self.string()?)
         } else if plugin.is_some() && self.skip_word("AS") {
@@ -150,48 +137,33 @@ impl Parser<'_> {
                 }
                 _ => self.string()?,
             };
-            let native = plugin.as_deref() == Some("mysql_native_password");
             Credential::from_text(&text)
                 .filter(|it| text.is_empty() || native == (it.plugin() == "mysql_native_password"))
                 .ok_or_else(SqlError::password_format)?
-        } else if plugin.is_some() {
-            Credential::default()
         } else {
-            return Err(self.unexpected());
+            self.refuse_if(plugin.is_none())?;
+            Credential::default()
         };
-        Ok(match plugin.as_deref() {
-            Some("mysql_native_password") => Credential { sha2: None, salted: None, ..credential },
-            _ => credential,
-        })
+        Ok(if native { Credential { sha2: None, salted: None, ..credential } } else { credential })
     }
 
     fn account_option(&mut self, of: &mut AccountSpec) -> SqlResult<()> {
         if self.skip_word("REQUIRE") {
-            let wanted = self.skip_any(&["NONE", "SSL", "X509", "CIPHER", "ISSUER", "SUBJECT"]);
-            match wanted {
-                Some("NONE") => of.requires_tls = Some(false),
-                Some("SSL") => of.requires_tls = Some(true),
-                Some(_) => return Err(SqlError::unsupported("certificates of clients")),
-                None => return Err(self.unexpected()),
+            let wanted = self.expect_any(&["NONE", "SSL", "X509", "CIPHER", "ISSUER", "SUBJECT"])?;
+            if !matches!(wanted, "NONE" | "SSL") {
+                return Err(SqlError::unsupported("certificates of clients"));
             }
+            of.requires_tls = Some(wanted == "SSL");
         } else if self.skip_word("ACCOUNT") {
             of.locked = Some(self.expect_one_of(&[("LOCK", true), ("UNLOCK", false)])?);
         } else if self.skip_word("PASSWORD EXPIRE") {
-            let days = match self.skip_any(&["DEFAULT", "NEVER", "INTERVAL"]) {
-                Some("DEFAULT") => None,
-                Some("NEVER") => Some(0),
-                Some(_) => {
-                    let days = self.rule_number()?;
-                    self.expect_word("DAY")?;
-                    Some(days)
-                }
-                None => {
-                    of.expired = Some(true);
-                    return Ok(());
-                }
-            };
-            of.expired = Some(false);
-            of.rules.push(Rule::PasswordDays(days));
+            let mut days = self.one_of(&[("DEFAULT", None), ("NEVER", Some(0))]);
+            if days.is_none() && self.skip_word("INTERVAL") {
+                days = Some(Some(self.rule_number()?));
+                self.expect_word("DAY")?;
+            }
+            of.expired = Some(days.is_none());
+            of.rules.extend(days.map(Rule::PasswordDays));
         } else if let Some(kind) = self.skip_any(&["COMMENT", "ATTRIBUTE"]) {
             let text = self.string()?;
             let attribute = match kind {
@@ -229,21 +201,18 @@ impl Parser<'_> {
             ("MAX_CONNECTIONS_PER_HOUR", Rule::Connections),
             ("MAX_USER_CONNECTIONS", Rule::UserConnections),
         ];
-        let mut said = false;
+        let before = of.rules.len();
         while let Some(rule) = self.one_of(&LIMITS) {
             of.rules.push(rule(self.rule_number()?));
-            said = true;
         }
-        if said { Ok(()) } else { Err(self.unexpected()) }
+        self.refuse_if(of.rules.len() == before)
     }
 
     /// What follows SET PASSWORD.
     pub(crate) fn set_password(&mut self) -> SqlResult<Statement> {
         let who = self.after("FOR", Self::account_name)?.unwrap_or_default();
         self.expect_op("=")?;
-        if self.is_word("PASSWORD") {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(self.is_word("PASSWORD"))?;
         let credential = Some(Credential::with_salt(&self.string()?));
         let replaces = self.after("REPLACE", Self::string)?;
         let accounts = vec![AccountSpec { who, credential, replaces, ..AccountSpec::default() }];
@@ -253,9 +222,7 @@ impl Parser<'_> {
     /// `ALL [EXCEPT …]`, `NONE`, `DEFAULT`, or names.
     pub(crate) fn role_choice(&mut self) -> SqlResult<RoleChoice> {
         Ok(match self.skip_any(&["ALL", "NONE", "DEFAULT"]) {
-            Some("ALL") => {
-                RoleChoice::All(self.after("EXCEPT", |p| p.list(Self::account_name))?.unwrap_or_default())
-            }
+            Some("ALL") => RoleChoice::All(self.list_after("EXCEPT", Self::account_name)?),
             Some("NONE") => RoleChoice::These(Vec::new()),
             Some(_) => RoleChoice::Default,
             None => RoleChoice::These(self.list(Self::account_name)?),
@@ -265,8 +232,7 @@ impl Parser<'_> {
     /// What follows SET DEFAULT ROLE.
     pub(crate) fn set_default_role(&mut self) -> SqlResult<Statement> {
         let roles = self.role_choice()?;
-        self.expect_word("TO")?;
-        let to = self.list(Self::account_name)?;
+        let to = self.following("TO", |p| p.list(Self::account_name))?;
         Ok(statement(AccountChange::DefaultRoles { roles, to }))
     }
 
@@ -304,8 +270,7 @@ impl Parser<'_> {
         let routine =
             self.one_of(&[("TABLE", None), ("FUNCTION", Some(true)), ("PROCEDURE", Some(false))]).flatten();
         let on = self.grant_level()?;
-        self.expect_word(preposition)?;
-        let accounts = self.list(Self::account_name)?;
+        let accounts = self.following(preposition, |p| p.list(Self::account_name))?;
         let option = !revoke && self.skip_word("WITH GRANT OPTION");
         Ok(Statement::Grant { privileges, routine, on, accounts, option, revoke })
     }
@@ -317,19 +282,17 @@ impl Parser<'_> {
             return Ok((None, Vec::new()));
         }
         let start = self.start();
-        let mut name = String::new();
+        let mut words = Vec::new();
         while let Tok::Word(word) = self.peek()
             && !self.is_any(&["ON", "TO", "FROM"])
         {
-            if !name.is_empty() {
-                name.push(' ');
-            }
-            name.push_str(&word.to_ascii_uppercase());
+            words.push(word.to_ascii_uppercase());
             self.advance();
         }
+        let name = words.join(" ");
         let found = if name == "USAGE" { Some(Privileges::NONE) } else { Privileges::by_name(&name) };
         let Some(found) = found else { return Err(super::lexer::syntax_error(self.text, start)) };
-        Ok((Some(found), self.optional_names()?))
+        Ok((Some(found), self.optional_list(Self::identifier)?))
     }
 
     /// `*.*`, `db.*`, `*`, `db.table`, `table`. A name is empty where a `*` stands, a database `None` if it is not named.

@@ -3,14 +3,26 @@
 use node_sql_definitions::plan::{self, AlterAction, Ddl, Position};
 use node_sql_values::error::{SqlError, SqlResult};
 
-use super::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableItem, TableOptions};
-use super::lexer::Tok;
+use super::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableItem};
 use super::parse_ddl::VISIBILITY;
 use super::parser::Parser;
 
+/// What other parts of ALTER TABLE than options begin with.
+const ACTIONS: &[&str] =
+    &["ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "CONVERT", "ALGORITHM", "LOCK", "FORCE"];
+
+/// A line of CREATE TABLE behind ADD.
+fn added(item: TableItem) -> AlterItem {
+    match item {
+        TableItem::Column(spec) => AlterItem::AddColumn(spec, Position::Default),
+        TableItem::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
+        TableItem::Foreign(spec) => AlterItem::AddForeignKey(spec),
+        TableItem::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
+    }
+}
+
 impl Parser<'_> {
     pub(crate) fn alter(&mut self) -> SqlResult<Statement> {
-        self.expect_word("ALTER")?;
         if self.skip_word("SYSTEM") {
             return Ok(plan::Statement::Fail(self.fault()?).into());
         }
@@ -20,9 +32,7 @@ impl Parser<'_> {
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let named = !self.is_any(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
             let name = if named { Some(self.identifier()?) } else { None };
-            let mut options = TableOptions::default();
-            self.table_options(&mut options)?;
-            return Ok(Statement::AlterDatabase { name, collation: options.collation });
+            return Ok(Statement::AlterDatabase(name, self.table_options()?.unwrap_or_default().collation));
         }
         if self.is_word("INSTANCE") {
             return Err(SqlError::unsupported("ALTER INSTANCE"));
@@ -39,23 +49,20 @@ impl Parser<'_> {
         if self.skip_word("EVENT") {
             return self.event(false, options.definer);
         }
-        self.expect_word("TABLE")?;
-        let table = self.name()?;
+        let table = self.following("TABLE", Self::name)?;
         if self.is_word_at(1, "PARTITION")
             && let Some(word) = self.skip_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"])
         {
-            self.advance();
-            self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+            self.behind().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
             let partitions = Some(self.some_partitions()?);
             self.skip_rest();
             let (operation, tables) = (word.to_ascii_lowercase(), vec![table]);
             return Ok(Statement::TableMaintenance { operation, tables, partitions });
         }
-        let none = matches!(self.peek(), Tok::End | Tok::Op(";"));
-        let mut items = if none { Vec::new() } else { self.list(Self::alter_items)?.concat() };
+        let mut items = if self.at_end() { Vec::new() } else { self.list(Self::alter_items)?.concat() };
         // What partitions become may follow without a comma.
         items.extend(self.partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
-        Ok(Statement::AlterTable { table, items })
+        Ok(Statement::AlterTable(table, items))
     }
 
     /// A part of ALTER TABLE; several of `ADD (column, column)`.
@@ -65,15 +72,8 @@ impl Parser<'_> {
         if !several {
             return Ok(vec![self.alter_item()?]);
         }
-        self.advance();
-        self.skip_word("COLUMN");
-        let item = |item: TableItem| match item {
-            TableItem::Column(spec) => AlterItem::AddColumn(spec, Position::Default),
-            TableItem::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
-            TableItem::Foreign(spec) => AlterItem::AddForeignKey(spec),
-            TableItem::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
-        };
-        Ok(self.parenthesized(Self::table_item)?.into_iter().map(item).collect())
+        self.behind().skip_word("COLUMN");
+        Ok(self.parenthesized(Self::table_item)?.into_iter().map(added).collect())
     }
 
     fn alter_item(&mut self) -> SqlResult<AlterItem> {
@@ -98,13 +98,10 @@ impl Parser<'_> {
                 self.skip_any(&["TO", "AS"]);
                 return Ok(AlterItem::Rename(self.name()?));
             };
-            let old_name = self.identifier()?;
-            self.expect_word("TO")?;
-            let new_name = self.identifier()?;
-            return Ok(AlterItem::Action(if what == "COLUMN" {
-                AlterAction::RenameColumn { old_name, new_name }
-            } else {
-                AlterAction::RenameIndex { old_name, new_name }
+            let (old_name, new_name) = (self.identifier()?, self.following("TO", Self::identifier)?);
+            return Ok(AlterItem::Action(match what {
+                "COLUMN" => AlterAction::RenameColumn { old_name, new_name },
+                _ => AlterAction::RenameIndex { old_name, new_name },
             }));
         }
         if let Some(action) = self.alter_action()? {
@@ -112,9 +109,8 @@ impl Parser<'_> {
         }
         if self.skip_word("CONVERT TO") {
             let mut spec = CollationSpec::default();
-            if !self.charset(&mut spec)? || spec.charset.is_none() {
-                return Err(self.unexpected());
-            }
+            self.charset(&mut spec)?;
+            self.refuse_if(spec.charset.is_none())?;
             self.charset(&mut spec)?;
             return Ok(AlterItem::Convert(spec));
         }
@@ -123,33 +119,25 @@ impl Parser<'_> {
             loop {
                 columns.push(self.column_name()?.1);
                 self.skip_any(&["ASC", "DESC"]);
-                if !self.is_op(",") || self.begins_action(1) || self.begins_option(1) {
+                if !self.is_op(",") || self.is_any_at(1, ACTIONS) || self.begins_option(1) {
                     return Ok(AlterItem::OrderBy(columns));
                 }
                 self.advance();
             }
         }
-        let mut options = TableOptions::default();
-        if !self.table_options(&mut options)? {
-            return Err(self.unexpected());
-        }
-        Ok(AlterItem::Options(options))
+        self.table_options()?.map(AlterItem::Options).ok_or_else(|| self.unexpected())
     }
 
     fn alter_add(&mut self) -> SqlResult<AlterItem> {
         let words =
             ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
         if self.is_any(&words) {
-            return Ok(match self.table_item()? {
-                TableItem::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
-                TableItem::Foreign(spec) => AlterItem::AddForeignKey(spec),
-                TableItem::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
-                TableItem::Column(_) => return Err(self.unexpected()),
-            });
+            let item = self.table_item()?;
+            self.refuse_if(matches!(item, TableItem::Column(_)))?;
+            return Ok(added(item));
         }
         self.skip_word("COLUMN");
-        let spec = self.new_column()?;
-        Ok(AlterItem::AddColumn(Box::new(spec), self.column_position()?))
+        Ok(AlterItem::AddColumn(Box::new(self.new_column()?), self.column_position()?))
     }
 
     /// Other parts of ALTER TABLE that are the same whatever the table is.
@@ -157,8 +145,7 @@ impl Parser<'_> {
         let action = if self.skip_word("DROP") {
             self.alter_drop()?
         } else if self.skip_word("ALTER INDEX") {
-            let name = self.identifier()?;
-            AlterAction::HideIndex { name, invisible: self.expect_one_of(VISIBILITY)? }
+            AlterAction::HideIndex { name: self.identifier()?, invisible: self.expect_one_of(VISIBILITY)? }
         } else if self.skip_word("ALTER CHECK") || self.skip_word("ALTER CONSTRAINT") {
             let name = self.identifier()?;
             let enforced = !self.skip_word("NOT");
@@ -167,24 +154,16 @@ impl Parser<'_> {
         } else if self.skip_word("ALTER") {
             self.skip_word("COLUMN");
             let column = self.identifier()?;
-            let default = if self.skip_word("SET DEFAULT") { Some(self.default_value()?) } else { None };
+            let default = self.after("SET DEFAULT", Self::default_value)?;
             if default.is_none() {
                 self.expect_word("DROP DEFAULT")?;
             }
             AlterAction::SetDefault { column, default }
-        } else if let Some(word) = self.skip_any(&["ALGORITHM", "LOCK"]) {
-            self.skip_op("=");
-            let (known, code, what): (&[&'static str], u16, &str) = match word {
-                "LOCK" => (&["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"], 1801, "LOCK type"),
-                _ => (&["DEFAULT", "INSTANT", "INPLACE", "COPY"], 1800, "ALGORITHM"),
-            };
-            match self.skip_any(known) {
-                Some(chosen) if word == "LOCK" => AlterAction::Lock(chosen),
-                Some(chosen) => AlterAction::Algorithm(chosen),
-                None => {
-                    return Err(SqlError::new(code, format!("Unknown {what} '{}'", self.identifier()?)));
-                }
-            }
+        } else if self.setting("ALGORITHM") {
+            let known = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
+            AlterAction::Algorithm(self.choice(&known, 1800, "ALGORITHM")?)
+        } else if self.setting("LOCK") {
+            AlterAction::Lock(self.choice(&["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"], 1801, "LOCK type")?)
         } else if self.skip_word("ENABLE KEYS") || self.skip_word("DISABLE KEYS") {
             AlterAction::Nothing
         } else if self.skip_word("FORCE") {
@@ -195,11 +174,12 @@ impl Parser<'_> {
         Ok(Some(action))
     }
 
-    /// Whether another part of ALTER TABLE begins there.
-    fn begins_action(&self, ahead: usize) -> bool {
-        ["ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "CONVERT", "ALGORITHM", "LOCK", "FORCE"]
-            .iter()
-            .any(|w| self.is_word_at(ahead, w))
+    /// One of the known words; another name is an error with that code.
+    fn choice(&mut self, known: &[&'static str], code: u16, what: &str) -> SqlResult<&'static str> {
+        if let Some(chosen) = self.skip_any(known) {
+            return Ok(chosen);
+        }
+        Err(SqlError::new(code, format!("Unknown {what} '{}'", self.identifier()?)))
     }
 
     fn alter_drop(&mut self) -> SqlResult<AlterAction> {
@@ -214,8 +194,7 @@ impl Parser<'_> {
             return Ok(index(self.identifier()?));
         }
         if let Some(word) = self.skip_any(&["CONSTRAINT", "CHECK"]) {
-            let name = self.identifier()?;
-            return Ok(AlterAction::DropConstraint { name, check: word == "CHECK" });
+            return Ok(AlterAction::DropConstraint { name: self.identifier()?, check: word == "CHECK" });
         }
         self.skip_word("COLUMN");
         let name = self.identifier()?;

@@ -1,6 +1,7 @@
 //! INSERT, REPLACE, UPDATE and DELETE.
 
 use node_sql_definitions::load::FileFormat;
+use node_sql_definitions::plan::InsertKind;
 use node_sql_values::charset::Charset;
 use node_sql_values::collation::charset_named;
 use node_sql_values::error::{SqlError, SqlResult};
@@ -12,8 +13,8 @@ use super::ast::{
 use super::parser::Parser;
 
 impl Parser<'_> {
-    pub(crate) fn insert(&mut self) -> SqlResult<Statement> {
-        let replace = self.skip_any(&["INSERT", "REPLACE"]) == Some("REPLACE");
+    /// What follows INSERT and REPLACE.
+    pub(crate) fn insert(&mut self, replace: bool) -> SqlResult<Statement> {
         self.skip_any(&["LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY"]);
         let ignore = self.skip_word("IGNORE");
         self.skip_word("INTO");
@@ -39,27 +40,21 @@ impl Parser<'_> {
         } else {
             InsertValues::Query(Box::new(self.query()?))
         };
-        let row_alias = self.after("AS", |p| Ok((p.identifier()?, p.optional_names()?)))?;
-        let on_duplicate = if !replace && self.skip_word("ON DUPLICATE KEY UPDATE") {
-            self.list(Self::assignment)?
-        } else {
-            Vec::new()
+        let row_alias = self.after("AS", |p| Ok((p.identifier()?, p.optional_list(Self::identifier)?)))?;
+        let on_duplicate =
+            if replace { Vec::new() } else { self.list_after("ON DUPLICATE KEY UPDATE", Self::assignment)? };
+        let kind = match (replace, ignore) {
+            (true, _) => InsertKind::Replace,
+            (false, true) => InsertKind::Ignore,
+            (false, false) => InsertKind::Insert,
         };
-        Ok(Statement::Insert(Box::new(InsertStatement {
-            replace,
-            ignore,
-            table,
-            columns,
-            source,
-            partitions,
-            row_alias,
-            on_duplicate,
-        })))
+        let insert =
+            InsertStatement { kind, ignore, table, columns, source, partitions, row_alias, on_duplicate };
+        Ok(Statement::Insert(Box::new(insert)))
     }
 
-    /// LOAD DATA.
+    /// What follows LOAD.
     pub(crate) fn load(&mut self) -> SqlResult<Statement> {
-        self.advance();
         if self.skip_word("XML") {
             return Err(SqlError::unsupported("LOAD XML"));
         }
@@ -69,11 +64,10 @@ impl Parser<'_> {
         if self.skip_word("FROM") {
             return Err(SqlError::unsupported("LOAD DATA FROM S3"));
         }
-        self.expect_word("INFILE")?;
-        let file = self.string()?;
-        let duplicates = self.skip_any(&["REPLACE", "IGNORE"]);
-        self.expect_word("INTO TABLE")?;
-        let table = self.name()?;
+        let file = self.following("INFILE", Self::string)?;
+        // Nobody can stop the client in the middle of its file.
+        let ignore = self.skip_any(&["REPLACE", "IGNORE"]) != Some("REPLACE");
+        let table = self.following("INTO TABLE", Self::name)?;
         let partitions = self.partitions()?;
         let mut spec = CollationSpec::default();
         self.charset(&mut spec)?;
@@ -82,8 +76,9 @@ impl Parser<'_> {
         let mut format = self.file_format(file, charset.and_then(|_| Charset::by_name(named?)))?;
         format.binary = named == Some("binary");
         let fields = if self.is_op("(") { Some(self.possibly_none(Self::target_of_into)?) } else { None };
-        let set = if self.skip_word("SET") { self.list(Self::assignment)? } else { Vec::new() };
-        let columns = fields.as_ref().filter(|fields| !fields.is_empty()).map(|fields| {
+        let fields = fields.filter(|fields| !fields.is_empty());
+        let set = self.list_after("SET", Self::assignment)?;
+        let columns = fields.as_ref().map(|fields| {
             let is_set = |name: &String| set.iter().any(|it| it.column.eq_ignore_ascii_case(name));
             let own = fields.iter().filter_map(|field| match field {
                 Into::Local(_, name) if !is_set(name) => Some(name.clone()),
@@ -91,11 +86,9 @@ impl Parser<'_> {
             });
             own.chain(set.iter().map(|assignment| assignment.column.clone())).collect()
         });
-        let fields = fields.filter(|fields| !fields.is_empty());
         Ok(Statement::Insert(Box::new(InsertStatement {
-            replace: duplicates == Some("REPLACE"),
-            // Nobody can stop the client in the middle of its file.
-            ignore: duplicates != Some("REPLACE"),
+            kind: if ignore { InsertKind::Ignore } else { InsertKind::Replace },
+            ignore,
             table,
             columns,
             source: InsertValues::File(Box::new(FileValues { format, local, fields, set })),
@@ -108,27 +101,18 @@ impl Parser<'_> {
     pub(super) fn file_format(&mut self, name: String, charset: Option<Charset>) -> SqlResult<FileFormat> {
         let mut format = FileFormat::new(name, charset);
         if self.skip_any(&["FIELDS", "COLUMNS"]).is_some() {
-            loop {
-                if self.skip_word("TERMINATED BY") {
-                    format.field_end = self.separator()?;
-                } else if self.skip_word("OPTIONALLY ENCLOSED BY") || self.skip_word("ENCLOSED BY") {
-                    format.enclosure = self.one_separator()?;
-                } else if self.skip_word("ESCAPED BY") {
-                    format.escape = self.one_separator()?;
-                } else {
-                    break;
+            let parts = ["TERMINATED BY", "OPTIONALLY ENCLOSED BY", "ENCLOSED BY", "ESCAPED BY"];
+            while let Some(part) = self.skip_any(&parts) {
+                match part {
+                    "TERMINATED BY" => format.field_end = self.separator()?,
+                    "ESCAPED BY" => format.escape = self.one_separator()?,
+                    _ => format.enclosure = self.one_separator()?,
                 }
             }
         }
         if self.skip_word("LINES") {
-            loop {
-                if self.skip_word("TERMINATED BY") {
-                    format.line_end = self.separator()?;
-                } else if self.skip_word("STARTING BY") {
-                    format.line_start = self.separator()?;
-                } else {
-                    break;
-                }
+            while let Some(ends) = self.one_of(&[("TERMINATED BY", true), ("STARTING BY", false)]) {
+                *(if ends { &mut format.line_end } else { &mut format.line_start }) = self.separator()?;
             }
         }
         if format.field_end.is_empty() && format.enclosure.is_none() {
@@ -168,9 +152,8 @@ impl Parser<'_> {
         if self.skip_op("=") { Ok(()) } else { self.expect_op(":=") }
     }
 
-    /// What follows the WITH of an UPDATE.
+    /// What follows UPDATE.
     pub(crate) fn update(&mut self, with: With) -> SqlResult<Statement> {
-        self.expect_word("UPDATE")?;
         self.skip_word("LOW_PRIORITY");
         let ignore = self.skip_word("IGNORE");
         let tables = self.table_refs()?;
@@ -180,37 +163,25 @@ impl Parser<'_> {
         Ok(Statement::Update(Box::new(rows), assignments))
     }
 
-    /// What follows the WITH of a DELETE.
+    /// What follows DELETE.
     pub(crate) fn delete(&mut self, with: With) -> SqlResult<Statement> {
-        self.expect_word("DELETE")?;
         let mut ignore = false;
         while let Some(word) = self.skip_any(&["LOW_PRIORITY", "QUICK", "IGNORE"]) {
             ignore |= word == "IGNORE";
         }
-        let mut targets = Vec::new();
-        let tables: TableRef;
-        if self.skip_word("FROM") {
-            let position = self.position();
-            let names = self.list(Self::target);
-            if names.is_ok() && self.skip_word("USING") {
-                targets = names?;
-                tables = self.table_refs()?;
-            } else {
+        let (from, position) = (self.skip_word("FROM"), self.position());
+        let targets = self.list(Self::target);
+        if from && !(targets.is_ok() && self.is_word("USING")) {
+            self.rewind(position);
+            let table = self.table_refs()?;
+            if !matches!(table, TableRef::Table { .. }) {
                 self.rewind(position);
-                tables = self.table_refs()?;
-                if !matches!(tables, TableRef::Table { .. }) {
-                    self.rewind(position);
-                    return Err(self.unexpected());
-                }
+                return Err(self.unexpected());
             }
-        } else {
-            targets = self.list(Self::target)?;
-            self.expect_word("FROM")?;
-            tables = self.table_refs()?;
+            return Ok(Statement::Delete(Box::new(self.changed_rows(ignore, with, table)?), Vec::new()));
         }
-        if targets.is_empty() {
-            return Ok(Statement::Delete(Box::new(self.changed_rows(ignore, with, tables)?), targets));
-        }
+        let (targets, tables) =
+            (targets?, self.following(if from { "USING" } else { "FROM" }, Self::table_refs)?);
         // Of several tables, neither in an order nor some only.
         let filter = self.after("WHERE", Self::expr)?;
         let rows =

@@ -2,8 +2,8 @@
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{
-    Characteristics, Check, CheckOption, ColumnDef, Default as ColumnDefault, Event, Generated, Mode,
-    OF_INDEX, Parameter, Routine, Trigger, ViewAlgorithm,
+    Characteristics, Check, CheckOption, ColumnDef, Default as ColumnDefault, Event, ForeignKey, Generated,
+    Mode, OF_INDEX, Parameter, Routine, Trigger, ViewAlgorithm,
 };
 use node_sql_definitions::convert::number_of_bytes;
 use node_sql_definitions::plan::{AlterAction, Ddl, IndexSpec, InsertKind, TableName};
@@ -14,7 +14,8 @@ use node_sql_values::literals::lower_hex;
 use node_sql_values::types::{ColumnType, Storage, format_double};
 
 use super::ast::{
-    AlterItem, ColumnSpec, CreateTable, ForeignSpec, ProgramOptions, Statement, TableItem, TableOptions,
+    AlterItem, ColumnSpec, CreateTable, CreateView, ForeignSpec, ProgramOptions, Statement, TableItem,
+    TableOptions,
 };
 use super::columns::{check_database_name, with_collation};
 use super::lexer::{LexMode, Tok};
@@ -62,13 +63,10 @@ const IGNORED: &[&str] = &[
 
 impl Parser<'_> {
     pub(crate) fn create(&mut self) -> SqlResult<Statement> {
-        self.expect_word("CREATE")?;
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
-            let name = self.identifier()?;
-            let mut options = TableOptions::default();
-            self.table_options(&mut options)?;
-            return Ok(Statement::CreateDatabase { name, if_not_exists, collation: options.collation });
+            let (name, collation) = (self.identifier()?, self.table_options()?.unwrap_or_default().collation);
+            return Ok(Statement::CreateDatabase { name, if_not_exists, collation });
         }
         if self.is_any(&["UNIQUE", "INDEX", "FULLTEXT", "SPATIAL"]) {
             return self.create_index();
@@ -84,9 +82,7 @@ impl Parser<'_> {
         if self.skip_word("VIEW") {
             return self.create_view(replace, options);
         }
-        if replace {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(replace)?;
         if let Some(word) = self.skip_any(&["FUNCTION", "PROCEDURE"]) {
             return self.create_routine(word == "FUNCTION", options.definer);
         }
@@ -103,37 +99,22 @@ impl Parser<'_> {
         self.expect_word("TABLE")?;
         let if_not_exists = self.skip_word("IF NOT EXISTS");
         let name = self.name()?;
-        if let Some(like) = self.after("LIKE", Self::name)? {
-            return Ok(Statement::CreateTableLike { name, like, if_not_exists, temporary });
-        }
-        if self.is_op("(") && self.is_word_at(1, "LIKE") {
-            let like = self.enclosed(|p| {
-                p.expect_word("LIKE")?;
-                p.name()
-            })?;
-            return Ok(Statement::CreateTableLike { name, like, if_not_exists, temporary });
-        }
-        let items = if self.is_op("(") && !self.at_query() {
-            self.parenthesized(Self::table_item)?
-        } else {
-            Vec::new()
+        let like = match self.is_op("(") && self.is_word_at(1, "LIKE") {
+            true => Some(self.enclosed(|p| p.behind().name())?),
+            false => self.after("LIKE", Self::name)?,
         };
-        let mut options = TableOptions::default();
-        self.table_options(&mut options)?;
+        if let Some(like) = like {
+            return Ok(Statement::CreateTableLike { name, like, if_not_exists, temporary });
+        }
+        let items = if self.at_query() { Vec::new() } else { self.optional_list(Self::table_item)? };
+        let options = self.table_options()?.unwrap_or_default();
         let partitioning = self.partitioning()?;
         let duplicates = self.one_of(&[("IGNORE", InsertKind::Ignore), ("REPLACE", InsertKind::Replace)]);
         self.skip_word("AS");
-        let select = if *self.peek() == Tok::End || self.is_op(";") { None } else { Some(self.query()?) };
+        let select = if self.at_end() { None } else { Some(self.query()?) };
         let select = select.map(|query| (duplicates.unwrap_or(InsertKind::Insert), query));
-        Ok(Statement::CreateTable(Box::new(CreateTable {
-            name,
-            if_not_exists,
-            temporary,
-            items,
-            options,
-            partitioning,
-            select,
-        })))
+        let create = CreateTable { name, if_not_exists, temporary, items, options, partitioning, select };
+        Ok(Statement::CreateTable(Box::new(create)))
     }
 
     /// `ALGORITHM = …`, `DEFINER = user@host`, `SQL SECURITY …`.
@@ -149,31 +130,30 @@ impl Parser<'_> {
             self.expect_op("=")?;
             options.definer = Some(self.account_name()?).filter(|who| *who != Who::default());
         }
-        if self.skip_word("SQL SECURITY") {
-            options.invoker = Some(self.expect_one_of(SECURITY)?);
-        }
+        options.invoker = self.after("SQL SECURITY", |p| p.expect_one_of(SECURITY))?;
         Ok(options)
     }
 
     /// What follows CREATE VIEW and ALTER VIEW.
     pub(super) fn create_view(&mut self, replace: bool, options: ProgramOptions) -> SqlResult<Statement> {
         let name = self.name()?;
-        let columns = self.optional_names()?;
+        let columns = self.optional_list(Self::identifier)?;
         self.expect_word("AS")?;
         let start = self.start();
-        let query = Box::new(self.query()?);
+        let query = self.query()?;
         let text = self.text[start..self.end()].to_owned();
         let check = self.after("WITH", |p| {
             let local = p.skip_any(&["CASCADED", "LOCAL"]) == Some("LOCAL");
             p.expect_word("CHECK OPTION")?;
             Ok(if local { CheckOption::Local } else { CheckOption::Cascaded })
         })?;
-        Ok(Statement::CreateView { name, replace, columns, query, text, options, check })
+        let create = CreateView { name, replace, columns, query, text, options, check };
+        Ok(Statement::CreateView(Box::new(create)))
     }
 
     fn create_routine(&mut self, function: bool, definer: Option<Who>) -> SqlResult<Statement> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
-        let name = self.name()?;
+        let (database, name) = self.name()?.apart();
         let start = self.start();
         let parameter = |p: &mut Self| {
             // Those of a function have none.
@@ -183,17 +163,11 @@ impl Parser<'_> {
         };
         let parameters = self.possibly_none(parameter)?;
         let written = Some(self.text[start + 1..self.end() - 1].to_owned());
-        let returns = if function {
-            self.expect_word("RETURNS")?;
-            Some(self.program_type()?)
-        } else {
-            None
-        };
-        let characteristics = self.characteristics()?.to_string();
-        let body = self.rest_of_text();
-        let routine =
-            Box::new(Routine { parameters, returns, body, characteristics, written, ..Routine::default() });
-        Ok(Statement::CreateRoutine { name, routine, if_not_exists, definer })
+        let returns = if function { Some(self.following("RETURNS", Self::program_type)?) } else { None };
+        let (characteristics, body) = (self.characteristics()?.to_string(), self.rest_of_text());
+        let routine = Routine { database, name, parameters, returns, body, ..Routine::default() };
+        let routine = Box::new(Routine { characteristics, written, ..routine });
+        Ok(Statement::CreateRoutine { routine, if_not_exists, definer })
     }
 
     /// What is said of a routine, in any order.
@@ -207,10 +181,8 @@ impl Parser<'_> {
                 all.data = Some(data);
             } else if self.skip_word("SQL SECURITY") {
                 all.invoker = Some(self.expect_one_of(SECURITY)?);
-            } else if self.skip_word("NOT DETERMINISTIC") {
-                all.deterministic = Some(false);
-            } else if self.skip_word("DETERMINISTIC") {
-                all.deterministic = Some(true);
+            } else if let Some(is) = self.one_of(&[("NOT DETERMINISTIC", false), ("DETERMINISTIC", true)]) {
+                all.deterministic = Some(is);
             } else if !self.skip_word("LANGUAGE SQL") {
                 return Ok(all);
             }
@@ -246,8 +218,7 @@ impl Parser<'_> {
         let before = self.expect_one_of(&[("BEFORE", true), ("AFTER", false)])?;
         let events = [("INSERT", Event::Insert), ("UPDATE", Event::Update), ("DELETE", Event::Delete)];
         let event = self.expect_one_of(&events)?;
-        self.expect_word("ON")?;
-        let table = self.name()?;
+        let table = self.following("ON", Self::name)?;
         self.expect_word("FOR EACH ROW")?;
         let beside = self.one_of(&[("FOLLOWS", true), ("PRECEDES", false)]);
         let beside = beside.map(|follows| self.identifier().map(|other| (follows, other))).transpose()?;
@@ -258,47 +229,44 @@ impl Parser<'_> {
     fn create_index(&mut self) -> SqlResult<Statement> {
         let kind = self.skip_any(&["UNIQUE", "FULLTEXT", "SPATIAL"]);
         let (unique, fulltext) = (kind == Some("UNIQUE"), kind == Some("FULLTEXT"));
-        self.expect_word("INDEX")?;
-        let name = Some(self.identifier()?);
+        let name = Some(self.following("INDEX", Self::identifier)?);
         let btree = self.index_type()?;
-        self.expect_word("ON")?;
-        let table = self.name()?;
+        let table = self.following("ON", Self::name)?;
         let spatial = kind == Some("SPATIAL");
         let mut index = IndexSpec { name, unique, spatial, ..self.index(fulltext)? };
         index.btree |= btree;
         while self.skip_setting(&["ALGORITHM", "LOCK"]) {}
-        Ok(Statement::AlterTable { table, items: vec![AlterItem::Action(AlterAction::AddIndex(index))] })
+        Ok(Statement::AlterTable(table, vec![AlterItem::Action(AlterAction::AddIndex(index))]))
     }
 
     /// `[USING …] (column, …) [options]` of an index that is not unique.
     fn index(&mut self, fulltext: bool) -> SqlResult<IndexSpec> {
-        let mut btree = self.index_type()?;
+        let btree = self.index_type()?;
         let (columns, descending): (Vec<_>, Vec<bool>) =
             self.parenthesized(Self::key_part)?.into_iter().unzip();
-        let (mut comment, mut invisible, mut ngram) = (String::new(), false, false);
+        let ordered = !fulltext && descending.contains(&true);
+        let descending = if ordered { descending } else { Vec::new() };
+        // A FULLTEXT index has its columns as a whole, whatever is said.
+        let columns =
+            columns.into_iter().map(|(name, prefix)| (name, prefix.filter(|_| !fulltext))).collect();
+        let mut index = IndexSpec { columns, descending, fulltext, btree, ..IndexSpec::default() };
         loop {
             if self.skip_word("COMMENT") {
-                comment = self.comment()?;
+                index.comment = self.comment()?;
             } else if self.is_word("USING") {
-                btree = self.index_type()?;
+                index.btree = self.index_type()?;
             } else if fulltext && self.skip_word("WITH PARSER") {
                 let parser = self.identifier()?;
-                ngram = parser.eq_ignore_ascii_case("ngram");
-                if !ngram {
+                index.ngram = parser.eq_ignore_ascii_case("ngram");
+                if !index.ngram {
                     return Err(SqlError::function_not_defined(&parser));
                 }
             } else if self.setting("KEY_BLOCK_SIZE") {
                 self.unsigned()?;
-            } else if let Some(hidden) = self.one_of(VISIBILITY) {
-                invisible = hidden;
+            } else if let Some(invisible) = self.one_of(VISIBILITY) {
+                index.invisible = invisible;
             } else {
-                let ordered = !fulltext && descending.contains(&true);
-                let descending = if ordered { descending } else { Vec::new() };
-                // A FULLTEXT index has its columns as a whole, whatever is said.
-                let whole = |(name, prefix): (String, Option<u32>)| (name, prefix.filter(|_| !fulltext));
-                let columns = columns.into_iter().map(whole).collect();
-                let index = IndexSpec { columns, descending, fulltext, ngram, ..IndexSpec::default() };
-                return Ok(IndexSpec { comment, invisible, btree, ..index });
+                return Ok(index);
             }
         }
     }
@@ -308,17 +276,16 @@ impl Parser<'_> {
         if self.is_op("(") {
             let name = self.enclosed(|p| {
                 let start = p.start();
-                let expr = p.expr()?;
-                Ok(format!("{OF_INDEX}{}", &p.text[start..expr.end]))
+                Ok(format!("{OF_INDEX}{}", &p.text[start..p.expr()?.end]))
             })?;
-            return Ok(((name, None), self.skip_any(&["ASC", "DESC"]) == Some("DESC")));
+            return Ok(((name, None), self.descending()));
         }
         let name = self.identifier()?;
         let prefix = self.optional_length()?.and_then(|length| u32::try_from(length).ok());
         if prefix == Some(0) {
             return Err(SqlError::key_part_0(&name));
         }
-        Ok(((name, prefix), self.skip_any(&["ASC", "DESC"]) == Some("DESC")))
+        Ok(((name, prefix), self.descending()))
     }
 
     /// Whether it says USING BTREE.
@@ -345,29 +312,19 @@ impl Parser<'_> {
     }
 
     pub(super) fn table_item(&mut self) -> SqlResult<TableItem> {
-        let mut constraint = None;
-        let named = self.skip_word("CONSTRAINT");
-        if named && !self.is_any(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"]) {
-            constraint = Some(self.identifier()?);
-        }
+        let named = self.skip_word("CONSTRAINT") && !self.is_any(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"]);
+        let constraint = if named { Some(self.identifier()?) } else { None };
         if self.skip_word("PRIMARY KEY") {
             // A name is read, and the key is called PRIMARY all the same.
-            if !self.is_op("(") && !self.is_word("USING") {
-                self.identifier()?;
-            }
-            let name = Some("PRIMARY".to_owned());
-            return Ok(TableItem::Index(IndexSpec {
-                name,
-                unique: true,
-                primary: true,
-                ..self.index(false)?
-            }));
+            self.index_name()?;
+            let (name, index) = (Some("PRIMARY".to_owned()), self.index(false)?);
+            return Ok(TableItem::Index(IndexSpec { name, unique: true, primary: true, ..index }));
         }
         if self.skip_word("FOREIGN KEY") {
             let index_name = if self.is_op("(") { None } else { Some(self.identifier()?) };
             let columns = self.parenthesized(Self::identifier)?;
-            let key = self.references(constraint, columns)?;
-            return Ok(TableItem::Foreign(ForeignSpec { index_name, ..key }));
+            let key = self.references(columns)?;
+            return Ok(TableItem::Foreign(ForeignSpec { name: constraint, index_name, key }));
         }
         if self.is_word("CHECK") {
             return Ok(TableItem::Check(self.check(constraint)?));
@@ -377,70 +334,57 @@ impl Parser<'_> {
         let spatial = !unique && self.skip_word("SPATIAL");
         let key = self.skip_any(&["KEY", "INDEX"]).is_some();
         if unique || fulltext || spatial || key {
-            let name = if self.is_op("(") || self.is_word("USING") { None } else { Some(self.identifier()?) };
-            return Ok(TableItem::Index(IndexSpec {
-                name: name.or(constraint),
-                unique,
-                spatial,
-                ..self.index(fulltext)?
-            }));
+            let name = self.index_name()?.or(constraint);
+            return Ok(TableItem::Index(IndexSpec { name, unique, spatial, ..self.index(fulltext)? }));
         }
         Ok(TableItem::Column(Box::new(self.new_column()?)))
+    }
+
+    fn index_name(&mut self) -> SqlResult<Option<String>> {
+        if self.is_op("(") || self.is_word("USING") { Ok(None) } else { self.identifier().map(Some) }
     }
 
     /// A column that is added. As in MySQL, its REFERENCES is read and has no effect.
     pub(super) fn new_column(&mut self) -> SqlResult<ColumnSpec> {
         let spec = self.column_spec()?;
         if self.is_word("REFERENCES") {
-            self.references(None, Vec::new())?;
+            self.references(Vec::new())?;
         }
         Ok(spec)
     }
 
     /// `CHECK (…) [[NOT] ENFORCED]`; without a name, it gets one when the table is known.
     fn check(&mut self, name: Option<String>) -> SqlResult<Check> {
-        self.expect_word("CHECK")?;
-        let expression = self.enclosed_text()?;
+        let expression = self.following("CHECK", Self::enclosed_text)?;
         let enforced = !self.skip_word("NOT ENFORCED");
         self.skip_word("ENFORCED");
         Ok(Check { name: name.unwrap_or_default(), expression, enforced })
     }
 
-    /// The text of an expression in parentheses.
+    /// An expression in parentheses as it is written, or as it says the same whatever the `sql_mode`.
     fn enclosed_text(&mut self) -> SqlResult<String> {
-        self.enclosed(Self::kept_expression)
+        self.enclosed(|p| {
+            let start = p.start();
+            let printed = print(&p.expr()?).filter(|_| p.mode != LexMode::default());
+            Ok(printed.unwrap_or_else(|| p.text[start..p.end()].to_owned()))
+        })
     }
 
-    /// An expression as it is written, or as it says the same whatever the `sql_mode`.
-    fn kept_expression(&mut self) -> SqlResult<String> {
-        let start = self.start();
-        let expr = self.expr()?;
-        let written = &self.text[start..self.end()];
-        let same = self.mode == LexMode::default();
-        Ok(print(&expr).filter(|_| !same).unwrap_or_else(|| written.to_owned()))
-    }
-
-    fn references(&mut self, name: Option<String>, columns: Vec<String>) -> SqlResult<ForeignSpec> {
-        self.expect_word("REFERENCES")?;
-        let parent = self.name()?;
-        let parent_columns = if self.is_op("(") { self.parenthesized(Self::key_part)? } else { Vec::new() };
-        let parent_columns = parent_columns.into_iter().map(|((name, _), _)| name).collect();
+    fn references(&mut self, columns: Vec<String>) -> SqlResult<ForeignKey> {
+        let (parent_database, parent_table) = self.following("REFERENCES", Self::name)?.apart();
+        let parent_columns = self.optional_list(|p| p.key_part().map(|((name, _), _)| name))?;
         self.after("MATCH", Self::identifier_after_point)?;
         let (mut on_delete, mut on_update) = (None, None);
         while self.skip_word("ON") {
-            let delete = self.is_word("DELETE");
-            let given = if delete { &on_delete } else { &on_update };
-            if given.is_some() || self.skip_any(&["DELETE", "UPDATE"]).is_none() {
-                return Err(self.unexpected());
-            }
-            let actions = ["SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT", "CASCADE"];
-            let action = self.expect_any(&actions)?;
-            *(if delete { &mut on_delete } else { &mut on_update }) = Some(action);
+            let action = if self.is_word("DELETE") { &mut on_delete } else { &mut on_update };
+            self.refuse_if(action.is_some())?;
+            self.expect_any(&["DELETE", "UPDATE"])?;
+            *action =
+                Some(self.expect_any(&["SET NULL", "SET DEFAULT", "NO ACTION", "RESTRICT", "CASCADE"])?);
         }
-        let [on_delete, on_update] =
-            [on_delete, on_update].map(|action| action.unwrap_or("NO ACTION").to_owned());
-        let index_name = None;
-        Ok(ForeignSpec { name, index_name, columns, parent, parent_columns, on_delete, on_update })
+        let [on_delete, on_update] = [on_delete, on_update].map(|it| it.unwrap_or("NO ACTION").to_owned());
+        let name = String::new();
+        Ok(ForeignKey { name, columns, parent_database, parent_table, parent_columns, on_delete, on_update })
     }
 
     pub(super) fn column_spec(&mut self) -> SqlResult<ColumnSpec> {
@@ -509,14 +453,11 @@ impl Parser<'_> {
         } else if self.is_any(&["CHECK", "CONSTRAINT"]) {
             let named = self.skip_word("CONSTRAINT") && !self.is_word("CHECK");
             let name = if named { Some(self.identifier()?) } else { None };
-            let check = self.check(name)?;
-            spec.checks.push(check);
+            spec.checks.push(self.check(name)?);
+        } else if let Some(invisible) = self.one_of(VISIBILITY) {
+            spec.column.invisible = invisible;
         } else {
             let settings = ["COLUMN_FORMAT", "STORAGE", "ENGINE_ATTRIBUTE", "SECONDARY_ENGINE_ATTRIBUTE"];
-            if let Some(invisible) = self.one_of(VISIBILITY) {
-                spec.column.invisible = invisible;
-                return Ok(true);
-            }
             return Ok(self.charset(&mut spec.collation)? || self.skip_setting(&settings));
         }
         Ok(true)
@@ -525,9 +466,8 @@ impl Parser<'_> {
     /// The current time; gives the digits that its fraction is to have.
     fn now_word(&mut self) -> SqlResult<u64> {
         // Without parentheses NOW is a name.
-        if self.is_word("NOW") && !self.is_op_at(1, "(") || self.skip_any(NOW).is_none() {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(self.is_word("NOW") && !self.is_op_at(1, "("))?;
+        self.expect_any(NOW)?;
         if !self.is_op("(") {
             return Ok(0);
         }
@@ -537,48 +477,35 @@ impl Parser<'_> {
     /// The default of a column whose type is known.
     fn default_of(&mut self, column: &ColumnDef) -> SqlResult<ColumnDefault> {
         let numeric = matches!(column.ty.storage(), Storage::Integer | Storage::Real | Storage::Decimal);
-        match self.peek() {
-            Tok::Word(_) if self.is_any(NOW) => match has_digits(&column.ty, self.now_word()?) {
-                true => Ok(ColumnDefault::CurrentTimestamp),
-                false => Err(SqlError::invalid_default(&column.name)),
-            },
-            Tok::Word(_)
-                if self.is_any(&["DATE", "TIME", "TIMESTAMP"])
-                    && matches!(self.peek_ahead(1), Tok::Str(_)) =>
-            {
-                Err(SqlError::invalid_default(&column.name))
+        let invalid = || Err(SqlError::invalid_default(&column.name));
+        let dated = self.is_any(&["DATE", "TIME", "TIMESTAMP"]) && matches!(self.peek_ahead(1), Tok::Str(_));
+        let literal = match self.peek() {
+            _ if self.is_any(NOW) => {
+                let fits = has_digits(&column.ty, self.now_word()?);
+                return if fits { Ok(ColumnDefault::CurrentTimestamp) } else { invalid() };
             }
+            _ if dated => return invalid(),
             // A bit or hexadecimal literal is a number where the column is one.
-            Tok::Bytes(bytes) if numeric => {
-                self.advance();
-                Ok(ColumnDefault::Literal(number_of_bytes(bytes).to_string()))
-            }
+            Tok::Bytes(bytes) if numeric => number_of_bytes(bytes).to_string(),
             Tok::Str(text) if matches!(column.ty, ColumnType::Bit(_)) => {
-                self.advance();
-                Ok(ColumnDefault::Literal(number_of_bytes(text.as_bytes()).to_string()))
+                number_of_bytes(text.as_bytes()).to_string()
             }
             // Members are named, not numbered.
             Tok::Int(_) if matches!(column.ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
-                Err(SqlError::invalid_default(&column.name))
+                return invalid();
             }
-            Tok::Int(digits) if column.ty == ColumnType::Year && digits.parse() == Ok(0) => {
-                self.advance();
-                Ok(ColumnDefault::Literal("0000".to_owned()))
-            }
-            _ => self.default_value(),
-        }
+            Tok::Int(digits) if column.ty == ColumnType::Year && digits.parse() == Ok(0) => "0000".to_owned(),
+            _ => return self.default_value(),
+        };
+        self.advance();
+        Ok(ColumnDefault::Literal(literal))
     }
 
     pub(super) fn default_value(&mut self) -> SqlResult<ColumnDefault> {
         if self.is_op("(") {
             return Ok(ColumnDefault::Expression(format!("({})", self.enclosed_text()?)));
         }
-        let sign = if self.skip_op("-") {
-            "-"
-        } else {
-            self.skip_op("+");
-            ""
-        };
+        let sign = if ["-", "+"].into_iter().find(|sign| self.skip_op(sign)) == Some("-") { "-" } else { "" };
         let value = match self.peek() {
             // As a text has a number.
             Tok::Int(digits) | Tok::Decimal(digits) => {
@@ -587,10 +514,9 @@ impl Parser<'_> {
                 let sign = if digits.contains(|c| matches!(c, '1'..='9')) { sign } else { "" };
                 format!("{sign}{whole}{digits}")
             }
-            Tok::Float(digits) => match format!("{sign}{digits}").parse() {
-                Ok(number) => format_double(number),
-                Err(_) => return Err(self.unexpected()),
-            },
+            Tok::Float(digits) => {
+                format_double(format!("{sign}{digits}").parse().map_err(|_| self.unexpected())?)
+            }
             Tok::Str(text) if sign.is_empty() => text.clone(),
             Tok::Bytes(bytes) if sign.is_empty() => match String::from_utf8(bytes.clone()) {
                 Ok(text) => text,
@@ -602,10 +528,7 @@ impl Parser<'_> {
             Tok::Word(_) if self.skip_word("NULL") => return Ok(ColumnDefault::Null),
             Tok::Word(_) if self.is_word("TRUE") => "1".to_owned(),
             Tok::Word(_) if self.is_word("FALSE") => "0".to_owned(),
-            Tok::Introducer(_) => {
-                self.advance();
-                return self.default_value();
-            }
+            Tok::Introducer(_) => return self.behind().default_value(),
             _ => return Err(self.unexpected()),
         };
         self.advance();
@@ -620,9 +543,9 @@ impl Parser<'_> {
         all.any(|word| self.is_word_at(ahead, word))
     }
 
-    /// `ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 …`
-    pub(super) fn table_options(&mut self, options: &mut TableOptions) -> SqlResult<bool> {
-        let mut any = false;
+    /// `ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 …`, if there is any.
+    pub(super) fn table_options(&mut self) -> SqlResult<Option<TableOptions>> {
+        let (mut options, mut any) = (TableOptions::default(), false);
         loop {
             let default = self.skip_word("DEFAULT");
             if self.setting("CHARSET") || self.setting("CHARACTER SET") {
@@ -630,9 +553,8 @@ impl Parser<'_> {
                 if let Some(other) = &options.collation.charset
                     && Collation::of_charset(other) != Collation::of_charset(&charset)
                 {
-                    let (one, other) = (charset_named(other)?.info().charset, charset_named(&charset)?);
-                    let other = other.info().charset;
-                    return Err(SqlError::conflicting_declarations(one, other));
+                    let (one, other) = (charset_named(other)?.info(), charset_named(&charset)?.info());
+                    return Err(SqlError::conflicting_declarations(one.charset, other.charset));
                 }
                 options.collation.charset = Some(charset);
             } else if self.setting("COLLATE") {
@@ -648,12 +570,8 @@ impl Parser<'_> {
             } else if self.setting("ENGINE") {
                 options.engine = Some(self.identifier_or_string()?);
             } else if let Some((name, zero)) = OPTIONS.iter().find(|(name, _)| self.setting(name)) {
-                let start = self.start();
-                if *name == "ROW_FORMAT" && !self.is_any(ROW_FORMATS) {
-                    return Err(self.unexpected());
-                }
-                self.advance();
-                let value = self.text[start..self.end()].to_owned();
+                self.refuse_if(*name == "ROW_FORMAT" && !self.is_any(ROW_FORMATS))?;
+                let value = self.written(|p| Ok(p.advance()))?.to_owned();
                 let value = if value.starts_with('\'') { value } else { value.to_ascii_uppercase() };
                 // The most that MySQL keeps.
                 let too_many = matches!(*name, "MIN_ROWS" | "MAX_ROWS")
@@ -663,7 +581,7 @@ impl Parser<'_> {
                 options.others.retain(|(other, _)| other != name);
                 options.others.push((name, if says { value } else { String::new() }));
             } else if !self.skip_setting(IGNORED) {
-                return Ok(any);
+                return Ok(any.then_some(options));
             }
             any = true;
             if self.is_op(",") && self.begins_option(1) {
@@ -673,7 +591,6 @@ impl Parser<'_> {
     }
 
     pub(crate) fn drop(&mut self) -> SqlResult<Statement> {
-        self.expect_word("DROP")?;
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let if_exists = self.skip_word("IF EXISTS");
             let name = self.identifier()?;
@@ -688,11 +605,10 @@ impl Parser<'_> {
         }
         if self.skip_word("INDEX") {
             let name = self.identifier_after_point()?;
-            self.expect_word("ON")?;
-            let table = self.name()?;
+            let table = self.following("ON", Self::name)?;
             self.skip_rest();
             let action = AlterAction::DropIndex { name, if_exists: false };
-            return Ok(Statement::AlterTable { table, items: vec![AlterItem::Action(action)] });
+            return Ok(Statement::AlterTable(table, vec![AlterItem::Action(action)]));
         }
         if self.skip_word("VIEW") {
             let if_exists = self.skip_word("IF EXISTS");

@@ -141,8 +141,7 @@ impl Parser<'_> {
             let start = left.start;
             self.stack(usize::from(self.operator().is_some() || self.is_word("IS")))?;
             let kind = if let Some(op) = self.operator().filter(|op| op.is_comparison()) {
-                self.advance();
-                if let Some(all) = self.skip_any(&["ALL", "ANY", "SOME"]) {
+                if let Some(all) = self.behind().skip_any(&["ALL", "ANY", "SOME"]) {
                     let query = Box::new(self.enclosed(Self::query)?);
                     ExprKind::Quantified(op, Box::new(left), all == "ALL", query)
                 } else {
@@ -150,13 +149,10 @@ impl Parser<'_> {
                 }
             } else if self.skip_word("IS") {
                 let not = self.skip_word("NOT");
-                let inner = Box::new(left);
+                let values = [("TRUE", Some(true)), ("FALSE", Some(false)), ("UNKNOWN", None)];
                 match self.skip_word("NULL") {
-                    true => ExprKind::IsNull(inner, not),
-                    false => {
-                        let values = [("TRUE", Some(true)), ("FALSE", Some(false)), ("UNKNOWN", None)];
-                        ExprKind::IsBool(inner, self.expect_one_of(&values)?, not)
-                    }
+                    true => ExprKind::IsNull(Box::new(left), not),
+                    false => ExprKind::IsBool(Box::new(left), self.expect_one_of(&values)?, not),
                 }
             } else {
                 return Ok(left);
@@ -180,16 +176,12 @@ impl Parser<'_> {
             return Ok(self.make(ExprKind::Binary(BinaryOp::Equal, Box::new(left), Box::new(right)), start));
         }
         if self.is_word("MEMBER") && (self.is_word_at(1, "OF") || self.is_op_at(1, "(")) {
-            self.advance();
-            self.skip_word("OF");
+            self.behind().skip_word("OF");
             let array = self.enclosed(Self::expr)?;
             return Ok(self.make_call(call("member_of", vec![array, left]), start));
         }
         let words = ["IN", "BETWEEN", "LIKE", "REGEXP", "RLIKE"];
-        let not = self.is_word("NOT") && words.iter().any(|w| self.is_word_at(1, w));
-        if not {
-            self.advance();
-        }
+        let not = self.is_any_at(1, &words) && self.skip_word("NOT");
         let Some(word) = self.skip_any(&words) else { return Ok(left) };
         let value = Box::new(left);
         let kind = match word {
@@ -213,7 +205,7 @@ impl Parser<'_> {
     /// True if a query begins here, perhaps in parentheses.
     pub(crate) fn at_query(&self) -> bool {
         let open = (0..).take_while(|ahead| self.is_op_at(*ahead, "(")).count();
-        let begins = ["SELECT", "WITH", "TABLE"].iter().any(|w| self.is_word_at(open, w))
+        let begins = self.is_any_at(open, &["SELECT", "WITH", "TABLE"])
             || (self.is_word_at(open, "VALUES") && self.is_word_at(open + 1, "ROW"));
         // `query`: how deep the parentheses are that have nothing but a query.
         let (mut depth, mut ahead, mut query) = (open, open, open);
@@ -224,7 +216,7 @@ impl Parser<'_> {
                 // `((SELECT 1) + 2)` begins like a query and is none: what follows the query tells.
                 _ if depth < query => {
                     let more = ["UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "FOR", "LOCK", "INTO"];
-                    if !more.iter().any(|w| self.is_word_at(ahead, w)) {
+                    if !self.is_any_at(ahead, &more) {
                         return false;
                     }
                     query = depth;
@@ -256,15 +248,11 @@ impl Parser<'_> {
             Tok::Op("~") => ExprKind::BitNot,
             Tok::Op("!") => ExprKind::Not,
             Tok::Word(_) if self.mode.not_first && self.is_word("NOT") => ExprKind::Not,
-            Tok::Op("+") => {
-                self.advance();
-                return self.nested(Self::unary);
-            }
+            Tok::Op("+") => return self.behind().nested(Self::unary),
             Tok::Word(_) if self.is_word("BINARY") => |inner| ExprKind::Using(inner, "binary".to_owned()),
             _ => return self.collated(),
         };
-        self.advance();
-        let inner = self.nested(Self::unary)?;
+        let inner = self.behind().nested(Self::unary)?;
         Ok(self.make(wrap(Box::new(inner)), start))
     }
 
@@ -291,13 +279,18 @@ impl Parser<'_> {
 
     pub(crate) fn primary(&mut self) -> SqlResult<Expr> {
         let start = self.start();
-        match self.peek() {
-            Tok::Op("(") => return self.parenthesis(start),
-            Tok::Word(word) => return self.word_expr(word, start),
-            Tok::Quoted(_) => return self.column(start),
-            _ => {}
-        }
-        let kind = match self.advance() {
+        let kind = match self.peek() {
+            Tok::Op("(") => self.parenthesis()?,
+            Tok::Word(word) => self.word_expr(word)?,
+            Tok::Quoted(_) => self.column()?,
+            _ => self.token_expr(start)?,
+        };
+        Ok(self.make(kind, start))
+    }
+
+    /// What begins with neither a name nor a parenthesis.
+    fn token_expr(&mut self, start: usize) -> SqlResult<ExprKind> {
+        Ok(match self.advance() {
             Tok::Int(digits) => {
                 digits.parse().map_or_else(|_| ExprKind::Decimal(digits.clone()), ExprKind::Int)
             }
@@ -326,10 +319,7 @@ impl Parser<'_> {
                 ExprKind::Assign(name.to_ascii_lowercase(), Box::new(self.expr()?))
             }
             Tok::UserVar(name) => ExprKind::UserVar(name.to_ascii_lowercase()),
-            Tok::AtAt => {
-                let (scope, name) = self.system_variable()?;
-                ExprKind::SysVar(scope, name)
-            }
+            Tok::AtAt => self.system_variable().map(|(scope, name)| ExprKind::SysVar(scope, name))?,
             // `{fn now()}`, `{d '2024-01-01'}` of ODBC and JDBC.
             Tok::Op("{") => {
                 let kind = self.identifier()?.to_ascii_lowercase();
@@ -344,8 +334,7 @@ impl Parser<'_> {
                 }
             }
             _ => return Err(syntax_error(self.text, start)),
-        };
-        Ok(self.make(kind, start))
+        })
     }
 
     /// After `@@`: `[global.|session.|local.]name`.
@@ -362,17 +351,15 @@ impl Parser<'_> {
         Ok((None, first))
     }
 
-    fn parenthesis(&mut self, start: usize) -> SqlResult<Expr> {
+    fn parenthesis(&mut self) -> SqlResult<ExprKind> {
         if self.at_query() {
-            let query = self.inner_query()?;
-            return Ok(self.make(ExprKind::Subquery(query), start));
+            return self.inner_query().map(ExprKind::Subquery);
         }
         let mut items = self.parenthesized(Self::expr)?;
-        let kind = if items.len() == 1 { items.remove(0).kind } else { ExprKind::Row(items) };
-        Ok(self.make(kind, start))
+        Ok(if items.len() == 1 { items.remove(0).kind } else { ExprKind::Row(items) })
     }
 
-    fn word_expr(&mut self, word: &str, start: usize) -> SqlResult<Expr> {
+    fn word_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         let upper = word.to_ascii_uppercase();
         let called = self.is_op_at(1, "(");
         let kind = match upper.as_str() {
@@ -385,7 +372,7 @@ impl Parser<'_> {
                 self.expect_op("+")?;
                 let (least, most) = (BinaryOp::Multiply.binding(), BinaryOp::Concat.binding());
                 let base = self.operators(least, most, Self::unary)?;
-                return Ok(self.make(ExprKind::DateAdd(Box::new(base), interval, false), start));
+                return Ok(ExprKind::DateAdd(Box::new(base), interval, false));
             }
             "CURRENT_TIMESTAMP" | "CURRENT_DATE" | "CURRENT_TIME" | "CURRENT_USER" | "LOCALTIME"
             | "LOCALTIMESTAMP" | "UTC_DATE" | "UTC_TIME" | "UTC_TIMESTAMP"
@@ -393,32 +380,26 @@ impl Parser<'_> {
             {
                 ExprKind::Function(Box::new(call(&upper.to_ascii_lowercase(), Vec::new())))
             }
-            "CASE" | "DEFAULT" | "MATCH" => return self.construct(&upper, start),
+            "CASE" | "DEFAULT" | "MATCH" => return self.behind().construct(&upper),
             "EXISTS" | "CAST" | "CONVERT" | "ROW" | "VALUES" if called => {
-                return self.construct(&upper, start);
+                return self.behind().construct(&upper);
             }
             "DATE" | "TIME" | "TIMESTAMP" if matches!(self.peek_ahead(1), Tok::Str(_)) => {
-                return self.construct(&upper, start);
+                return self.behind().construct(&upper);
             }
-            _ if called && is_no_function(&upper) => {
-                self.advance();
-                return Err(self.unexpected());
-            }
+            _ if called && is_no_function(&upper) => return Err(self.behind().unexpected()),
             // With a blank before the parenthesis these are functions of somebody.
-            _ if called && self.is_apart(word) => return self.column(start),
-            _ if called && (!is_reserved(word) || is_native(&word.to_ascii_lowercase())) => {
-                return self.function(start);
-            }
-            _ => return self.column(start),
+            _ if !called || self.is_apart(word) => return self.column(),
+            _ if !is_reserved(word) || is_native(&word.to_ascii_lowercase()) => return self.function(),
+            _ => return self.column(),
         };
         self.advance();
-        Ok(self.make(kind, start))
+        Ok(kind)
     }
 
-    /// What begins with a word and has a grammar of its own.
-    fn construct(&mut self, word: &str, start: usize) -> SqlResult<Expr> {
-        self.advance();
-        let kind = match word {
+    /// What follows a word that has a grammar of its own.
+    fn construct(&mut self, word: &str) -> SqlResult<ExprKind> {
+        Ok(match word {
             "CASE" => self.case()?,
             "DEFAULT" if self.is_op("(") => ExprKind::Default(Some(self.enclosed(Self::identifier)?)),
             "DEFAULT" => ExprKind::Default(None),
@@ -436,38 +417,30 @@ impl Parser<'_> {
                 };
                 ExprKind::Temporal(ty, text)
             }
-        };
-        Ok(self.make(kind, start))
+        })
     }
 
-    fn column(&mut self, start: usize) -> SqlResult<Expr> {
-        let mut parts = vec![self.identifier()?];
-        while self.is_op(".") && parts.len() < 3 && !self.is_op_at(1, "*") {
-            self.advance();
-            parts.push(self.identifier_after_point()?);
+    fn column(&mut self) -> SqlResult<ExprKind> {
+        let (mut qualifier, mut name) = (Vec::new(), self.identifier()?);
+        while qualifier.len() < 2 && !self.is_op_at(1, "*") && self.skip_op(".") {
+            qualifier.push(std::mem::replace(&mut name, self.identifier_after_point()?));
         }
-        let name = parts.pop().unwrap_or_default();
-        if self.is_op("(") && parts.len() < 2 {
-            let mut function = call(&name.to_ascii_lowercase(), Vec::new());
-            function.args = self.possibly_none(Self::expr)?;
-            function.database = Some(parts.pop().unwrap_or_default());
-            return Ok(self.make_call(function, start));
+        if self.is_op("(") && qualifier.len() < 2 {
+            let function = call(&name.to_ascii_lowercase(), self.possibly_none(Self::expr)?);
+            let database = Some(qualifier.pop().unwrap_or_default());
+            return Ok(ExprKind::Function(Box::new(Call { database, ..function })));
         }
-        Ok(self.make(ExprKind::Column { qualifier: parts, name }, start))
+        Ok(ExprKind::Column { qualifier, name })
     }
 
     fn case(&mut self) -> SqlResult<ExprKind> {
         let operand = if self.is_word("WHEN") { None } else { Some(Box::new(self.expr()?)) };
         let mut whens = Vec::new();
         while self.skip_word("WHEN") {
-            let when = self.expr()?;
-            self.expect_word("THEN")?;
-            whens.push((when, self.expr()?));
+            whens.push((self.expr()?, self.following("THEN", Self::expr)?));
         }
         let otherwise = self.after("ELSE", Self::expr)?.map(Box::new);
-        if whens.is_empty() {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(whens.is_empty())?;
         self.expect_word("END")?;
         Ok(ExprKind::Case { operand, whens, otherwise })
     }
@@ -476,7 +449,7 @@ impl Parser<'_> {
     fn matching(&mut self) -> SqlResult<ExprKind> {
         let column = |p: &mut Self| {
             let start = p.start();
-            p.column(start)
+            p.column().map(|kind| p.make(kind, start))
         };
         let columns = if self.is_op("(") { self.parenthesized(column)? } else { self.list(column)? };
         self.expect_word("AGAINST")?;
@@ -526,9 +499,7 @@ impl Parser<'_> {
 
     /// `INTERVAL amount unit`.
     pub(super) fn interval(&mut self) -> SqlResult<Interval> {
-        self.expect_word("INTERVAL")?;
-        let amount = self.expr()?;
-        Ok(Interval { amount, unit: self.unit()? })
+        Ok(Interval { amount: self.following("INTERVAL", Self::expr)?, unit: self.unit()? })
     }
 
     pub(super) fn unit(&mut self) -> SqlResult<String> {
@@ -536,23 +507,24 @@ impl Parser<'_> {
         let upper = word.to_ascii_uppercase();
         let unit = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
         // Those of several parts are reserved words.
-        if units(unit).is_none() || unit.contains('_') && !is_reserved(unit) {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(units(unit).is_none() || unit.contains('_') && !is_reserved(unit))?;
         self.advance();
         Ok(unit.to_owned())
     }
 
     /// `ORDER BY …`, which may be left out.
     pub(crate) fn order_by(&mut self) -> SqlResult<Vec<OrderItem>> {
-        Ok(self.after("ORDER BY", |p| p.list(Self::order_item))?.unwrap_or_default())
+        self.list_after("ORDER BY", |p| Ok(OrderItem { expr: p.expr()?, descending: p.descending() }))
     }
 
-    /// A term of ORDER BY or GROUP BY.
-    pub(crate) fn order_item(&mut self) -> SqlResult<OrderItem> {
-        let expr = self.expr()?;
-        let descending = self.skip_any(&["ASC", "DESC"]) == Some("DESC");
-        Ok(OrderItem { expr, descending })
+    /// GROUP BY or PARTITION BY, which may be left out.
+    pub(crate) fn groups(&mut self, words: &str) -> SqlResult<Vec<OrderItem>> {
+        self.list_after(words, |p| Ok(OrderItem { expr: p.expr()?, descending: false }))
+    }
+
+    /// `[ASC | DESC]`.
+    pub(crate) fn descending(&mut self) -> bool {
+        self.skip_any(&["ASC", "DESC"]) == Some("DESC")
     }
 }
 

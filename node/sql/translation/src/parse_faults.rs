@@ -28,8 +28,7 @@ impl Parser<'_> {
             self.skip_any(&["INSTANCE", "DISPATCHER", "NODE"]);
             return Ok(Fault::Crash);
         }
-        self.expect_word("SIMULATE")?;
-        let share = self.percentage()?;
+        let share = self.following("SIMULATE", Self::percentage)?;
         self.expect_word("PERCENT")?;
         if self.skip_word("READ REPLICA FAILURE") {
             let named = self.skip_word("TO") && !self.skip_word("ALL");
@@ -39,19 +38,15 @@ impl Parser<'_> {
         self.expect_word("DISK")?;
         let mut delay = None;
         if !self.skip_word("FAILURE") {
-            self.expect_word("CONGESTION BETWEEN")?;
-            let least = Duration::from_millis(self.unsigned()?);
-            self.expect_word("AND")?;
-            let most = Duration::from_millis(self.unsigned()?);
+            let least = Duration::from_millis(self.following("CONGESTION BETWEEN", Self::unsigned)?);
+            let most = Duration::from_millis(self.following("AND", Self::unsigned)?);
             self.expect_word("MILLISECONDS")?;
             delay = Some((least, most.max(least)));
         }
-        let node = if self.skip_word("IN") {
-            self.expect_any(&["DISK", "NODE"])?;
-            Some(self.unsigned()?)
-        } else {
-            None
-        };
+        let node = self.after("IN", |p| {
+            p.expect_any(&["DISK", "NODE"])?;
+            p.unsigned()
+        })?;
         Ok(Fault::Disks(DiskFault { share, node, delay, time: self.for_interval()? }))
     }
 
@@ -67,8 +62,7 @@ impl Parser<'_> {
     }
 
     fn for_interval(&mut self) -> SqlResult<Duration> {
-        self.expect_word("FOR INTERVAL")?;
-        let amount = self.unsigned()?;
+        let amount = self.following("FOR INTERVAL", Self::unsigned)?;
         Ok(Duration::from_secs(amount.saturating_mul(self.expect_one_of(&UNITS)?)))
     }
 }

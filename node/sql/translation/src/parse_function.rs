@@ -13,25 +13,26 @@ pub(super) fn call(name: &str, args: Vec<Expr>) -> Call {
 }
 
 impl Parser<'_> {
-    pub(super) fn function(&mut self, start: usize) -> SqlResult<Expr> {
+    pub(super) fn function(&mut self) -> SqlResult<ExprKind> {
         let name = self.identifier_after_point()?.to_ascii_lowercase();
         if matches!(name.as_str(), "date_add" | "adddate" | "date_sub" | "subdate") {
-            let kind = self.enclosed(|p| p.date_add(name.contains("sub")))?;
-            return Ok(self.make(kind, start));
+            return self.enclosed(|p| p.date_add(name.contains("sub")));
         }
-        let mut function = call(&name, Vec::new());
-        self.enclosed(|p| p.arguments(&mut function))?;
+        let mut function = Box::new(call(&name, Vec::new()));
         let grouping = Grouping::of(&name).filter(|_| name != "any_value");
+        self.enclosed(|p| match grouping {
+            Some(Grouping::Aggregate) => p.arguments_of_aggregate(&mut function),
+            Some(Grouping::Window) => p.arguments_of_window(&mut function),
+            None if p.own_arguments(&mut function)? || p.is_op(")") => Ok(()),
+            None => p.named_arguments(&mut function),
+        })?;
         if grouping == Some(Grouping::Window) {
             self.null_treatment(&name)?;
-        }
-        if grouping.is_some() {
+            function.over = Some(self.following("OVER", Self::over)?);
+        } else if grouping.is_some() {
             function.over = self.after("OVER", Self::over)?;
         }
-        if grouping == Some(Grouping::Window) && function.over.is_none() {
-            return Err(self.unexpected());
-        }
-        Ok(self.make_call(function, start))
+        Ok(ExprKind::Function(function))
     }
 
     /// `[FROM FIRST] [RESPECT NULLS]` of a window function.
@@ -51,12 +52,9 @@ impl Parser<'_> {
 
     /// A literal or the name of what has a value: nothing that is computed.
     pub(super) fn plain_value(&mut self) -> SqlResult<Expr> {
-        if matches!(self.peek(), Tok::Op(_) | Tok::End) {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(matches!(self.peek(), Tok::Op(_) | Tok::End))?;
         if self.is_op_at(1, "(") || self.is_op_at(1, ":=") {
-            self.advance();
-            return Err(self.unexpected());
+            return Err(self.behind().unexpected());
         }
         self.primary()
     }
@@ -64,35 +62,20 @@ impl Parser<'_> {
     fn date_add(&mut self, minus: bool) -> SqlResult<ExprKind> {
         let base = Box::new(self.expr()?);
         self.expect_op(",")?;
-        let interval = if self.at_interval() {
-            self.interval()?
-        } else {
-            Interval { amount: self.expr()?, unit: "DAY".to_owned() }
+        let interval = match self.at_interval() {
+            true => self.interval()?,
+            false => Interval { amount: self.expr()?, unit: "DAY".to_owned() },
         };
         Ok(ExprKind::DateAdd(base, Box::new(interval), minus))
     }
 
-    fn arguments(&mut self, function: &mut Call) -> SqlResult<()> {
-        if self.own_arguments(function)? {
-            return Ok(());
-        }
-        let grouping = Grouping::of(&function.name).filter(|_| function.name != "any_value");
-        match grouping {
-            Some(Grouping::Aggregate) => self.arguments_of_aggregate(function),
-            Some(Grouping::Window) => self.arguments_of_window(function),
-            None if self.is_op(")") => Ok(()),
-            None => self.named_arguments(function),
-        }
-    }
-
-    /// Arguments with words between them; false if the function has others. Apart for the same reason.
+    /// Arguments with words between them; false if the function has others. Apart, as it takes much of the stack.
     #[inline(never)]
     fn own_arguments(&mut self, function: &mut Call) -> SqlResult<bool> {
         match function.name.as_str() {
             "extract" => {
                 function.keyword = Some(self.unit()?);
-                self.expect_word("FROM")?;
-                function.args.push(self.expr()?);
+                function.args.push(self.following("FROM", Self::expr)?);
             }
             "timestampdiff" | "timestampadd" => {
                 function.keyword = Some(self.unit()?);
@@ -120,16 +103,13 @@ impl Parser<'_> {
                 }
             }
             "position" => {
-                function.args.push(self.side()?);
-                self.expect_word("IN")?;
-                function.args.push(self.expr()?);
+                function.args = vec![self.side()?, self.following("IN", Self::expr)?];
                 function.name = "locate".to_owned();
             }
             "json_value" => {
                 function.args.push(self.expr()?);
                 self.expect_op(",")?;
-                let path = self.expr()?;
-                function.args.push(path);
+                function.args.push(self.expr()?);
                 if self.skip_word("RETURNING") {
                     let value = self.make_call(function.clone(), self.start());
                     let ty = self.cast_type()?;
@@ -137,10 +117,8 @@ impl Parser<'_> {
                     function.args = vec![self.make(ExprKind::Cast(Box::new(value), ty), 0)];
                 }
                 for _ in 0..2 {
-                    if self.skip_word("NULL ON EMPTY") || self.skip_word("NULL ON ERROR") {
-                        continue;
-                    }
-                    if self.is_any(&["DEFAULT", "ERROR"]) {
+                    let plain = self.skip_any(&["NULL ON EMPTY", "NULL ON ERROR"]).is_some();
+                    if !plain && self.is_any(&["DEFAULT", "ERROR"]) {
                         return Err(SqlError::unsupported("JSON_VALUE with DEFAULT or ERROR"));
                     }
                 }
@@ -188,32 +166,25 @@ impl Parser<'_> {
 
     /// How many rows it is about is a number, or the name of one.
     fn arguments_of_window(&mut self, function: &mut Call) -> SqlResult<()> {
-        let counted = match function.name.as_str() {
-            "ntile" => 0,
-            "lag" | "lead" | "nth_value" => 1,
-            _ => usize::MAX,
-        };
-        let most = match function.name.as_str() {
-            "row_number" | "rank" | "dense_rank" | "percent_rank" | "cume_dist" => 0,
-            "lag" | "lead" => 3,
-            "nth_value" => 2,
-            _ => 1,
+        let (most, counted) = match function.name.as_str() {
+            "row_number" | "rank" | "dense_rank" | "percent_rank" | "cume_dist" => (0, None),
+            "ntile" => (1, Some(0)),
+            "lag" | "lead" => (3, Some(1)),
+            "nth_value" => (2, Some(1)),
+            _ => (1, None),
         };
         for at in 0..most {
             if at > 0 && !self.skip_op(",") {
                 break;
             }
-            let value = if at != counted {
+            function.args.push(if Some(at) != counted {
                 self.expr()?
-            } else if self.is_word("NULL") && function.name != "nth_value" {
-                return Err(self.unexpected());
+            } else if function.name == "nth_value" {
+                self.unary()?
             } else {
-                match function.name.as_str() {
-                    "nth_value" => self.unary()?,
-                    _ => self.plain_value()?,
-                }
-            };
-            function.args.push(value);
+                self.refuse_if(self.is_word("NULL"))?;
+                self.plain_value()?
+            });
         }
         Ok(())
     }
@@ -224,13 +195,7 @@ impl Parser<'_> {
         let mut named = false;
         function.args = self.list(|p| {
             let value = p.expr()?;
-            named |= !grammar
-                && match p.skip_word("AS") {
-                    true => p.identifier_or_string().map(|_| true)?,
-                    false => {
-                        matches!(p.peek(), Tok::Str(_)) && p.string().is_ok() || p.try_identifier().is_some()
-                    }
-                };
+            named |= !grammar && p.item_alias()?.is_some();
             Ok(value)
         })?;
         if named {

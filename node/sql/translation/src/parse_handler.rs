@@ -16,8 +16,7 @@ impl Parser<'_> {
         } else if self.skip_word("CLOSE") {
             Handler::Close(name.name)
         } else {
-            self.expect_word("READ")?;
-            Handler::Read(self.handler_read(name.name)?)
+            Handler::Read(self.following("READ", |p| p.handler_read(name.name))?)
         };
         Ok(plan::Statement::Handler(handler).into())
     }
@@ -38,15 +37,8 @@ impl Parser<'_> {
                 HandlerFrom::Key(sign, width, self.text[start..self.end()].to_owned())
             }
         };
-        let filter = self.after("WHERE", |p| p.written(Self::expr))?;
+        let filter = self.after("WHERE", |p| p.written(Self::expr))?.map(str::to_owned);
         let limit = self.after("LIMIT", |p| p.written(|p| p.list(Self::unsigned)))?;
-        Ok(HandlerRead { alias, index, from, filter, limit: limit.unwrap_or_else(|| "1".to_owned()) })
-    }
-
-    /// What is read, as it is written.
-    fn written<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<String> {
-        let start = self.start();
-        read(self)?;
-        Ok(self.text[start..self.end()].to_owned())
+        Ok(HandlerRead { alias, index, from, filter, limit: limit.unwrap_or("1").to_owned() })
     }
 }

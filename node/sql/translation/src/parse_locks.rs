@@ -5,7 +5,6 @@ use node_sql_definitions::plan::{self, Lock, LockedTable, TableName};
 use node_sql_values::error::{SqlError, SqlResult};
 
 use super::ast::Statement;
-use super::lexer::Tok;
 use super::parser::Parser;
 
 impl Parser<'_> {
@@ -43,23 +42,15 @@ impl Parser<'_> {
         }
         let (mut needs, mut logins) = (Privileges::NONE, false);
         self.list(|p| {
-            if p.skip_any(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some() {
-                p.expect_word("LOGS")?;
-                needs = needs.and(RELOAD);
-                return Ok(());
-            }
-            let what = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
-            needs = needs.and(match p.expect_any(&what)? {
+            let of_log = p.skip_any(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
+            let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
+            let what = p.expect_any(if of_log { &["LOGS"] } else { &all })?;
+            logins |= matches!(what, "PRIVILEGES" | "USER_RESOURCES");
+            needs = needs.and(match what {
                 // Only what is counted for a session would begin anew, and nothing is.
                 "STATUS" => RELOAD.and(Privileges::FLUSH_STATUS),
-                "USER_RESOURCES" => {
-                    logins = true;
-                    RELOAD.and(Privileges::FLUSH_USER_RESOURCES)
-                }
-                what => {
-                    logins |= what == "PRIVILEGES";
-                    RELOAD
-                }
+                "USER_RESOURCES" => RELOAD.and(Privileges::FLUSH_USER_RESOURCES),
+                _ => RELOAD,
             });
             Ok(())
         })?;
@@ -68,7 +59,7 @@ impl Parser<'_> {
 
     fn flush_tables(&mut self) -> SqlResult<Statement> {
         let needs = Privileges::RELOAD.and(Privileges::FLUSH_TABLES);
-        let all = *self.peek() == Tok::End || self.is_op(";") || self.is_word("WITH");
+        let all = self.at_end() || self.is_word("WITH");
         let tables = if all { Vec::new() } else { self.list(Self::table_name)? };
         if self.skip_word("FOR EXPORT") {
             return Err(SqlError::unsupported("FLUSH TABLES … FOR EXPORT"));
@@ -86,28 +77,23 @@ impl Parser<'_> {
 
     /// What follows RESET and PURGE: there is no binary log, nor anything that is persisted or replicated.
     pub(super) fn reset(&mut self, word: &str) -> SqlResult<Statement> {
-        let needs = Privileges::RELOAD;
-        if word == "PURGE" {
+        let needs = if word == "PURGE" {
             self.expect_any(&["BINARY", "MASTER"])?;
-            self.expect_word("LOGS")?;
-            match self.expect_any(&["TO", "BEFORE"])? {
+            match self.following("LOGS", |p| p.expect_any(&["TO", "BEFORE"]))? {
                 "TO" => _ = self.string()?,
                 _ => _ = self.expr()?,
             }
-            let needs = Privileges::SUPER.and(Privileges::BINLOG_ADMIN);
-            return Ok(plan::Statement::Flush { needs, logins: false }.into());
-        }
-        if self.skip_word("PERSIST") {
+            Privileges::SUPER.and(Privileges::BINLOG_ADMIN)
+        } else if self.skip_word("PERSIST") {
             let if_exists = self.skip_word("IF EXISTS");
             if let Some(name) = self.try_identifier().filter(|_| !if_exists) {
                 return Err(SqlError::var_does_not_exist(&name));
             }
-            return Ok(plan::Statement::Flush { needs: Privileges::NONE, logins: false }.into());
-        }
-        let what = self.expect_any(&["MASTER", "REPLICA", "SLAVE"])?;
-        if what != "MASTER" {
-            self.skip_word("ALL");
-        }
+            Privileges::NONE
+        } else {
+            self.expect_any(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
+            Privileges::RELOAD
+        };
         Ok(plan::Statement::Flush { needs, logins: false }.into())
     }
 }

@@ -1,6 +1,6 @@
 //! PARTITION BY, and the parts of ALTER TABLE that change it.
 
-use node_sql_definitions::partitions::{By, MAXVALUE, Partition, Partitioning, Rule, Values};
+use node_sql_definitions::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, Partitioning, Rule, Values};
 use node_sql_definitions::plan::PartitionChange;
 use node_sql_values::error::{SqlError, SqlResult};
 
@@ -14,18 +14,13 @@ const FUNCTIONS: &str = "abs ceil ceiling datediff day dayofmonth dayofweek dayo
 
 /// Whether an expression may tell rows apart.
 fn is_rule(expr: &Expr) -> bool {
+    use BinaryOp::{Add, IntegerDivide, Modulo, Multiply, Subtract};
     match &expr.kind {
         ExprKind::Column { .. } | ExprKind::Int(_) | ExprKind::Bytes(_) => true,
         ExprKind::Negate(inner) => is_rule(inner),
-        ExprKind::Binary(
-            BinaryOp::Add
-            | BinaryOp::Subtract
-            | BinaryOp::Multiply
-            | BinaryOp::IntegerDivide
-            | BinaryOp::Modulo,
-            left,
-            right,
-        ) => is_rule(left) && is_rule(right),
+        ExprKind::Binary(Add | Subtract | Multiply | IntegerDivide | Modulo, left, right) => {
+            is_rule(left) && is_rule(right)
+        }
         ExprKind::Function(call) => {
             FUNCTIONS.split(' ').any(|name| name == call.name) && call.args.iter().all(is_rule)
         }
@@ -46,13 +41,11 @@ impl Parser<'_> {
             within = Some(self.partition_rule()?);
             count_within = self.after("SUBPARTITIONS", Self::partition_count)?;
         }
-        if within.as_ref().is_some_and(|within| matches!(within.by, By::Range | By::List)) {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(within.as_ref().is_some_and(|within| matches!(within.by, By::Range | By::List)))?;
         if within.is_some() && matches!(rule.by, By::Hash | By::Key) {
             return Err(SqlError::subpartition_error());
         }
-        let defined = if self.is_op("(") { self.parenthesized(Self::partition)? } else { Vec::new() };
+        let defined = self.optional_list(Self::partition)?;
         let named = !defined.is_empty();
         if named && count.is_some_and(|count| count != defined.len()) {
             return Err(SqlError::partition_wrong_no_part_error());
@@ -66,9 +59,8 @@ impl Parser<'_> {
             let count =
                 count_within.or(partitions.first().map(|first| first.within.len()).filter(|n| *n > 0));
             subpartition(&mut partitions, count.unwrap_or(1))?;
-        } else if named_within {
-            return Err(self.unexpected());
         }
+        self.refuse_if(within.is_none() && named_within)?;
         Ok(Some(Box::new(Partitioning { rule, partitions, within, named, named_within })))
     }
 
@@ -98,43 +90,26 @@ impl Parser<'_> {
         }
         let expression = self.enclosed(Self::expr)?;
         let shown = if is_rule(&expression) { print(&expression) } else { None };
-        let refused = || SqlError::partition_function_is_not_allowed();
-        let expression = Some(shown.ok_or_else(refused)?);
+        let expression = Some(shown.ok_or_else(SqlError::partition_function_is_not_allowed)?);
         Ok(Rule { by, linear, expression, columns: Vec::new() })
     }
 
     /// `PARTITION name VALUES …`.
     fn partition(&mut self) -> SqlResult<Partition> {
-        self.expect_word("PARTITION")?;
-        let name = self.identifier()?;
+        let name = self.following("PARTITION", Self::identifier)?;
         let values = if self.skip_word("VALUES LESS THAN") {
-            let whole = self.is_word("MAXVALUE");
-            Values::Below(if whole {
-                vec![self.partition_value()?]
-            } else {
-                self.parenthesized(Self::partition_value)?
-            })
+            Values::Below(self.partition_values(self.is_word("MAXVALUE"))?)
         } else if self.skip_word("VALUES IN") {
-            Values::In(self.parenthesized(|p| {
-                if p.is_op("(") {
-                    p.parenthesized(Self::partition_value)
-                } else {
-                    Ok(vec![p.partition_value()?])
-                }
-            })?)
+            Values::In(self.parenthesized(|p| p.partition_values(!p.is_op("(")))?)
         } else {
             Values::Any
         };
         let comment = self.partition_options()?;
-        let mut within = Vec::new();
-        if self.is_op("(") {
-            within = self.parenthesized(|p| {
-                p.expect_word("SUBPARTITION")?;
-                let name = p.identifier_or_string()?;
-                p.partition_options()?;
-                Ok(name)
-            })?;
-        }
+        let within = self.optional_list(|p| {
+            let name = p.following("SUBPARTITION", Self::identifier_or_string)?;
+            p.partition_options()?;
+            Ok(name)
+        })?;
         Ok(Partition { name, values, comment, within })
     }
 
@@ -155,12 +130,12 @@ impl Parser<'_> {
         }
     }
 
-    /// A value as it is written: it is evaluated when the table is made.
-    fn partition_value(&mut self) -> SqlResult<String> {
-        if self.skip_word("MAXVALUE") {
-            return Ok(MAXVALUE.to_owned());
-        }
-        self.expr_text().map(str::to_owned)
+    /// Values in parentheses, or a `single` one without, as they are written: they are evaluated when the table is made.
+    fn partition_values(&mut self, single: bool) -> SqlResult<Vec<String>> {
+        let value = |p: &mut Self| {
+            Ok(if p.skip_word("MAXVALUE") { MAXVALUE } else { p.written(Self::expr)? }.to_owned())
+        };
+        if single { Ok(vec![value(self)?]) } else { self.parenthesized(value) }
     }
 
     /// A part of ALTER TABLE that is about partitions, if it is here.
@@ -171,27 +146,13 @@ impl Parser<'_> {
         if self.skip_word("REMOVE PARTITIONING") {
             return Ok(Some(PartitionChange::Remove));
         }
-        let words = [
-            "ADD",
-            "DROP",
-            "TRUNCATE",
-            "REORGANIZE",
-            "COALESCE",
-            "REBUILD",
-            "ANALYZE",
-            "CHECK",
-            "OPTIMIZE",
-            "REPAIR",
-            "EXCHANGE",
-            "DISCARD",
-            "IMPORT",
-        ];
         if !self.is_word_at(1, "PARTITION") {
             return Ok(None);
         }
-        let Some(word) = self.skip_any(&words) else { return Ok(None) };
-        self.advance();
-        self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+        let refused = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR", "EXCHANGE", "DISCARD", "IMPORT"];
+        let known = ["ADD", "DROP", "TRUNCATE", "REORGANIZE", "COALESCE", "REBUILD"];
+        let Some(word) = self.skip_any(&known).or_else(|| self.skip_any(&refused)) else { return Ok(None) };
+        self.behind().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
         Ok(Some(match word {
             "ADD" => match self.after("PARTITIONS", Self::partition_count)? {
                 Some(count) => PartitionChange::AddSome(count),
@@ -205,10 +166,7 @@ impl Parser<'_> {
                 self.expect_word("INTO")?;
                 PartitionChange::Reorganize(names, self.parenthesized(Self::partition)?)
             }
-            "REBUILD" => {
-                self.some_partitions()?;
-                PartitionChange::Rebuild
-            }
+            "REBUILD" => self.some_partitions().map(|_| PartitionChange::Rebuild)?,
             other => return Err(SqlError::unsupported(format!("{other} PARTITION"))),
         }))
     }
@@ -227,14 +185,14 @@ pub fn numbered(first: usize, count: usize) -> Vec<Partition> {
         comment: String::new(),
         within: Vec::new(),
     };
-    (first..first + count.min(node_sql_definitions::partitions::PARTITIONS_MAX + 1)).map(one).collect()
+    (first..first + count.min(PARTITIONS_MAX + 1)).map(one).collect()
 }
 
 /// Gives partitions their subpartitions, so many each.
 pub fn subpartition(partitions: &mut [Partition], count: usize) -> SqlResult<()> {
     for partition in partitions {
         if partition.within.is_empty() {
-            let count = count.min(node_sql_definitions::partitions::PARTITIONS_MAX + 1);
+            let count = count.min(PARTITIONS_MAX + 1);
             partition.within = (0..count).map(|number| format!("{}sp{number}", partition.name)).collect();
         }
         if partition.within.len() != count {

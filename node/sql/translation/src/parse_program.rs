@@ -9,7 +9,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 use super::lexer::{LexMode, Tok, tokens};
 use super::parse_statement::CONDITION_ITEMS;
 use super::parser::Parser;
-use super::program_rules::{Labels, ProgramKind, check_statement, declared_once, handled_once};
+use super::program_rules::{Labels, ProgramKind, check_statement, declared_once};
 
 /// What is known while a program is parsed.
 #[derive(Default)]
@@ -60,9 +60,7 @@ pub fn parse_program(
     }
     let body = parser.program_step(&mut names)?;
     parser.skip_op(";");
-    if *parser.peek() != Tok::End {
-        return Err(parser.unexpected());
-    }
+    parser.refuse_if(*parser.peek() != Tok::End)?;
     Ok(Program {
         body,
         variables: names.variables,
@@ -121,9 +119,7 @@ impl Parser<'_> {
             names.labels.leave(label.as_ref());
             return step;
         }
-        if label.is_some() {
-            return Err(self.unexpected());
-        }
+        self.refuse_if(label.is_some())?;
         if self.skip_word("IF") {
             return self.program_if(names);
         }
@@ -159,11 +155,7 @@ impl Parser<'_> {
             return Ok(Step::Signal(self.signal(names)?));
         }
         if self.skip_word("RESIGNAL") {
-            return Ok(Step::Resignal(if self.is_op(";") || *self.peek() == Tok::End {
-                None
-            } else {
-                Some(self.signal(names)?)
-            }));
+            return Ok(Step::Resignal(if self.at_end() { None } else { Some(self.signal(names)?) }));
         }
         let start = self.start();
         let word = if let Tok::Word(word) = self.peek() { word.to_ascii_uppercase() } else { String::new() };
@@ -181,7 +173,7 @@ impl Parser<'_> {
         let is_local = |at: &usize| {
             matches!(self.peek_ahead(*at), Tok::Word(name) | Tok::Quoted(name) if names.local(name).is_ok())
                 && self.is_op_at(at + 1, "=")
-                && matches!(self.peek_ahead(at + 2), Tok::Word(word) if word.eq_ignore_ascii_case("DEFAULT"))
+                && self.is_word_at(at + 2, "DEFAULT")
                 && !self.is_op_at(at + 3, "(")
         };
         let Some(at) = rest.into_iter().find(is_local) else { return Ok(()) };
@@ -190,16 +182,13 @@ impl Parser<'_> {
     }
 
     fn program_loop(&mut self, label: Option<String>, names: &mut Names) -> SqlResult<Step> {
-        let (mut condition, mut until) = (None, None);
         let word = self.skip_any(&["LOOP", "WHILE", "REPEAT"]).unwrap_or_default();
-        if word == "WHILE" {
-            condition = Some(self.expression_piece(names)?);
+        let condition = if word == "WHILE" { Some(self.expression_piece(names)?) } else { None };
+        if condition.is_some() {
             self.expect_word("DO")?;
         }
         let body = self.program_steps(&[if word == "REPEAT" { "UNTIL" } else { "END" }], names)?;
-        if self.skip_word("UNTIL") {
-            until = Some(self.expression_piece(names)?);
-        }
+        let until = self.after("UNTIL", |p| p.expression_piece(names))?;
         self.expect_word("END")?;
         self.expect_word(word)?;
         self.end_label(label.as_ref())?;
@@ -208,7 +197,7 @@ impl Parser<'_> {
 
     /// An expression as a query of its own.
     fn expression_piece(&mut self, names: &Names) -> SqlResult<Piece> {
-        Ok(names.piece(format!("SELECT {}", self.expr_text()?)))
+        Ok(names.piece(format!("SELECT {}", self.written(Self::expr)?)))
     }
 
     fn cursor(&mut self, names: &Names) -> SqlResult<usize> {
@@ -223,11 +212,13 @@ impl Parser<'_> {
         let (mut variables, mut cursors, mut handlers) = (Vec::new(), Vec::new(), Vec::<Handler>::new());
         while self.skip_word("DECLARE") {
             if let Some(word) = self.skip_any(&["CONTINUE", "EXIT"]) {
-                self.expect_word("HANDLER FOR")?;
-                let conditions = self.list(|p| p.condition(names))?;
-                (1..conditions.len())
-                    .try_for_each(|at| handled_once(&conditions[at..=at], &conditions[..at]))?;
-                handlers.iter().try_for_each(|other| handled_once(&conditions, &other.conditions))?;
+                let conditions = self.following("HANDLER FOR", |p| p.list(|p| p.condition(names)))?;
+                let twice = (1..conditions.len()).any(|at| conditions[..at].contains(&conditions[at]));
+                if twice
+                    || handlers.iter().flat_map(|other| &other.conditions).any(|it| conditions.contains(it))
+                {
+                    return Err(SqlError::sp_dup_handler());
+                }
                 // It may leave no loop around the block.
                 let labels = std::mem::take(&mut names.labels);
                 let step = self.program_step(names)?;
@@ -240,8 +231,7 @@ impl Parser<'_> {
                 let name = self.identifier()?;
                 let others = names.cursor_names[reach.1..].iter().map(|(other, _)| other.as_str());
                 declared_once(1333, "cursor", &name, others)?;
-                self.advance();
-                self.expect_word("FOR")?;
+                self.behind().expect_word("FOR")?;
                 let start = self.start();
                 if !self.query()?.into.is_empty() {
                     return Err(SqlError::sp_bad_cursor_select());
@@ -256,9 +246,7 @@ impl Parser<'_> {
                 let name = self.identifier()?;
                 let others = names.conditions[reach.2..].iter().map(|(other, _)| other.as_str());
                 declared_once(1332, "condition", &name, others)?;
-                self.advance();
-                self.expect_word("FOR")?;
-                let condition = self.condition(names)?;
+                let condition = self.behind().following("FOR", |p| p.condition(names))?;
                 names.conditions.push((name, condition));
             } else {
                 let all = self.list(Self::identifier)?;
@@ -275,8 +263,7 @@ impl Parser<'_> {
             self.expect_op(";")?;
         }
         let body = self.program_steps(&["END"], names)?;
-        self.advance();
-        self.end_label(label.as_ref())?;
+        self.behind().end_label(label.as_ref())?;
         names.labels.leave(label.as_ref());
         names.locals.truncate(reach.0);
         names.cursor_names.truncate(reach.1);
@@ -288,10 +275,8 @@ impl Parser<'_> {
         if self.skip_word("SQLSTATE") {
             self.skip_word("VALUE");
             let state = self.string()?;
-            if state.len() != 5
-                || !state.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit())
-                || state.starts_with("00")
-            {
+            let well_formed = state.bytes().all(|b| b.is_ascii_uppercase() || b.is_ascii_digit());
+            if state.len() != 5 || !well_formed || state.starts_with("00") {
                 return Err(SqlError::sp_bad_sqlstate(&state));
             }
             return Ok(Condition::State(state));
@@ -314,66 +299,49 @@ impl Parser<'_> {
     }
 
     fn signal(&mut self, names: &Names) -> SqlResult<Signal> {
-        let state = if self.is_word("SET") {
-            None
-        } else {
-            match self.condition(names)? {
-                Condition::State(state) => Some(state),
-                _ => {
-                    return Err(SqlError::signal_bad_condition_type());
-                }
-            }
+        let state = match (!self.is_word("SET")).then(|| self.condition(names)).transpose()? {
+            None => None,
+            Some(Condition::State(state)) => Some(state),
+            Some(_) => return Err(SqlError::signal_bad_condition_type()),
         };
         let mut items: Vec<(&str, Piece)> = Vec::new();
-        if self.skip_word("SET") {
-            self.list(|p| {
-                let item = p.expect_any(&CONDITION_ITEMS[..12])?;
-                if items.iter().any(|(other, _)| *other == item) {
-                    return Err(SqlError::dup_signal_set(item));
-                }
-                p.expect_op("=")?;
-                let start = p.start();
-                p.plain_value()?;
-                items.push((item, names.piece(format!("SELECT {}", &p.text[start..p.end()]))));
-                Ok(())
-            })?;
-        }
+        self.list_after("SET", |p| {
+            let item = p.expect_any(&CONDITION_ITEMS[..12])?;
+            if items.iter().any(|(other, _)| *other == item) {
+                return Err(SqlError::dup_signal_set(item));
+            }
+            p.expect_op("=")?;
+            items.push((item, names.piece(format!("SELECT {}", p.written(Self::plain_value)?))));
+            Ok(())
+        })?;
         Ok(Signal { state, items })
     }
 
     fn program_if(&mut self, names: &mut Names) -> SqlResult<Step> {
-        let (mut arms, mut otherwise) = (Vec::new(), None);
-        loop {
+        let mut arms = Vec::new();
+        while arms.is_empty() || self.skip_word("ELSEIF") {
             let condition = self.expression_piece(names)?;
             self.expect_word("THEN")?;
             arms.push((condition, self.program_steps(&["ELSEIF", "ELSE", "END"], names)?));
-            if self.skip_word("ELSEIF") {
-                continue;
-            }
-            if self.skip_word("ELSE") {
-                otherwise = Some(self.program_steps(&["END"], names)?);
-            }
-            self.expect_word("END IF")?;
-            return Ok(Step::If(arms, otherwise));
         }
+        let otherwise = self.after("ELSE", |p| p.program_steps(&["END"], names))?;
+        self.expect_word("END IF")?;
+        Ok(Step::If(arms, otherwise))
     }
 
     fn program_case(&mut self, names: &mut Names) -> SqlResult<Step> {
-        let operand = if self.is_word("WHEN") { None } else { Some(self.expr_text()?) };
-        let (mut arms, mut otherwise) = (Vec::new(), None);
+        let operand = if self.is_word("WHEN") { None } else { Some(self.written(Self::expr)?) };
+        let mut arms = Vec::new();
         while self.skip_word("WHEN") {
-            let when = self.expr_text()?;
-            let test = match &operand {
+            let when = self.written(Self::expr)?;
+            let condition = names.piece(match &operand {
                 Some(operand) => format!("SELECT ({operand}) = ({when})"),
                 None => format!("SELECT {when}"),
-            };
-            let condition = names.piece(test);
+            });
             self.expect_word("THEN")?;
             arms.push((condition, self.program_steps(&["WHEN", "ELSE", "END"], names)?));
         }
-        if self.skip_word("ELSE") {
-            otherwise = Some(self.program_steps(&["END"], names)?);
-        }
+        let otherwise = self.after("ELSE", |p| p.program_steps(&["END"], names))?;
         self.expect_word("END CASE")?;
         Ok(Step::Case(arms, otherwise))
     }

@@ -5,8 +5,8 @@ use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::keywords::is_reserved;
 
 use super::ast::{
-    Body, CollationSpec, Cte, Expr, IndexHint, Into, Item, JoinCondition, JoinKind, Limit, Locking,
-    OrderItem, Query, Select, SetOp, TableRef, Taken, With,
+    Body, CollationSpec, Cte, Expr, IndexHint, Into, Item, JoinCondition, JoinKind, Limit, Locking, Query,
+    Select, SetOp, TableRef, Taken, With,
 };
 use super::lexer::Tok;
 use super::parser::{MAX_QUERIES, MAX_TABLES, Parser};
@@ -21,11 +21,6 @@ pub(super) fn is_inner(body: &Body) -> SqlResult<()> {
         Body::Nested(query) => is_inner(&query.body),
         Body::Values(_) => Ok(()),
     }
-}
-
-/// What stands before a UNION has no INTO.
-fn into_comes_last(into: &[Into]) -> SqlResult<()> {
-    if into.is_empty() { Ok(()) } else { Err(SqlError::misplaced_into()) }
 }
 
 impl Parser<'_> {
@@ -43,10 +38,8 @@ impl Parser<'_> {
         let (order_by, limit) = (self.order_by()?, self.limit()?);
         let mut query = Query { with, body, order_by, limit, locking: None, into };
         loop {
-            if self.skip_word("FOR UPDATE") {
-                query.locking = Some(self.locking(false)?);
-            } else if self.skip_word("FOR SHARE") {
-                query.locking = Some(self.locking(true)?);
+            if let Some(share) = self.one_of(&[("FOR UPDATE", false), ("FOR SHARE", true)]) {
+                query.locking = Some(self.locking(share)?);
             } else if self.skip_word("LOCK IN SHARE MODE") {
                 query.locking = Some(Locking { share: true, of: Vec::new(), taken: Taken::IsAwaited });
             } else if self.is_word("INTO") {
@@ -63,10 +56,8 @@ impl Parser<'_> {
         }
         let recursive = self.skip_word("RECURSIVE");
         let queries = self.list(|p| {
-            let name = p.identifier()?;
-            let columns = p.optional_names()?;
-            p.expect_word("AS")?;
-            Ok(Cte { name, columns, query: *p.inner_query()? })
+            let (name, columns) = (p.identifier()?, p.optional_list(Self::identifier)?);
+            Ok(Cte { name, columns, query: *p.following("AS", Self::inner_query)? })
         })?;
         Ok(With { recursive, queries })
     }
@@ -102,15 +93,9 @@ impl Parser<'_> {
     }
 
     fn locking(&mut self, share: bool) -> SqlResult<Locking> {
-        let of = self.after("OF", |p| p.list(Self::identifier))?.unwrap_or_default();
-        let taken = if self.skip_word("NOWAIT") {
-            Taken::Fails
-        } else if self.skip_word("SKIP LOCKED") {
-            Taken::IsSkipped
-        } else {
-            Taken::IsAwaited
-        };
-        Ok(Locking { share, of, taken })
+        let of = self.list_after("OF", Self::identifier)?;
+        let taken = self.one_of(&[("NOWAIT", Taken::Fails), ("SKIP LOCKED", Taken::IsSkipped)]);
+        Ok(Locking { share, of, taken: taken.unwrap_or(Taken::IsAwaited) })
     }
 
     /// LIMIT, if there is one.
@@ -142,8 +127,15 @@ impl Parser<'_> {
         };
         let (mut left, mut queries) = (part(self, into)?, 1);
         while let Some(op) = self.one_of(operators) {
-            into_comes_last(into)?;
-            queries = one_more(queries)?;
+            // What stands before a UNION has no INTO.
+            if !into.is_empty() {
+                return Err(SqlError::misplaced_into());
+            }
+            // What is made of the queries is as deep as they are many.
+            queries += 1;
+            if queries > MAX_QUERIES {
+                return Err(SqlError::nested_too_deeply());
+            }
             let all = self.skip_any(&["ALL", "DISTINCT"]) == Some("ALL");
             let right = part(self, into)?;
             is_inner(&right)?;
@@ -167,10 +159,7 @@ impl Parser<'_> {
             return Ok(Body::Select(Box::new(Select { items, from, ..Select::default() })));
         }
         if self.skip_word("VALUES") {
-            return Ok(Body::Values(self.list(|p| {
-                p.expect_word("ROW")?;
-                p.parenthesized(Self::expr)
-            })?));
+            return self.list(|p| p.following("ROW", |p| p.parenthesized(Self::expr))).map(Body::Values);
         }
         Ok(Body::Select(Box::new(self.select(into)?)))
     }
@@ -204,11 +193,8 @@ impl Parser<'_> {
         (select.items, select.assigns) = self.assigning(|p| {
             let mut first = true;
             p.list(|p| {
-                if std::mem::take(&mut first) || !p.is_op("*") {
-                    p.select_item()
-                } else {
-                    Err(p.unexpected())
-                }
+                p.refuse_if(!std::mem::take(&mut first) && p.is_op("*"))?;
+                p.select_item()
             })
         })?;
         self.select_into(into)?;
@@ -216,18 +202,11 @@ impl Parser<'_> {
             select.from = Some(self.table_refs()?);
         }
         select.filter = self.after("WHERE", Self::expr)?;
-        if self.skip_word("GROUP BY") {
-            select.group_by = self.list(|p| Ok(OrderItem { expr: p.expr()?, descending: false }))?;
-            select.rollup = self.skip_word("WITH ROLLUP");
-        }
+        select.group_by = self.groups("GROUP BY")?;
+        select.rollup = !select.group_by.is_empty() && self.skip_word("WITH ROLLUP");
         select.having = self.after("HAVING", Self::expr)?;
-        if self.skip_word("WINDOW") {
-            select.windows = self.list(|p| {
-                let name = p.identifier()?;
-                p.expect_word("AS")?;
-                Ok((name, p.window()?))
-            })?;
-        }
+        select.windows =
+            self.list_after("WINDOW", |p| Ok((p.identifier()?, p.following("AS", Self::window)?)))?;
         Ok(select)
     }
 
@@ -243,31 +222,22 @@ impl Parser<'_> {
             }
             return Ok(Item::Star(qualifier));
         }
-        let expr = self.expr()?;
-        let alias = if self.skip_word("AS") {
-            Some(self.identifier_or_string()?)
-        } else if matches!(self.peek(), Tok::Str(_)) {
-            Some(self.string()?)
-        } else {
-            self.try_identifier()
-        };
-        Ok(Item::Expr(expr, alias))
+        Ok(Item::Expr(self.expr()?, self.item_alias()?))
+    }
+
+    /// Unlike that of a table it may be a string without AS.
+    pub(super) fn item_alias(&mut self) -> SqlResult<Option<String>> {
+        if let Tok::Str(_) = self.peek() { self.string().map(Some) } else { self.table_alias() }
     }
 
     /// `table, table JOIN table …`
     pub(crate) fn table_refs(&mut self) -> SqlResult<TableRef> {
-        let mut left = self.joined_table()?;
-        let mut tables = 1;
+        let (mut left, mut tables) = (self.joined()?.0, 1);
         while self.skip_op(",") {
             tables = another_table(tables)?;
-            let right = self.joined_table()?;
-            left = join(left, right, JoinKind::Inner, JoinCondition::None);
+            left = join(left, self.joined()?.0, JoinKind::Inner, JoinCondition::None);
         }
         Ok(left)
-    }
-
-    fn joined_table(&mut self) -> SqlResult<TableRef> {
-        Ok(self.joined()?.0)
     }
 
     /// Joined tables, how deep the first of them is on the left, and how many there are. In `a JOIN b JOIN c ON … ON …` the
@@ -298,18 +268,14 @@ impl Parser<'_> {
 
     fn join_operator(&mut self) -> SqlResult<Option<(JoinKind, bool)>> {
         let natural = self.skip_word("NATURAL");
-        let kind = if self.skip_any(&["JOIN", "STRAIGHT_JOIN"]).is_some()
-            || self.skip_word("INNER JOIN")
-            || self.skip_word("CROSS JOIN")
-        {
+        let kind = if self.skip_any(&["JOIN", "STRAIGHT_JOIN", "INNER JOIN", "CROSS JOIN"]).is_some() {
             JoinKind::Inner
-        } else if let Some(side) = self.skip_any(&["LEFT", "RIGHT"]) {
+        } else if let Some(kind) = self.one_of(&[("LEFT", JoinKind::Left), ("RIGHT", JoinKind::Right)]) {
             self.skip_word("OUTER");
             self.expect_word("JOIN")?;
-            if side == "LEFT" { JoinKind::Left } else { JoinKind::Right }
-        } else if natural {
-            return Err(self.unexpected());
+            kind
         } else {
+            self.refuse_if(natural)?;
             return Ok(None);
         };
         Ok(Some((kind, natural)))
@@ -338,16 +304,14 @@ impl Parser<'_> {
         let (document, rows) = self.enclosed(|p| {
             let document = Box::new(p.expr()?);
             p.expect_op(",")?;
-            let path = p.literal()?;
-            Ok((document, p.json_rows(path)?))
+            Ok((document, p.json_rows()?))
         })?;
-        let Some(alias) = self.table_alias()? else {
-            return Err(SqlError::tf_must_have_alias());
-        };
+        let alias = self.table_alias()?.ok_or_else(SqlError::tf_must_have_alias)?;
         Ok(TableRef::JsonTable { document, rows, alias })
     }
 
-    fn json_rows(&mut self, path: String) -> SqlResult<JsonRows> {
+    fn json_rows(&mut self) -> SqlResult<JsonRows> {
+        let path = self.literal()?;
         self.expect_word("COLUMNS")?;
         Ok(JsonRows { path, columns: self.parenthesized(|p| p.nested(Self::json_column))? })
     }
@@ -355,27 +319,23 @@ impl Parser<'_> {
     fn json_column(&mut self) -> SqlResult<JsonColumn> {
         if self.is_word("NESTED") && (self.is_word_at(1, "PATH") || matches!(self.peek_ahead(1), Tok::Str(_)))
         {
-            self.advance();
-            self.skip_word("PATH");
-            let path = self.literal()?;
-            return Ok(JsonColumn::Nested(self.json_rows(path)?));
+            self.behind().skip_word("PATH");
+            return self.json_rows().map(JsonColumn::Nested);
         }
         let name = self.identifier()?;
         if self.skip_word("FOR ORDINALITY") {
             return Ok(JsonColumn::Number(name));
         }
         let ty = self.whole_type()?;
-        if self.skip_word("EXISTS") {
-            self.expect_word("PATH")?;
-            return Ok(JsonColumn::Exists { name, ty, path: self.literal()? });
+        let (exists, path) = (self.skip_word("EXISTS"), self.following("PATH", Self::literal)?);
+        if exists {
+            return Ok(JsonColumn::Exists { name, ty, path });
         }
-        self.expect_word("PATH")?;
-        let path = self.literal()?;
         let (mut on_empty, mut on_error) = (Instead::Null, Instead::Null);
-        while self.is_any(&["NULL", "DEFAULT", "ERROR"]) {
-            let instead = match self.skip_any(&["NULL", "DEFAULT", "ERROR"]) {
-                Some("NULL") => Instead::Null,
-                Some("ERROR") => Instead::Error,
+        while let Some(word) = self.skip_any(&["NULL", "DEFAULT", "ERROR"]) {
+            let instead = match word {
+                "NULL" => Instead::Null,
+                "ERROR" => Instead::Error,
                 _ if matches!(self.peek(), Tok::Str(_) | Tok::Introducer(_)) => {
                     Instead::Default(self.literal()?)
                 }
@@ -384,11 +344,9 @@ impl Parser<'_> {
                     return Err(SqlError::unsupported(what));
                 }
             };
-            self.expect_word("ON")?;
-            match self.skip_any(&["EMPTY", "ERROR"]) {
-                Some("EMPTY") => on_empty = instead,
-                Some(_) => on_error = instead,
-                None => return Err(self.unexpected()),
+            match self.following("ON", |p| p.expect_any(&["EMPTY", "ERROR"]))? {
+                "EMPTY" => on_empty = instead,
+                _ => on_error = instead,
             }
         }
         Ok(JsonColumn::Value { name, ty, path, on_empty, on_error })
@@ -396,24 +354,20 @@ impl Parser<'_> {
 
     fn table_factor(&mut self) -> SqlResult<TableRef> {
         if self.is_word("JSON_TABLE") && self.is_op_at(1, "(") {
-            self.advance();
-            return self.json_table();
+            return self.behind().json_table();
         }
         // `{ OJ a LEFT JOIN b ON … }` of ODBC.
         if self.is_op("{") && self.is_word_at(1, "OJ") {
-            self.advance();
-            self.advance();
-            let inner = self.nested(Self::table_refs)?;
+            let inner = self.behind().behind().nested(Self::table_refs)?;
             self.expect_op("}")?;
             return Ok(inner);
         }
         let lateral = self.skip_word("LATERAL");
         if self.at_query() {
             let query = self.inner_query()?;
-            let Some(alias) = self.table_alias()? else {
-                return Err(SqlError::derived_must_have_alias());
-            };
-            return Ok(TableRef::Derived { query, alias, columns: self.optional_names()?, lateral });
+            let alias = self.table_alias()?.ok_or_else(SqlError::derived_must_have_alias)?;
+            let columns = self.optional_list(Self::identifier)?;
+            return Ok(TableRef::Derived { query, alias, columns, lateral });
         }
         if self.is_op("(") {
             return self.enclosed(|p| match p.nested(Self::table_refs)? {
@@ -422,11 +376,8 @@ impl Parser<'_> {
                 tables => Ok(tables),
             });
         }
-        let name = self.name()?;
-        let partitions = self.partitions()?;
-        let alias = self.table_alias()?;
-        let hints = self.index_hints()?;
-        Ok(TableRef::Table { name, alias, partitions, hints })
+        let (name, partitions) = (self.name()?, self.partitions()?);
+        Ok(TableRef::Table { name, partitions, alias: self.table_alias()?, hints: self.index_hints()? })
     }
 
     /// `PARTITION (…)`, which may be left out.
@@ -443,11 +394,10 @@ impl Parser<'_> {
 
     fn index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {
         let mut hints = Vec::new();
-        while self.is_any(&["USE", "FORCE", "IGNORE"])
-            && (self.is_word_at(1, "INDEX") || self.is_word_at(1, "KEY"))
+        while self.is_any_at(1, &["INDEX", "KEY"])
+            && let Some(word) = self.skip_any(&["USE", "FORCE", "IGNORE"])
         {
-            let mut words =
-                format!("{} INDEX", self.skip_any(&["USE", "FORCE", "IGNORE"]).unwrap_or_default());
+            let mut words = format!("{word} INDEX");
             self.advance();
             if self.skip_word("FOR") {
                 let what = self.expect_any(&["JOIN", "ORDER", "GROUP"])?;
@@ -459,20 +409,14 @@ impl Parser<'_> {
             }
             self.expect_op("(")?;
             let mut indexes = Vec::new();
-            while !self.is_op(")") {
+            while !self.skip_op(")") {
                 indexes.push(self.identifier_after_point()?);
                 self.skip_op(",");
             }
-            self.expect_op(")")?;
             hints.push(IndexHint { words, indexes });
         }
         Ok(hints)
     }
-}
-
-/// Counts the queries of a UNION: what is made of them is as deep.
-fn one_more(queries: usize) -> SqlResult<usize> {
-    if queries < MAX_QUERIES { Ok(queries + 1) } else { Err(SqlError::nested_too_deeply()) }
 }
 
 fn another_table(tables: usize) -> SqlResult<usize> {

@@ -53,15 +53,6 @@ const OF_SERVER: &[(&str, &[&str])] = &[
     ("UNINSTALL", &["COMPONENT", "PLUGIN"]),
 ];
 
-fn condition_item(name: &'static str) -> DiagnosticItem {
-    match name {
-        "MESSAGE_TEXT" => DiagnosticItem::Message,
-        "MYSQL_ERRNO" => DiagnosticItem::Code,
-        "RETURNED_SQLSTATE" => DiagnosticItem::SqlState,
-        name => DiagnosticItem::Given(name),
-    }
-}
-
 impl Parser<'_> {
     /// One statement.
     pub(crate) fn statement(&mut self) -> SqlResult<Statement> {
@@ -71,98 +62,98 @@ impl Parser<'_> {
         let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
         let word = word.to_ascii_uppercase();
         self.refuse_of_server(&word)?;
-        let ready = match word.as_str() {
+        match word.as_str() {
             "SELECT" | "VALUES" | "TABLE" | "WITH" | "UPDATE" | "DELETE" => {
                 let with = self.with()?;
-                return if self.is_word("UPDATE") {
+                if self.skip_word("UPDATE") {
                     self.update(with)
-                } else if self.is_word("DELETE") {
+                } else if self.skip_word("DELETE") {
                     self.delete(with)
                 } else {
                     Ok(Statement::Query(Box::new(self.query_after(with)?)))
-                };
+                }
             }
-            "INSERT" | "REPLACE" => return self.insert(),
-            "CREATE" => return self.create(),
-            "ALTER" => return self.alter(),
-            "DROP" => return self.drop(),
+            // There is none that runs, as a warning says.
+            "STOP" if self.is_any_at(1, &["REPLICA", "SLAVE"]) => {
+                self.skip_rest();
+                Ok(plan::Statement::Nothing.into())
+            }
+            "SIGNAL" | "RESIGNAL" => Ok(plan::Statement::Program(Arc::new(self.signal_alone()?)).into()),
+            _ => self.command(&word),
+        }
+    }
+
+    /// A statement that its first word tells apart.
+    fn command(&mut self, word: &str) -> SqlResult<Statement> {
+        let before = self.position();
+        self.advance();
+        match word {
+            "INSERT" | "REPLACE" => self.insert(word == "REPLACE"),
+            "CREATE" => self.create(),
+            "ALTER" => self.alter(),
+            "DROP" => self.drop(),
             "TRUNCATE" => {
-                self.advance();
                 self.skip_word("TABLE");
-                plan::Statement::Ddl(Ddl::Truncate(self.table_name()?))
+                Ok(Ddl::Truncate(self.table_name()?).into())
             }
-            "RENAME" => return self.rename(),
-            "EXPLAIN" | "DESCRIBE" | "DESC" => return self.explain(),
-            "SET" => return self.set(),
-            "SHOW" => return self.show(),
-            "PREPARE" => return self.prepare(),
-            "DEALLOCATE" => return self.behind().deallocate(),
-            "DO" => {
-                self.advance();
-                return Ok(Statement::Do(self.list(Self::expr)?));
-            }
-            "ANALYZE" | "CHECK" | "OPTIMIZE" | "REPAIR" => return self.maintenance(&word),
+            "RENAME" => self.rename(),
+            "EXPLAIN" | "DESCRIBE" | "DESC" => self.explain(),
+            "SET" => self.set(),
+            "SHOW" => self.show(),
+            "PREPARE" => self.prepare(),
+            "DEALLOCATE" => self.deallocate(),
+            "DO" => self.list(Self::expr).map(Statement::Do),
+            "ANALYZE" | "CHECK" | "OPTIMIZE" | "REPAIR" => self.maintenance(word),
             "USE" => {
-                self.advance();
                 let name = canonical_database(&self.identifier()?);
                 check_database_name(&name)?;
-                plan::Statement::Use(name)
+                Ok(plan::Statement::Use(name).into())
             }
             "EXECUTE" => {
-                self.advance();
                 let name = self.identifier()?.to_ascii_lowercase();
-                let using = self.after("USING", |p| p.list(Self::user_variable))?.unwrap_or_default();
-                plan::Statement::Execute { name, using }
+                let using = self.list_after("USING", Self::user_variable)?;
+                Ok(plan::Statement::Execute { name, using }.into())
             }
             "KILL" => {
-                self.advance();
                 let connection = self.skip_any(&["CONNECTION", "QUERY"]) != Some("QUERY");
-                return Ok(Statement::Kill { connection, id: self.expr()? });
+                Ok(Statement::Kill { connection, id: self.expr()? })
             }
             "BEGIN" | "START" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => {
-                self.advance();
-                plan::Statement::Transaction(self.transaction(&word)?)
+                Ok(plan::Statement::Transaction(self.transaction(word)?).into())
             }
-            "GRANT" | "REVOKE" => return self.behind().grant(word == "REVOKE"),
-            "LOCK" => return self.behind().lock(),
-            "UNLOCK" => return self.behind().unlock(),
-            "FLUSH" => return self.behind().flush(),
-            "RESET" | "PURGE" => return self.behind().reset(&word),
-            "CALL" => return self.behind().call_procedure(),
-            "GET" => return self.behind().diagnostics(),
-            "SIGNAL" | "RESIGNAL" => plan::Statement::Program(Arc::new(self.signal_alone()?)),
-            "LOAD" => return self.load(),
-            "XA" => {
-                self.advance();
-                plan::Statement::Xa(self.xa()?)
+            "GRANT" | "REVOKE" => self.grant(word == "REVOKE"),
+            "LOCK" => self.lock(),
+            "UNLOCK" => self.unlock(),
+            "FLUSH" => self.flush(),
+            "RESET" | "PURGE" => self.reset(word),
+            "CALL" => {
+                let name = self.name()?;
+                let arguments = if self.is_op("(") { self.possibly_none(Self::expr)? } else { Vec::new() };
+                Ok(Statement::Call(name, arguments))
             }
+            "GET" => self.diagnostics(),
+            "LOAD" => self.load(),
+            "XA" => Ok(plan::Statement::Xa(self.xa()?).into()),
             "CHECKSUM" => {
-                self.advance();
                 self.expect_any(&["TABLE", "TABLES"])?;
                 let tables = self.list(Self::name)?;
                 let quick = self.skip_any(&["QUICK", "EXTENDED"]) == Some("QUICK");
-                return Ok(Statement::Checksum { tables, quick });
+                Ok(Statement::Checksum { tables, quick })
             }
-            "HELP" => {
-                self.advance();
-                plan::Statement::Show(Show::Help(self.identifier_or_string()?))
+            "HELP" => Ok(plan::Statement::Show(Show::Help(self.identifier_or_string()?)).into()),
+            "HANDLER" => self.handler(),
+            _ => {
+                self.rewind(before);
+                Err(self.unexpected())
             }
-            "HANDLER" => return self.behind().handler(),
-            // There is none that runs, as a warning says.
-            "STOP" if ["REPLICA", "SLAVE"].iter().any(|of| self.is_word_at(1, of)) => {
-                self.skip_rest();
-                plan::Statement::Nothing
-            }
-            _ => return Err(self.unexpected()),
-        };
-        Ok(ready.into())
+        }
     }
 
     /// Refuses the statements of [`OF_SERVER`].
     fn refuse_of_server(&mut self, word: &str) -> SqlResult<()> {
         let Some((_, more)) = OF_SERVER.iter().find(|(first, _)| *first == word) else { return Ok(()) };
         let before = self.position();
-        let ends = matches!(self.behind().peek(), Tok::End | Tok::Op(";"));
+        let ends = self.behind().at_end();
         Err(match self.skip_any(more) {
             None if more.is_empty() && (ends || !matches!(word, "SHUTDOWN" | "RESTART")) => {
                 SqlError::unsupported(word)
@@ -177,16 +168,6 @@ impl Parser<'_> {
         })
     }
 
-    /// What follows CALL.
-    fn call_procedure(&mut self) -> SqlResult<Statement> {
-        let name = self.name()?;
-        let arguments = match self.is_op("(") {
-            true => self.possibly_none(Self::expr)?,
-            false => Vec::new(),
-        };
-        Ok(Statement::Call { name, arguments })
-    }
-
     /// SIGNAL or RESIGNAL outside of a program is one of its own.
     fn signal_alone(&mut self) -> SqlResult<Program> {
         let sql_mode = if self.mode.no_backslash { "NO_BACKSLASH_ESCAPES" } else { "" };
@@ -197,56 +178,55 @@ impl Parser<'_> {
 
     /// What follows GET.
     fn diagnostics(&mut self) -> SqlResult<Statement> {
-        const OF_STATEMENT: &[(&str, DiagnosticItem)] =
-            &[("NUMBER", DiagnosticItem::Number), ("ROW_COUNT", DiagnosticItem::RowCount)];
         let stacked = self.skip_any(&["CURRENT", "STACKED"]) == Some("STACKED");
         self.expect_word("DIAGNOSTICS")?;
         let condition = self.after("CONDITION", Self::plain_value)?;
-        let of_condition: Vec<(&str, DiagnosticItem)> =
-            CONDITION_ITEMS.iter().map(|name| (*name, condition_item(name))).collect();
-        let known: &[(&str, DiagnosticItem)] = if condition.is_some() { &of_condition } else { OF_STATEMENT };
         let items = self.list(|p| {
             let into = match p.peek() {
                 Tok::UserVar(_) => Into::User(p.user_variable()?),
                 _ => Into::Local(Vec::new(), p.identifier()?),
             };
             p.expect_op("=")?;
-            Ok((into, p.expect_one_of(known)?))
+            let item = match p.expect_any(if condition.is_some() {
+                CONDITION_ITEMS
+            } else {
+                &["NUMBER", "ROW_COUNT"]
+            })? {
+                "NUMBER" => DiagnosticItem::Number,
+                "ROW_COUNT" => DiagnosticItem::RowCount,
+                "MESSAGE_TEXT" => DiagnosticItem::Message,
+                "MYSQL_ERRNO" => DiagnosticItem::Code,
+                "RETURNED_SQLSTATE" => DiagnosticItem::SqlState,
+                name => DiagnosticItem::Given(name),
+            };
+            Ok((into, item))
         })?;
         Ok(Statement::Diagnostics { stacked, condition, items })
     }
 
     fn rename(&mut self) -> SqlResult<Statement> {
-        self.advance();
         if self.skip_word("USER") {
             return self.rename_accounts();
         }
         self.expect_any(&["TABLE", "TABLES"])?;
-        let pairs = self.list(|p| {
-            let from = p.table_name()?;
-            p.expect_word("TO")?;
-            Ok((from, p.table_name()?))
-        })?;
+        let pairs = self.list(|p| Ok((p.table_name()?, p.following("TO", Self::table_name)?)))?;
         Ok(Ddl::Rename(pairs).into())
     }
 
     fn explain(&mut self) -> SqlResult<Statement> {
-        self.advance();
-        let mut form = ExplainForm::Traditional;
-        if self.skip_word("ANALYZE") {
-            form = ExplainForm::Analyze;
-        }
+        let analyze = self.skip_word("ANALYZE");
+        let mut form = if analyze { ExplainForm::Analyze } else { ExplainForm::Traditional };
         if self.skip_word("FORMAT") {
             self.expect_op("=")?;
             let name = self.identifier_or_string()?;
             form = match name.to_ascii_uppercase().as_str() {
-                "TRADITIONAL" if form == ExplainForm::Traditional => form,
-                "JSON" if form == ExplainForm::Traditional => ExplainForm::Json,
-                "TREE" if form == ExplainForm::Traditional => ExplainForm::Tree,
-                "TREE" => form,
-                "TRADITIONAL" | "JSON" => {
+                "TREE" if analyze => form,
+                "TRADITIONAL" | "JSON" if analyze => {
                     return Err(SqlError::unsupported(format!("EXPLAIN ANALYZE with FORMAT={name}")));
                 }
+                "TRADITIONAL" => form,
+                "JSON" => ExplainForm::Json,
+                "TREE" => ExplainForm::Tree,
                 _ => return Err(SqlError::unknown_explain_format(&name)),
             };
         }
@@ -254,7 +234,7 @@ impl Parser<'_> {
         if self.is_any(&statement) || self.is_op("(") {
             return Ok(Statement::Explain(form, Box::new(self.nested(Self::statement)?)));
         }
-        let what = ShowWhat::Columns { table: self.name()?, full: false };
+        let what = ShowWhat::Columns(self.name()?, false);
         let like = match self.peek() {
             Tok::Str(_) => Some(self.string()?),
             _ => self.try_identifier(),
@@ -263,33 +243,24 @@ impl Parser<'_> {
     }
 
     fn prepare(&mut self) -> SqlResult<Statement> {
-        self.advance();
         let name = self.identifier()?.to_ascii_lowercase();
         self.expect_word("FROM")?;
-        match self.peek() {
-            Tok::Str(_) | Tok::UserVar(_) => Ok(Statement::Prepare { name, text: self.expr()? }),
-            _ => Err(self.unexpected()),
-        }
+        self.refuse_if(!matches!(self.peek(), Tok::Str(_) | Tok::UserVar(_)))?;
+        Ok(Statement::Prepare(name, self.expr()?))
     }
 
     /// `PREPARE name` after DEALLOCATE or DROP.
     pub(crate) fn deallocate(&mut self) -> SqlResult<Statement> {
-        self.expect_word("PREPARE")?;
-        Ok(plan::Statement::Deallocate(self.identifier()?.to_ascii_lowercase()).into())
+        let name = self.following("PREPARE", Self::identifier)?;
+        Ok(plan::Statement::Deallocate(name.to_ascii_lowercase()).into())
     }
 
     /// What follows the first word.
     fn transaction(&mut self, word: &str) -> SqlResult<Transaction> {
         match word {
-            "START" => {
-                self.expect_word("TRANSACTION")?;
-                return self.start_transaction();
-            }
-            "SAVEPOINT" => return Ok(Transaction::Savepoint(self.identifier()?)),
-            "RELEASE" => {
-                self.expect_word("SAVEPOINT")?;
-                return Ok(Transaction::Release(self.identifier()?));
-            }
+            "START" => return self.following("TRANSACTION", Self::start_transaction),
+            "SAVEPOINT" => return self.identifier().map(Transaction::Savepoint),
+            "RELEASE" => return self.following("SAVEPOINT", Self::identifier).map(Transaction::Release),
             _ => {}
         }
         self.skip_word("WORK");
@@ -307,10 +278,9 @@ impl Parser<'_> {
             self.expect_word("CHAIN")?;
         }
         let release = !self.skip_word("NO RELEASE") && self.skip_word("RELEASE");
-        Ok(if word == "ROLLBACK" {
-            Transaction::Rollback { chain, release }
-        } else {
-            Transaction::Commit { chain, release }
+        Ok(match word {
+            "ROLLBACK" => Transaction::Rollback { chain, release },
+            _ => Transaction::Commit { chain, release },
         })
     }
 
@@ -323,13 +293,7 @@ impl Parser<'_> {
         }
         let xid = self.xid()?;
         Ok(match word {
-            "END" => {
-                let suspend = self.skip_word("SUSPEND");
-                if suspend {
-                    self.skip_word("FOR MIGRATE");
-                }
-                Xa::End { xid, suspend }
-            }
+            "END" => Xa::End { xid, suspend: self.skip_any(&["SUSPEND FOR MIGRATE", "SUSPEND"]).is_some() },
             "PREPARE" => Xa::Prepare(xid),
             "COMMIT" => Xa::Commit { xid, one_phase: self.skip_word("ONE PHASE") },
             "ROLLBACK" => Xa::Rollback(xid),
@@ -348,9 +312,7 @@ impl Parser<'_> {
                 Tok::Bytes(bytes) => bytes.clone(),
                 _ => return Err(p.unexpected()),
             };
-            if bytes.len() > PART_BYTES_MAX {
-                return Err(p.unexpected());
-            }
+            p.refuse_if(bytes.len() > PART_BYTES_MAX)?;
             p.advance();
             Ok(bytes)
         };
@@ -362,13 +324,12 @@ impl Parser<'_> {
 
     fn start_transaction(&mut self) -> SqlResult<Transaction> {
         let (mut read_only, mut consistent_snapshot) = (None, false);
-        if !matches!(self.peek(), Tok::End | Tok::Op(";")) {
+        if !self.at_end() {
             self.list(|p| {
                 if p.skip_word("WITH CONSISTENT SNAPSHOT") {
                     consistent_snapshot = true;
-                } else if read_only.is_some() {
-                    return Err(p.unexpected());
                 } else {
+                    p.refuse_if(read_only.is_some())?;
                     read_only = Some(p.read_only()?);
                 }
                 Ok(())
@@ -383,7 +344,6 @@ impl Parser<'_> {
     }
 
     fn maintenance(&mut self, word: &str) -> SqlResult<Statement> {
-        self.advance();
         self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
         self.expect_any(&["TABLE", "TABLES"])?;
         let mut tables = self.list(Self::name)?;
@@ -404,7 +364,6 @@ impl Parser<'_> {
     }
 
     fn set(&mut self) -> SqlResult<Statement> {
-        self.advance();
         if let Some(scope) = self.one_of(&[
             ("TRANSACTION", None),
             ("GLOBAL TRANSACTION", Some(Scope::Global)),
@@ -437,10 +396,9 @@ impl Parser<'_> {
         self.list(|p| {
             if isolation.is_none() && p.skip_word("ISOLATION LEVEL") {
                 isolation = Some(p.expect_one_of(&LEVELS)?);
-            } else if read_only.is_none() {
-                read_only = Some(p.read_only()?);
             } else {
-                return Err(p.unexpected());
+                p.refuse_if(read_only.is_some())?;
+                read_only = Some(p.read_only()?);
             }
             Ok(())
         })?;
@@ -464,17 +422,15 @@ impl Parser<'_> {
             return Ok(SetPart::User(name, self.expr()?));
         }
         let name = if *self.peek() == Tok::AtAt {
-            self.advance();
-            let (own, name) = self.system_variable()?;
+            let (own, name) = self.behind().system_variable()?;
             *scope = own.unwrap_or(Scope::Session);
             name
         } else {
-            if !self.is_op_at(1, "=") && !self.is_op_at(1, ":=") {
-                match self.skip_any(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"]) {
-                    Some("GLOBAL" | "PERSIST" | "PERSIST_ONLY") => *scope = Scope::Global,
-                    Some(_) => *scope = Scope::Session,
-                    None => {}
-                }
+            let assigned = self.is_op_at(1, "=") || self.is_op_at(1, ":=");
+            if !assigned
+                && let Some(word) = self.skip_any(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"])
+            {
+                *scope = if matches!(word, "SESSION" | "LOCAL") { Scope::Session } else { Scope::Global };
             }
             let mut name = self.identifier()?;
             while self.skip_op(".") {

@@ -53,11 +53,7 @@ impl Parser<'_> {
         if !self.is_op("(") {
             return Ok((None, None));
         }
-        self.enclosed(|p| {
-            let precision = p.unsigned()?;
-            let scale = if p.skip_op(",") { Some(p.unsigned()?) } else { None };
-            Ok((Some(precision), scale))
-        })
+        self.enclosed(|p| Ok((Some(p.unsigned()?), if p.skip_op(",") { Some(p.unsigned()?) } else { None })))
     }
 
     fn fsp(&mut self) -> SqlResult<u8> {
@@ -91,20 +87,16 @@ impl Parser<'_> {
             "BOOL" | "BOOLEAN" => ColumnType::BOOL,
             "SERIAL" => ColumnType::BIGINT_UNSIGNED,
             "BIT" => match self.optional_length()?.unwrap_or(1) {
-                0 => {
-                    return Err(SqlError::invalid_field_size(&self.defines));
-                }
+                0 => return Err(SqlError::invalid_field_size(&self.defines)),
                 bits @ 1..=64 => ColumnType::Bit(bits as u8),
                 _ => return Err(self.too_wide(64)),
             },
             "DECIMAL" | "DEC" | "NUMERIC" | "FIXED" => self.decimal()?,
-            "FLOAT" | "FLOAT4" => self.float()?,
-            "REAL" if self.mode.real_as_float => self.float()?,
+            "FLOAT" | "FLOAT4" => self.real(false)?,
+            "REAL" if self.mode.real_as_float => self.real(false)?,
             "DOUBLE" | "REAL" | "FLOAT8" => {
                 self.skip_word("PRECISION");
-                let digits = self.real_digits()?.1;
-                let (unsigned, zerofill) = self.sign_and_zeros();
-                ColumnType::Double { unsigned, digits, zerofill }
+                self.real(true)?
             }
             "DATE" => ColumnType::Date,
             "TIME" => ColumnType::Time(self.fsp()?),
@@ -152,27 +144,21 @@ impl Parser<'_> {
         Ok(ColumnType::Decimal { precision: precision as u8, scale: scale as u8, unsigned, zerofill })
     }
 
-    fn float(&mut self) -> SqlResult<ColumnType> {
-        let (double, digits) = self.real_digits()?;
+    /// FLOAT or DOUBLE with `(p)` or `(M,D)`: more than 24 bits need a DOUBLE.
+    fn real(&mut self, double: bool) -> SqlResult<ColumnType> {
+        let (double, digits) = match self.digits()? {
+            (Some(precision), Some(scale)) => {
+                self.check_digits(precision, scale)?;
+                (double, Some((u8::try_from(precision).map_err(|_| self.too_wide(255))?, scale as u8)))
+            }
+            (Some(54..), _) => return Err(SqlError::wrong_field_spec(&self.defines)),
+            (bits, _) => (double || bits > Some(24), None),
+        };
         let (unsigned, zerofill) = self.sign_and_zeros();
         Ok(match double {
             true => ColumnType::Double { unsigned, digits, zerofill },
             false => ColumnType::Float { unsigned, digits, zerofill },
         })
-    }
-
-    /// `(p)` or `(M,D)`: whether so many bits need a DOUBLE, and the digits.
-    fn real_digits(&mut self) -> SqlResult<(bool, Option<(u8, u8)>)> {
-        match self.digits()? {
-            (bits, None) if bits > Some(53) => Err(SqlError::wrong_field_spec(&self.defines)),
-            (bits, None) => Ok((bits > Some(24), None)),
-            (precision, Some(scale)) => {
-                let precision = precision.unwrap_or(0);
-                self.check_digits(precision, scale)?;
-                let precision = u8::try_from(precision).map_err(|_| self.too_wide(255))?;
-                Ok((false, Some((precision, scale as u8))))
-            }
-        }
     }
 
     fn string_type(&mut self, word: &str, start: usize) -> SqlResult<(ColumnType, CollationSpec)> {
@@ -194,10 +180,8 @@ impl Parser<'_> {
             "VARBINARY" => ColumnType::VarBinary(self.length()? as u32),
             "TINYTEXT" => ColumnType::Text { kind: LobKind::Tiny, collation },
             "TEXT" => {
-                let kind = self
-                    .optional_length()?
-                    .map_or(LobKind::Normal, |n| LobKind::of_bytes(n.saturating_mul(4)));
-                ColumnType::Text { kind, collation }
+                let bytes = self.optional_length()?.map(|characters| characters.saturating_mul(4));
+                ColumnType::Text { kind: bytes.map_or(LobKind::Normal, LobKind::of_bytes), collation }
             }
             "LONG" if self.skip_word("VARBINARY") => ColumnType::Blob(LobKind::Medium),
             "LONG" => {
@@ -214,10 +198,8 @@ impl Parser<'_> {
             "SET" => ColumnType::Set { labels: self.parenthesized(Self::member)?, collation },
             _ => return Err(syntax_error(self.text, start)),
         };
-        let mut spec = CollationSpec::default();
-        if matches!(word, "NCHAR" | "NATIONAL" | "NVARCHAR") {
-            spec.charset = Some("utf8mb3".to_owned());
-        }
+        let charset = matches!(word, "NCHAR" | "NATIONAL" | "NVARCHAR").then(|| "utf8mb3".to_owned());
+        let mut spec = CollationSpec { charset, ..CollationSpec::default() };
         self.charset_attributes(&mut spec)?;
         Ok((ty, spec))
     }
@@ -248,9 +230,7 @@ impl Parser<'_> {
 
     fn charset_attributes(&mut self, spec: &mut CollationSpec) -> SqlResult<()> {
         loop {
-            if self.charset(spec)? {
-                continue;
-            }
+            while self.charset(spec)? {}
             match self.skip_any(&["ASCII", "UNICODE", "BINARY", "BYTE"]) {
                 Some("BYTE") => spec.charset = Some("binary".to_owned()),
                 Some("ASCII") => spec.charset = Some("latin1".to_owned()),
@@ -266,21 +246,17 @@ impl Parser<'_> {
         let start = self.start();
         let Tok::Word(word) = self.advance() else { return Err(syntax_error(self.text, start)) };
         Ok(match word.to_ascii_uppercase().as_str() {
-            "SIGNED" => {
+            sign @ ("SIGNED" | "UNSIGNED") => {
                 self.skip_any(&["INTEGER", "INT"]);
-                ColumnType::BIGINT
-            }
-            "UNSIGNED" => {
-                self.skip_any(&["INTEGER", "INT"]);
-                ColumnType::BIGINT_UNSIGNED
+                if sign == "SIGNED" { ColumnType::BIGINT } else { ColumnType::BIGINT_UNSIGNED }
             }
             "DECIMAL" | "DEC" => self.decimal()?,
-            "REAL" if self.mode.real_as_float => self.float()?,
+            "REAL" if self.mode.real_as_float => self.real(false)?,
             "DOUBLE" | "REAL" => {
                 self.skip_word("PRECISION");
                 ColumnType::DOUBLE
             }
-            "FLOAT" => self.float()?,
+            "FLOAT" => self.real(false)?,
             "DATE" => ColumnType::Date,
             "TIME" => ColumnType::Time(self.fsp()?),
             "DATETIME" => ColumnType::DateTime(self.fsp()?),

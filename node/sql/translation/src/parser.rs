@@ -24,6 +24,14 @@ pub(crate) const MAX_QUERIES: usize = 5_000;
 /// Most tables of a join.
 pub(crate) const MAX_TABLES: usize = 61;
 
+/// What reads a part of a statement.
+pub(crate) trait Parse<'a, T>: FnOnce(&mut Parser<'a>) -> SqlResult<T> {}
+impl<'a, T, F: FnOnce(&mut Parser<'a>) -> SqlResult<T>> Parse<'a, T> for F {}
+
+/// The same for each item of a list.
+pub(crate) trait ParseEach<'a, T>: FnMut(&mut Parser<'a>) -> SqlResult<T> {}
+impl<'a, T, F: FnMut(&mut Parser<'a>) -> SqlResult<T>> ParseEach<'a, T> for F {}
+
 /// A cursor over the tokens of one statement.
 #[derive(Default)]
 pub(crate) struct Parser<'a> {
@@ -60,9 +68,7 @@ pub(crate) fn parse_warned(text: &str, mode: LexMode) -> SqlResult<(Statement, u
     }
     let statement = parser.statement()?;
     parser.skip_op(";");
-    if parser.peek() != &Tok::End {
-        return Err(parser.unexpected());
-    }
+    parser.refuse_if(parser.peek() != &Tok::End)?;
     Ok((statement, parser.parameters, warnings(text, mode, &tokens)))
 }
 
@@ -83,10 +89,7 @@ impl<'a> Parser<'a> {
         Self { text, mode, tokens, ..Self::default() }
     }
     /// Reads something, and says whether it assigns variables.
-    pub(crate) fn assigning<T>(
-        &mut self,
-        read: impl FnOnce(&mut Self) -> SqlResult<T>,
-    ) -> SqlResult<(T, bool)> {
+    pub(crate) fn assigning<T>(&mut self, read: impl Parse<'a, T>) -> SqlResult<(T, bool)> {
         let before = self.assignments;
         let item = read(self)?;
         Ok((item, self.assignments > before))
@@ -129,8 +132,16 @@ impl<'a> Parser<'a> {
     pub(crate) fn unexpected(&self) -> SqlError {
         syntax_error(self.text, self.start())
     }
+    /// The same where something is not as it has to be.
+    pub(crate) fn refuse_if(&self, wrong: bool) -> SqlResult<()> {
+        if wrong { Err(self.unexpected()) } else { Ok(()) }
+    }
+    /// Whether the statement ends here.
+    pub(crate) fn at_end(&self) -> bool {
+        matches!(self.peek(), Tok::End | Tok::Op(";"))
+    }
     /// Runs a parser one level deeper.
-    pub(crate) fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+    pub(crate) fn nested<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
         if self.depth >= MAX_DEPTH {
             return Err(SqlError::nested_too_deeply());
         }
@@ -140,7 +151,7 @@ impl<'a> Parser<'a> {
         result
     }
     /// Reads a part of an expression that stands beside others: the highest of them counts.
-    pub(crate) fn beside<T>(&mut self, parse: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+    pub(crate) fn beside<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
         let others = std::mem::take(&mut self.height);
         let result = parse(self);
         self.height = self.height.max(others);
@@ -157,8 +168,11 @@ impl<'a> Parser<'a> {
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.is_word_at(0, word)
     }
+    pub(crate) fn is_any_at(&self, ahead: usize, words: &[&str]) -> bool {
+        words.iter().any(|word| self.is_word_at(ahead, word))
+    }
     pub(crate) fn is_any(&self, words: &[&str]) -> bool {
-        words.iter().any(|w| self.is_word(w))
+        self.is_any_at(0, words)
     }
     /// Skips a word, or several with a blank between each two, if all of them are here in this order.
     pub(crate) fn skip_word(&mut self, words: &str) -> bool {
@@ -188,15 +202,20 @@ impl<'a> Parser<'a> {
     }
     pub(crate) fn expect_word(&mut self, words: &str) -> SqlResult<()> {
         let missing = words.split(' ').any(|word| !self.skip_word(word));
-        if missing { Err(self.unexpected()) } else { Ok(()) }
+        self.refuse_if(missing)
     }
     /// What follows a word, if that is here.
-    pub(crate) fn after<T>(
-        &mut self,
-        word: &str,
-        parse: impl FnOnce(&mut Self) -> SqlResult<T>,
-    ) -> SqlResult<Option<T>> {
+    pub(crate) fn after<T>(&mut self, word: &str, parse: impl Parse<'a, T>) -> SqlResult<Option<T>> {
         if self.skip_word(word) { parse(self).map(Some) } else { Ok(None) }
+    }
+    /// What follows a word that has to be here.
+    pub(crate) fn following<T>(&mut self, word: &str, parse: impl Parse<'a, T>) -> SqlResult<T> {
+        self.expect_word(word)?;
+        parse(self)
+    }
+    /// `WORD item, item, …`, which may be left out.
+    pub(crate) fn list_after<T>(&mut self, word: &str, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
+        if self.skip_word(word) { self.list(item) } else { Ok(Vec::new()) }
     }
     pub(crate) fn is_op(&self, op: &str) -> bool {
         self.is_op_at(0, op)
@@ -215,7 +234,7 @@ impl<'a> Parser<'a> {
         if self.skip_op(op) { Ok(()) } else { Err(self.unexpected()) }
     }
     /// `item, item, …`
-    pub(crate) fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> SqlResult<T>) -> SqlResult<Vec<T>> {
+    pub(crate) fn list<T>(&mut self, mut item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
         let mut all = vec![item(self)?];
         while self.skip_op(",") {
             all.push(item(self)?);
@@ -223,29 +242,23 @@ impl<'a> Parser<'a> {
         Ok(all)
     }
     /// `( … )`
-    pub(crate) fn enclosed<T>(&mut self, parse: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+    pub(crate) fn enclosed<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
         self.expect_op("(")?;
         let inner = parse(self)?;
         self.expect_op(")")?;
         Ok(inner)
     }
     /// `( item, item, … )`
-    pub(crate) fn parenthesized<T>(
-        &mut self,
-        item: impl FnMut(&mut Self) -> SqlResult<T>,
-    ) -> SqlResult<Vec<T>> {
+    pub(crate) fn parenthesized<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
         self.enclosed(|p| p.list(item))
     }
     /// `( item, item, … )` or `()`.
-    pub(crate) fn possibly_none<T>(
-        &mut self,
-        item: impl FnMut(&mut Self) -> SqlResult<T>,
-    ) -> SqlResult<Vec<T>> {
+    pub(crate) fn possibly_none<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
         self.enclosed(|p| if p.is_op(")") { Ok(Vec::new()) } else { p.list(item) })
     }
-    /// `( name, name, … )`, which may be left out.
-    pub(crate) fn optional_names(&mut self) -> SqlResult<Vec<String>> {
-        if self.is_op("(") { self.parenthesized(Self::identifier) } else { Ok(Vec::new()) }
+    /// `( item, item, … )`, which may be left out.
+    pub(crate) fn optional_list<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
+        if self.is_op("(") { self.parenthesized(item) } else { Ok(Vec::new()) }
     }
     /// A name or any word, if there is one.
     fn try_word(&mut self) -> Option<String> {
@@ -282,12 +295,8 @@ impl<'a> Parser<'a> {
     }
     /// `[database.]name`.
     pub(crate) fn name(&mut self) -> SqlResult<Name> {
-        if let Tok::Word(word) = self.peek()
-            && self.is_op_at(1, "(")
-            && is_function_token(word)
-            && !self.is_apart(word)
-        {
-            return Err(self.unexpected());
+        if let Tok::Word(word) = self.peek() {
+            self.refuse_if(self.is_op_at(1, "(") && is_function_token(word) && !self.is_apart(word))?;
         }
         let first = self.identifier()?;
         if self.skip_op(".") {
@@ -319,10 +328,10 @@ impl<'a> Parser<'a> {
         self.advance();
         Ok(name.to_ascii_lowercase())
     }
-    /// An expression as it is written.
-    pub(crate) fn expr_text(&mut self) -> SqlResult<&'a str> {
+    /// What is read, as it is written.
+    pub(crate) fn written<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<&'a str> {
         let start = self.start();
-        self.expr()?;
+        parse(self)?;
         Ok(&self.text[start..self.end()])
     }
     /// A string.
@@ -344,7 +353,7 @@ impl<'a> Parser<'a> {
     }
     /// Skips everything up to the end of the statement.
     pub(crate) fn skip_rest(&mut self) {
-        while !matches!(self.peek(), Tok::End | Tok::Op(";")) {
+        while !self.at_end() {
             self.advance();
         }
     }

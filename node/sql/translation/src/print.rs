@@ -28,9 +28,6 @@ impl Print for Definition {
     fn text(&self, text: &str) -> String {
         format!("_utf8mb4{}", string(text))
     }
-    fn subquery(&mut self, _: &Query) -> Option<String> {
-        None
-    }
     fn function(&mut self, call: &Call) -> Option<String> {
         let plain = !call.distinct && !call.star && call.order_by.is_empty();
         if !plain || call.over.is_some() || call.database.is_some() {
@@ -43,9 +40,15 @@ impl Print for Definition {
 /// Writes expressions. What implements it says how names, texts and queries look where they stand; `None`: there are none.
 pub(super) trait Print {
     fn column(&self, qualifier: &[String], name: &str) -> Option<String>;
-    fn text(&self, text: &str) -> String;
-    fn subquery(&mut self, query: &Query) -> Option<String>;
-    fn function(&mut self, call: &Call) -> Option<String>;
+    fn text(&self, text: &str) -> String {
+        string(text)
+    }
+    fn subquery(&mut self, _: &Query) -> Option<String> {
+        None
+    }
+    fn function(&mut self, call: &Call) -> Option<String> {
+        self.native_call(call)
+    }
 
     fn expr(&mut self, expr: &Expr) -> Option<String> {
         Some(match &expr.kind {
@@ -62,30 +65,38 @@ pub(super) trait Print {
             ExprKind::Negate(inner) => format!("-({})", self.expr(inner)?),
             ExprKind::BitNot(inner) => format!("~({})", self.expr(inner)?),
             ExprKind::Binary(op @ (BinaryOp::And | BinaryOp::Or), ..) => {
-                let parts = expr.parts(*op).into_iter().map(|part| self.truth(part));
                 let word = format!(" {} ", operator(*op));
-                format!("({})", parts.collect::<Option<Vec<_>>>()?.join(&word))
+                format!("({})", joined(expr.parts(*op), &word, |part| self.truth(part))?)
             }
             ExprKind::Binary(op, left, right) => self.binary(*op, left, right)?,
             ExprKind::IsNull(inner, not) => self.is_null(inner, *not)?,
-            ExprKind::IsBool(inner, value, not) => self.is_bool(inner, *value, *not)?,
-            ExprKind::In(value, items, not) => self.in_list(value, items, *not)?,
+            ExprKind::IsBool(inner, None, not) => self.is_null(inner, *not)?,
+            ExprKind::IsBool(inner, Some(is), not) => {
+                format!("({} is {}{is})", self.truth(inner)?, not_if(*not))
+            }
+            ExprKind::In(value, items, not) => match items.as_slice() {
+                [only] => {
+                    self.binary(if *not { BinaryOp::NotEqual } else { BinaryOp::Equal }, value, only)?
+                }
+                _ => format!("({} {}in ({}))", self.expr(value)?, not_if(*not), self.list(items)?),
+            },
             ExprKind::Between(value, low, high, not) => {
                 let (low, high) = (self.expr(low)?, self.expr(high)?);
                 format!("({} {}between {low} and {high})", self.expr(value)?, not_if(*not))
             }
             ExprKind::Like { value, pattern, escape, not } => {
-                let escape = match escape {
-                    Some(escape) => format!(" escape {}", self.expr(escape)?),
-                    None => String::new(),
-                };
+                let escape = self.clause("escape", escape.as_deref())?;
                 negated(format!("({} like {}{escape})", self.expr(value)?, self.expr(pattern)?), *not)
             }
             ExprKind::Regexp(value, pattern, not) => {
                 negated(format!("regexp_like({},{})", self.expr(value)?, self.expr(pattern)?), *not)
             }
             ExprKind::Case { operand, whens, otherwise } => {
-                self.case(operand.as_deref(), whens, otherwise.as_deref())?
+                let operand = joined(operand, "", |operand| Some(format!(" {}", self.expr(operand)?)))?;
+                let whens = joined(whens, "", |(when, then)| {
+                    Some(self.clause("when", Some(when))? + &self.clause("then", Some(then))?)
+                })?;
+                format!("(case{operand}{whens}{} end)", self.clause("else", otherwise.as_deref())?)
             }
             ExprKind::Cast(inner, ty) => format!("cast({} as {})", self.expr(inner)?, cast_name(ty)?),
             ExprKind::Using(inner, charset) => match charset.as_str() {
@@ -128,7 +139,12 @@ pub(super) trait Print {
     }
 
     fn list(&mut self, exprs: &[Expr]) -> Option<String> {
-        Some(exprs.iter().map(|expr| self.expr(expr)).collect::<Option<Vec<_>>>()?.join(","))
+        joined(exprs, ",", |expr| self.expr(expr))
+    }
+
+    /// ` word expression`, if there is one.
+    fn clause(&mut self, word: &str, expr: Option<&Expr>) -> Option<String> {
+        joined(expr, "", |expr| Some(format!(" {word} {}", self.expr(expr)?)))
     }
 
     /// An expression where only its being true counts.
@@ -146,9 +162,8 @@ pub(super) trait Print {
         }
         Some(match &inner.kind {
             ExprKind::Binary(op @ (BinaryOp::And | BinaryOp::Or), ..) => {
-                let parts = inner.parts(*op).into_iter().map(|part| self.not(part));
                 let word = if *op == BinaryOp::And { " or " } else { " and " };
-                format!("({})", parts.collect::<Option<Vec<_>>>()?.join(word))
+                format!("({})", joined(inner.parts(*op), word, |part| self.not(part))?)
             }
             ExprKind::Binary(BinaryOp::Xor, left, right) => {
                 format!("({} xor {})", self.not(left)?, self.truth(right)?)
@@ -173,40 +188,20 @@ pub(super) trait Print {
     }
 
     fn binary(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> Option<String> {
-        match op {
-            BinaryOp::Xor => Some(format!("({} xor {})", self.truth(left)?, self.truth(right)?)),
-            BinaryOp::Concat => Some(format!("concat({},{})", self.expr(left)?, self.expr(right)?)),
-            BinaryOp::Equal | BinaryOp::NotEqual => self.equal(op, left, right),
-            _ => Some(format!("({} {} {})", self.expr(left)?, operator(op), self.expr(right)?)),
-        }
-    }
-
-    /// Of rows each column with its own.
-    fn equal(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> Option<String> {
-        let (ExprKind::Row(lefts), ExprKind::Row(rights)) = (&left.kind, &right.kind) else {
-            return Some(format!("({} {} {})", self.expr(left)?, operator(op), self.expr(right)?));
-        };
-        let pairs = lefts.iter().zip(rights).map(|(left, right)| self.equal(op, left, right));
-        let word = if op == BinaryOp::Equal { " and " } else { " or " };
-        Some(format!("({})", pairs.collect::<Option<Vec<_>>>()?.join(word)))
+        Some(match (op, &left.kind, &right.kind) {
+            (BinaryOp::Xor, ..) => format!("({} xor {})", self.truth(left)?, self.truth(right)?),
+            (BinaryOp::Concat, ..) => format!("concat({},{})", self.expr(left)?, self.expr(right)?),
+            // Of rows each column with its own.
+            (BinaryOp::Equal | BinaryOp::NotEqual, ExprKind::Row(lefts), ExprKind::Row(rights)) => {
+                let word = if op == BinaryOp::Equal { " and " } else { " or " };
+                format!("({})", joined(lefts.iter().zip(rights), word, |(a, b)| self.binary(op, a, b))?)
+            }
+            _ => format!("({} {} {})", self.expr(left)?, operator(op), self.expr(right)?),
+        })
     }
 
     fn is_null(&mut self, value: &Expr, not: bool) -> Option<String> {
         Some(format!("({} is {}null)", self.expr(value)?, not_if(not)))
-    }
-
-    fn is_bool(&mut self, value: &Expr, wanted: Option<bool>, not: bool) -> Option<String> {
-        match wanted {
-            Some(wanted) => Some(format!("({} is {}{wanted})", self.truth(value)?, not_if(not))),
-            None => self.is_null(value, not),
-        }
-    }
-
-    fn in_list(&mut self, value: &Expr, items: &[Expr], not: bool) -> Option<String> {
-        if let [only] = items {
-            return self.equal(if not { BinaryOp::NotEqual } else { BinaryOp::Equal }, value, only);
-        }
-        Some(format!("({} {}in ({}))", self.expr(value)?, not_if(not), self.list(items)?))
     }
 
     fn quantified(&mut self, op: BinaryOp, value: &Expr, all: bool, query: &Query) -> Option<String> {
@@ -216,25 +211,6 @@ pub(super) trait Print {
             (op, all) => format!("{} {}", operator(op), if all { "all" } else { "any" }),
         };
         Some(format!("{} {how} ({})", self.expr(value)?, self.subquery(query)?))
-    }
-
-    fn case(
-        &mut self,
-        operand: Option<&Expr>,
-        whens: &[(Expr, Expr)],
-        otherwise: Option<&Expr>,
-    ) -> Option<String> {
-        let mut text = "(case".to_owned();
-        if let Some(operand) = operand {
-            text.push_str(&format!(" {}", self.expr(operand)?));
-        }
-        for (when, then) in whens {
-            text.push_str(&format!(" when {} then {}", self.expr(when)?, self.expr(then)?));
-        }
-        if let Some(otherwise) = otherwise {
-            text.push_str(&format!(" else {}", self.expr(otherwise)?));
-        }
-        Some(text + " end)")
     }
 
     /// A function of MySQL's own with nothing but its arguments.
@@ -262,6 +238,15 @@ pub(super) trait Print {
         let [document, path] = call.args.as_slice() else { return None };
         Some(format!("json_value({}, {} returning {ty})", self.expr(document)?, self.expr(path)?))
     }
+}
+
+/// The texts of all with something between them; `None` if one has none.
+pub(super) fn joined<T>(
+    all: impl IntoIterator<Item = T>,
+    between: &str,
+    text: impl FnMut(T) -> Option<String>,
+) -> Option<String> {
+    Some(all.into_iter().map(text).collect::<Option<Vec<_>>>()?.join(between))
 }
 
 fn not_if(not: bool) -> &'static str {

@@ -2,7 +2,6 @@
 
 use node_sql_definitions::catalog::{Event, TableDef, Trigger};
 use node_sql_definitions::plan::{self, Ddl, Transaction};
-use node_sql_definitions::program::Condition;
 use node_sql_values::error::{SqlError, SqlResult};
 
 use super::ast::{SetPart, Statement};
@@ -59,13 +58,6 @@ pub(super) fn declared_once<'n>(
     }
 }
 
-pub(super) fn handled_once(conditions: &[Condition], others: &[Condition]) -> SqlResult<()> {
-    match conditions.iter().any(|condition| others.contains(condition)) {
-        true => Err(SqlError::sp_dup_handler()),
-        false => Ok(()),
-    }
-}
-
 /// What a trigger says of the rows that it has: an INSERT has no old one, a DELETE no new one, and only a trigger before the
 /// event changes the new one.
 pub(super) fn check_trigger_rows(trigger: &Trigger, sql_mode: &str, table: &TableDef) -> SqlResult<()> {
@@ -110,39 +102,24 @@ pub(super) fn check_trigger_rows(trigger: &Trigger, sql_mode: &str, table: &Tabl
 
 /// Whether a program of the kind may have the statement, which begins with `word`.
 pub(super) fn check_statement(kind: ProgramKind, word: &str, statement: &Statement) -> SqlResult<()> {
-    let changes = |what: &str, made: bool| {
-        Err(match made {
-            true => SqlError::sp_no_recursive_create(what),
-            false => SqlError::sp_no_drop_sp(what),
-        })
-    };
-    let of_function = |function: bool| if function { "FUNCTION" } else { "PROCEDURE" };
+    let routine = |function: bool| if function { "FUNCTION" } else { "PROCEDURE" };
+    if let Statement::Ready(ready) = statement
+        && let plan::Statement::Ddl(Ddl::DropRoutine { function, .. } | Ddl::AlterRoutine { function, .. }) =
+            **ready
+    {
+        return Err(SqlError::sp_no_drop_sp(routine(function)));
+    }
     match statement {
-        Statement::CreateRoutine { routine, .. } => {
-            return changes(of_function(routine.returns.is_some()), true);
+        Statement::CreateRoutine { routine: new, .. } => {
+            Err(SqlError::sp_no_recursive_create(routine(new.returns.is_some())))
         }
-        Statement::CreateTrigger { .. } => return changes("TRIGGER", true),
-        Statement::Event { event, .. } if event.body.is_some() => {
-            return Err(SqlError::event_recursion_forbidden());
-        }
-        Statement::Ready(ready) => {
-            if let plan::Statement::Ddl(
-                Ddl::DropRoutine { function, .. } | Ddl::AlterRoutine { function, .. },
-            ) = &**ready
-            {
-                return changes(of_function(*function), false);
-            }
-        }
-        _ => {}
-    }
-    if matches!(word, "USE" | "LOCK" | "UNLOCK" | "CHECK" | "LOAD") {
-        let word = if word == "LOAD" { "LOAD DATA" } else { word };
-        return Err(SqlError::sp_badstatement(word));
-    }
-    match kind {
-        ProgramKind::Function => check_within("function", word, statement),
-        ProgramKind::Trigger => check_within("trigger", word, statement),
-        ProgramKind::Procedure | ProgramKind::Statement => Ok(()),
+        Statement::CreateTrigger { .. } => Err(SqlError::sp_no_recursive_create("TRIGGER")),
+        Statement::Event { event, .. } if event.body.is_some() => Err(SqlError::event_recursion_forbidden()),
+        _ if word == "LOAD" => Err(SqlError::sp_badstatement("LOAD DATA")),
+        _ if matches!(word, "USE" | "LOCK" | "UNLOCK" | "CHECK") => Err(SqlError::sp_badstatement(word)),
+        _ if kind == ProgramKind::Function => check_within("function", word, statement),
+        _ if kind == ProgramKind::Trigger => check_within("trigger", word, statement),
+        _ => Ok(()),
     }
 }
 
@@ -150,32 +127,25 @@ pub(super) fn check_statement(kind: ProgramKind, word: &str, statement: &Stateme
 fn check_within(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> {
     let not_allowed = |what: &str| Err(SqlError::not_within(what));
     let results = || Err(SqlError::sp_no_retset(kind));
-    if matches!(word, "FLUSH" | "RESET") {
-        return not_allowed(word);
-    }
+    let autocommit = |part: &SetPart| matches!(part, SetPart::System(_, name, _) if name == "autocommit");
     match statement {
+        _ if matches!(word, "FLUSH" | "RESET") => not_allowed(word),
         _ if word == "CHECKSUM" => results(),
         _ if word == "STOP" => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Query(query) if query.into.is_empty() => results(),
         Statement::Show(_) | Statement::Explain(..) | Statement::TableMaintenance { .. } => results(),
-        Statement::Prepare { .. } => not_allowed("Dynamic SQL"),
-        Statement::Set(parts) => {
-            let autocommit = |part: &SetPart| matches!(part, SetPart::System(_, name, _) if name.eq_ignore_ascii_case("autocommit"));
-            match parts.iter().any(autocommit) {
-                true => Err(SqlError::sp_cant_set_autocommit()),
-                false => Ok(()),
-            }
-        }
+        Statement::Prepare(..) => not_allowed("Dynamic SQL"),
+        Statement::Set(parts) if parts.iter().any(autocommit) => Err(SqlError::sp_cant_set_autocommit()),
         Statement::CreateTable(create) if create.temporary => Ok(()),
         Statement::CreateTableLike { temporary: true, .. } => Ok(()),
         Statement::Grant { .. }
         | Statement::Event { .. }
-        | Statement::AlterDatabase { .. }
+        | Statement::AlterDatabase(..)
         | Statement::CreateDatabase { .. }
         | Statement::CreateTable(_)
         | Statement::CreateTableLike { .. }
-        | Statement::CreateView { .. }
-        | Statement::AlterTable { .. } => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
+        | Statement::CreateView(_)
+        | Statement::AlterTable(..) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Ready(ready) => match &**ready {
             plan::Statement::Ddl(Ddl::DropTable { temporary: true, .. }) => Ok(()),
             plan::Statement::Execute { .. } | plan::Statement::Deallocate(_) => not_allowed("Dynamic SQL"),

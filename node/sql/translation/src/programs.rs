@@ -1,6 +1,5 @@
 //! Stored programs as they are read from their definitions.
 
-/// Reads what a routine does.
 use std::sync::Arc;
 
 use node_sql_definitions::accounts::Who;
@@ -11,6 +10,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 use crate::parse_program::parse_program;
 use crate::program_rules::ProgramKind;
 
+/// Reads what a routine does.
 pub fn compile(routine: Routine) -> SqlResult<Compiled> {
     let variable =
         |parameter: &Parameter| Arc::new(ColumnDef::new(parameter.name.clone(), parameter.ty.clone()));
@@ -19,8 +19,7 @@ pub fn compile(routine: Routine) -> SqlResult<Compiled> {
     let program =
         parse_program(&routine.body, &routine.sql_mode, Some(&routine.database), &parameters, kind)?;
     if kind == ProgramKind::Function && !program.returns {
-        let name = format!("{}.{}", routine.database, routine.name);
-        return Err(SqlError::sp_noreturn(&name));
+        return Err(SqlError::sp_noreturn(format!("{}.{}", routine.database, routine.name)));
     }
     let invoker = routine.characteristics.to_ascii_uppercase().contains("SECURITY INVOKER");
     let definer = (!invoker).then(|| Who::of_definer(&routine.definer));
@@ -34,12 +33,9 @@ pub fn compile_trigger(table: &TableDef, trigger: &Trigger) -> SqlResult<Program
         Event::Update => &["OLD", "NEW"],
         Event::Delete => &["OLD"],
     };
-    let of = |row: &'static str| {
-        let variable =
-            move |column: &ColumnDef| ColumnDef::new(format!("{row}.{}", column.name), column.ty.clone());
-        table.columns.iter().map(move |column| Arc::new(variable(column)))
-    };
-    let variables: Vec<Arc<ColumnDef>> = rows.iter().flat_map(|row| of(row)).collect();
+    let columns = rows.iter().flat_map(|row| table.columns.iter().map(move |column| (row, column)));
+    let variables = columns.map(|(row, it)| ColumnDef::new(format!("{row}.{}", it.name), it.ty.clone()));
+    let variables: Vec<_> = variables.map(Arc::new).collect();
     let (mode, kind) = (&trigger.sql_mode, ProgramKind::Trigger);
     let program = parse_program(&trigger.body, mode, Some(&table.database), &variables, kind)?;
     Ok(Program { definer: Some(Who::of_definer(&trigger.definer)), ..program })

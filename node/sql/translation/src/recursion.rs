@@ -4,7 +4,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{ColumnMeta, ColumnType, IntKind, flags};
 
 use super::aggregates::looks_at_rows;
-use super::ast::{Body, Cte, Item, JoinKind, Query, SetOp, TableRef, With};
+use super::ast::{Body, Cte, Item, JoinKind, Query, Select, SetOp, TableRef, With};
 use super::binder::{Binder, NamedQuery};
 use super::columns::rename;
 use super::select::{Around, Depends, Recursion, Selected, Wanted, simple};
@@ -59,11 +59,9 @@ impl Binder<'_> {
             return Err(refused(3573, name, "should contain a UNION"));
         }
         if steps.is_empty() || reads(first, name) {
-            return Err(refused(
-                3574,
-                name,
-                "should have one or more non-recursive query blocks followed by one or more recursive ones",
-            ));
+            let why =
+                "should have one or more non-recursive query blocks followed by one or more recursive ones";
+            return Err(refused(3574, name, why));
         }
         if !cte.query.order_by.is_empty() {
             return Err(SqlError::unsupported("ORDER BY over UNION in recursive Common Table Expression"));
@@ -74,13 +72,8 @@ impl Binder<'_> {
         for column in &mut columns {
             column.flags &= !flags::NOT_NULL;
         }
-        self.named.push(NamedQuery {
-            name: name.clone(),
-            sql: alias.to_owned(),
-            columns: columns.clone(),
-            depends: Depends::new(),
-            read: 0,
-        });
+        let (sql, depends) = (alias.to_owned(), Depends::new());
+        self.named.push(NamedQuery { name: name.clone(), sql, columns: columns.clone(), depends, read: 0 });
         let mut parts = vec![self.first_level(first.sql, &columns)];
         for (all, step) in steps.into_iter().rev() {
             let step = self.step(step, name, alias, &columns)?;
@@ -96,23 +89,19 @@ impl Binder<'_> {
         let times_read = |binder: &Self| binder.named.iter().find(|n| n.sql == alias).map_or(0, |n| n.read);
         let before = times_read(self);
         let recursion = Some(Recursion { named_query: alias, columns });
-        let (selected, follows) = match simple(body) {
-            Some(select) => {
-                let selected = self.select(select, Around { recursion, ..Around::default() })?;
-                let follows = selected.follows;
-                (selected, follows)
-            }
+        let selected = match simple(body) {
+            Some(select) => self.select(select, Around { recursion, ..Around::default() })?,
             // SQLite takes no recursion within anything else.
             None => {
                 let selected = self.body(body, false, Wanted::default())?;
                 let rows = self.in_types(selected.sql.clone(), &selected.columns, columns);
-                (Selected { sql: self.first_level(rows, columns), ..selected }, false)
+                Selected { sql: self.first_level(rows, columns), follows: false, ..selected }
             }
         };
         if selected.columns.len() != columns.len() {
             return Err(SqlError::wrong_number_of_columns_in_select());
         }
-        if times_read(self) - before > usize::from(follows) {
+        if times_read(self) - before > usize::from(selected.follows) {
             return Err(read_twice(name));
         }
         Ok(selected.sql)
@@ -168,37 +157,28 @@ fn of_step(code: u16, name: &str, why: &str) -> SqlError {
 /// Refuses what MySQL has in no step of a recursion.
 fn check_step(body: &Body, name: &str) -> SqlResult<()> {
     let select = match body {
-        Body::Select(select) => select,
-        Body::Nested(query) if query.order_by.is_empty() && query.limit.is_none() => {
-            return check_step(&query.body, name);
-        }
+        Body::Select(select) if !select.distinct => select,
+        Body::Nested(query) if query.is_bare() => return check_step(&query.body, name),
         Body::Set { left, right, .. } => {
             return check_step(left, name).and_then(|()| check_step(right, name));
         }
         Body::Values(_) => return Ok(()),
-        Body::Nested(_) => return Err(not_in_step()),
+        Body::Select(_) | Body::Nested(_) => {
+            let what =
+                "ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression";
+            return Err(SqlError::unsupported(what));
+        }
     };
-    if select.distinct {
-        return Err(not_in_step());
-    }
     let items = select.items.iter().filter_map(Item::expr);
     if !select.group_by.is_empty() || items.chain(&select.having).any(looks_at_rows) {
-        return Err(refused(
-            3575,
-            name,
-            "can contain neither aggregation nor window functions in recursive query block",
-        ));
+        let why = "can contain neither aggregation nor window functions in recursive query block";
+        return Err(refused(3575, name, why));
     }
     if select.from.as_ref().is_some_and(|from| is_optional(from, name)) {
         let why = "must neither be in the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints";
         return Err(of_step(3576, name, why));
     }
     Ok(())
-}
-
-fn not_in_step() -> SqlError {
-    let what = "ORDER BY / LIMIT / SELECT DISTINCT in recursive query block of Common Table Expression";
-    SqlError::unsupported(what)
 }
 
 /// Whether a join may have no row of what has this name.
@@ -216,28 +196,25 @@ fn refused(code: u16, name: &str, why: &str) -> SqlError {
     SqlError::new(code, format!("Recursive Common Table Expression '{name}' {why}"))
 }
 
-/// Whether a query reads from what has this name.
-fn reads(body: &Body, name: &str) -> bool {
-    let within = |query: &Query| reads(&query.body, name);
+/// Whether one of the SELECTs that a query is put together of is that.
+fn any_select(body: &Body, is: &dyn Fn(&Select) -> bool) -> bool {
     match body {
-        Body::Select(select) => select.from.as_ref().is_some_and(|from| is_in(from, name)),
-        Body::Nested(query) => within(query),
-        Body::Set { left, right, .. } => reads(left, name) || reads(right, name),
+        Body::Select(select) => is(select),
+        Body::Nested(query) => any_select(&query.body, is),
+        Body::Set { left, right, .. } => any_select(left, is) || any_select(right, is),
         Body::Values(_) => false,
     }
 }
 
+/// Whether a query reads from what has this name.
+fn reads(body: &Body, name: &str) -> bool {
+    any_select(body, &|select| select.from.as_ref().is_some_and(|from| is_in(from, name)))
+}
+
 /// Whether a subquery in an expression reads from what has this name.
 fn is_in_subquery(body: &Body, name: &str) -> bool {
-    let select = match body {
-        Body::Select(select) => select,
-        Body::Nested(query) => return is_in_subquery(&query.body, name),
-        Body::Set { left, right, .. } => return is_in_subquery(left, name) || is_in_subquery(right, name),
-        Body::Values(_) => return false,
-    };
     let found = |query: &Query| reads(&query.body, name) || is_in_subquery(&query.body, name);
-    let mut all = select.items.iter().filter_map(Item::expr).chain(&select.filter).chain(&select.having);
-    all.any(|expr| expr.has(|part| part.query().is_some_and(found)))
+    any_select(body, &|select| select.exprs().any(|expr| expr.has(|part| part.query().is_some_and(found))))
 }
 
 fn is_in(from: &TableRef, name: &str) -> bool {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use node_sql_definitions::accounts::{Account, Grant, Level, Privileges, Rights, Who};
 use node_sql_definitions::catalog::{TableDef, View};
 use node_sql_definitions::plan::{
-    AccountChange, AccountSpec, AlterAction, Ddl, DeleteTarget, Insert, InsertKind, Lock, Measured, Scope,
-    SetItem, Show, Statement, TableName, Through,
+    AccountChange, AccountSpec, AlterAction, Ddl, Insert, InsertKind, Lock, Measured, Scope, SetItem, Show,
+    Statement, TableName, Through,
 };
 use node_sql_values::error::{SqlError, SqlResult};
 
@@ -72,11 +72,8 @@ impl Actor {
         Err(SqlError::specific_access_denied_error(names.join(" or ")))
     }
     fn database(&self, privilege: Privileges, database: &str) -> SqlResult<()> {
-        if self.rights.on_database(database).has(privilege) {
-            Ok(())
-        } else {
-            Err(self.database_denied(database))
-        }
+        let allowed = self.rights.on_database(database).has(privilege);
+        if allowed { Ok(()) } else { Err(self.database_denied(database)) }
     }
     fn table(&self, privilege: Privileges, database: &str, table: &str) -> SqlResult<()> {
         if self.rights.on_table(database, table).has(privilege) {
@@ -87,6 +84,11 @@ impl Actor {
     }
     fn named(&self, privilege: Privileges, name: &TableName) -> SqlResult<()> {
         self.table(privilege, &name.database, &name.table)
+    }
+    /// A change of these columns of a table.
+    fn changes(&self, privilege: Privileges, table: &TableDef, ordinals: &[usize]) -> SqlResult<()> {
+        let columns = ordinals.iter().map(|ordinal| table.columns[*ordinal].name.as_str());
+        self.columns(privilege, &table.database, &table.name, columns)
     }
     /// ALTER TABLE: who may make indexes may do so here.
     fn alter(&self, table: &TableName, actions: &[AlterAction]) -> SqlResult<()> {
@@ -109,19 +111,16 @@ impl Actor {
         privilege: Privileges,
         database: &str,
         table: &str,
-        columns: impl Iterator<Item = &'n str>,
+        mut columns: impl Iterator<Item = &'n str>,
     ) -> SqlResult<()> {
         let command = privilege.names().next().unwrap_or_default();
         if !self.rights.on_some_column(database, table).has(privilege) {
             return Err(self.table_denied(command, table));
         }
-        for column in columns {
-            if !self.rights.on_column(database, table, column).has(privilege) {
-                let user = &self.name;
-                return Err(SqlError::columnaccess_denied_error(command, user, column, table));
-            }
-        }
-        Ok(())
+        let denied = columns.find(|column| !self.rights.on_column(database, table, column).has(privilege));
+        denied.map_or(Ok(()), |column| {
+            Err(SqlError::columnaccess_denied_error(command, &self.name, column, table))
+        })
     }
     fn routine(&self, privilege: Privileges, database: &str, name: &str, function: bool) -> SqlResult<()> {
         if self.rights.on_routine(database, name, function).has(privilege) {
@@ -218,34 +217,34 @@ impl Binder<'_> {
             Statement::Insert(Insert { through: Some(Through { view, .. }), .. }) => {
                 actor.named(Privileges::INSERT, view)
             }
-            Statement::Insert(insert) if !temporary(&insert.table) => insert_allowed(&actor, insert),
-            Statement::Update(update) => {
-                update.targets.iter().filter(|it| !temporary(&it.table)).try_for_each(|it| {
-                    if let Some(Through { view, .. }) = &it.through {
-                        return actor.named(Privileges::UPDATE, view);
-                    }
-                    let columns =
-                        it.assignments.iter().map(|(ordinal, _)| it.table.columns[*ordinal].name.as_str());
-                    actor.columns(Privileges::UPDATE, &it.table.database, &it.table.name, columns)
-                })
+            Statement::Insert(Insert { table, kind, columns, on_duplicate, .. }) if !temporary(table) => {
+                actor.changes(Privileges::INSERT, table, columns)?;
+                if *kind == InsertKind::Replace {
+                    actor.table(Privileges::DELETE, &table.database, &table.name)?;
+                }
+                on_duplicate.iter().try_for_each(|it| actor.changes(Privileges::UPDATE, table, &it.columns))
             }
-            Statement::Delete(delete) => {
-                delete.targets.iter().filter(|target| !temporary(&target.table)).try_for_each(
-                    |DeleteTarget { table, through, .. }| match through {
-                        Some(Through { view, .. }) => actor.named(Privileges::DELETE, view),
-                        None => actor.table(Privileges::DELETE, &table.database, &table.name),
-                    },
-                )
-            }
+            Statement::Update(update) => update.targets.iter().try_for_each(|it| match &it.through {
+                _ if temporary(&it.table) => Ok(()),
+                Some(Through { view, .. }) => actor.named(Privileges::UPDATE, view),
+                None => {
+                    let ordinals: Vec<usize> = it.assignments.iter().map(|(ordinal, _)| *ordinal).collect();
+                    actor.changes(Privileges::UPDATE, &it.table, &ordinals)
+                }
+            }),
+            Statement::Delete(delete) => delete.targets.iter().try_for_each(|it| match &it.through {
+                _ if temporary(&it.table) => Ok(()),
+                Some(Through { view, .. }) => actor.named(Privileges::DELETE, view),
+                None => actor.table(Privileges::DELETE, &it.table.database, &it.table.name),
+            }),
             Statement::Call(call) => actor.routine(Privileges::EXECUTE, &call.database, &call.name, false),
             Statement::Set(_) | Statement::Fail(_) => {
                 actor.server(Privileges::SUPER.and(Privileges::SYSTEM_VARIABLES_ADMIN))
             }
-            Statement::Show(Show::CreateTable { database, table, .. }) => {
-                match actor.rights.sees_table(database, table) {
-                    true => Ok(()),
-                    false => Err(actor.table_denied("SHOW", table)),
-                }
+            Statement::Show(Show::CreateTable { database, table, .. })
+                if !actor.sees_table(database, table) =>
+            {
+                Err(actor.table_denied("SHOW", table))
             }
             Statement::Show(Show::Grants { who: Some(who), .. }) if *who != self.ctx.session.account => {
                 actor.database(Privileges::SELECT, "mysql")
@@ -310,10 +309,7 @@ impl Binder<'_> {
             }
             Ddl::CreateView { view, replace } => {
                 actor.table(Privileges::CREATE_VIEW, &view.database, &view.name)?;
-                match replace {
-                    true => actor.table(Privileges::DROP, &view.database, &view.name),
-                    false => Ok(()),
-                }
+                if *replace { actor.table(Privileges::DROP, &view.database, &view.name) } else { Ok(()) }
             }
             Ddl::CreateRoutine { routine, .. } => {
                 actor.database(Privileges::CREATE_ROUTINE, &routine.database)
@@ -327,16 +323,15 @@ impl Binder<'_> {
             Ddl::DropEvent { name, .. } => actor.database(Privileges::EVENT, &name.database),
             Ddl::CreateTrigger { table, .. } => actor.named(Privileges::TRIGGER, table),
             Ddl::DropTrigger { database, .. } => actor.database(Privileges::TRIGGER, database),
-            Ddl::Truncate(name) if !own(name) => actor.named(Privileges::DROP, name),
-            Ddl::Truncate(_) => Ok(()),
+            Ddl::Truncate(table) | Ddl::Alter { table, .. } if own(table) => Ok(()),
+            Ddl::Truncate(name) => actor.named(Privileges::DROP, name),
             Ddl::Rename(pairs) => pairs.iter().try_for_each(|(from, to)| {
                 actor.named(Privileges::ALTER, from)?;
                 actor.named(Privileges::DROP, from)?;
                 actor.named(Privileges::CREATE, to)?;
                 actor.named(Privileges::INSERT, to)
             }),
-            Ddl::Alter { table, actions } if !own(table) => actor.alter(table, actions),
-            Ddl::Alter { .. } => Ok(()),
+            Ddl::Alter { table, actions } => actor.alter(table, actions),
             Ddl::Accounts(change) => self.accounts_allowed(actor, change),
         }
     }
@@ -344,32 +339,25 @@ impl Binder<'_> {
     fn accounts_allowed(&self, actor: &Actor, change: &AccountChange) -> SqlResult<()> {
         let own = |who: &Who| *who == self.ctx.session.account;
         let roles = Privileges::CREATE_USER.and(Privileges::CREATE_ROLE);
+        // Everybody may change the own password, and nothing else.
+        let own_password = |account: &AccountSpec| {
+            let AccountSpec { who, credential, replaces, .. } = account.clone();
+            own(&who) && *account == AccountSpec { who, credential, replaces, ..AccountSpec::default() }
+        };
         match change {
             AccountChange::Create { role: true, .. } => actor.server(roles),
             AccountChange::Drop { role: true, .. } => {
                 actor.server(Privileges::CREATE_USER.and(Privileges::DROP_ROLE))
             }
-            // Everybody may change the own password, and nothing else.
-            AccountChange::Alter { accounts, .. }
-                if accounts.iter().all(|account| {
-                    let AccountSpec { who, credential, replaces, .. } = account.clone();
-                    own(&who)
-                        && *account == AccountSpec { who, credential, replaces, ..AccountSpec::default() }
-                }) =>
-            {
-                Ok(())
-            }
+            AccountChange::Alter { accounts, .. } if accounts.iter().all(own_password) => Ok(()),
             AccountChange::DefaultRoles { to, .. } if to.iter().all(own) => Ok(()),
             AccountChange::Grant { grants, .. } | AccountChange::Revoke { grants, .. } => {
                 grants.iter().try_for_each(|grant| actor.grant(grant))
             }
             AccountChange::GrantRoles { roles, .. } | AccountChange::RevokeRoles { roles, .. } => {
                 let accounts = self.ctx.catalog.accounts()?;
-                let admin = |role: &Who| {
-                    let account = accounts.get(&self.ctx.session.account);
-                    account
-                        .is_some_and(|account| account.roles.iter().any(|(has, admin)| has == role && *admin))
-                };
+                let account = accounts.get(&self.ctx.session.account);
+                let admin = |role: &Who| account.is_some_and(|it| it.roles.contains(&(role.clone(), true)));
                 if roles.iter().all(admin) {
                     return Ok(());
                 }
@@ -437,28 +425,21 @@ impl Binder<'_> {
                     _ => SqlError::illegal_grant_for_table(),
                 });
             }
-            let Level::Table(database, table) = &level else {
-                if !columns.is_empty() {
-                    return Err(SqlError::wrong_usage("COLUMN GRANT", "GLOBAL PRIVILEGES"));
-                }
-                own = own.and(privilege);
-                continue;
-            };
             if columns.is_empty() {
                 own = own.and(privilege);
             }
             for column in columns {
-                if !Privileges::of_level('c').has(privilege) {
+                let (Level::Table(database, table), true) =
+                    (&level, Privileges::of_level('c').has(privilege))
+                else {
                     return Err(SqlError::wrong_usage("COLUMN GRANT", "GLOBAL PRIVILEGES"));
-                }
+                };
                 let found = self.ctx.catalog.table(database, table)?;
                 if found.is_some_and(|found| found.column(&column).is_none()) {
                     return Err(SqlError::unknown_column(&column, table));
                 }
-                grants.push(Grant {
-                    on: Level::Column(database.clone(), table.clone(), column),
-                    privileges: privilege,
-                });
+                let on = Level::Column(database.clone(), table.clone(), column);
+                grants.push(Grant { on, privileges: privilege });
             }
         }
         if let Level::Table(database, table) = &level
@@ -472,22 +453,4 @@ impl Binder<'_> {
         }
         Ok(grants)
     }
-}
-
-fn insert_allowed(actor: &Actor, insert: &Insert) -> SqlResult<()> {
-    let table = &insert.table;
-    let names = |ordinals: &[usize]| -> Vec<String> {
-        ordinals.iter().map(|ordinal| table.columns[*ordinal].name.clone()).collect()
-    };
-    let (database, name) = (&table.database, &table.name);
-    let columns = names(&insert.columns);
-    actor.columns(Privileges::INSERT, database, name, columns.iter().map(String::as_str))?;
-    if insert.kind == InsertKind::Replace {
-        actor.table(Privileges::DELETE, database, name)?;
-    }
-    if let Some(duplicate) = &insert.on_duplicate {
-        let columns = names(&duplicate.columns);
-        actor.columns(Privileges::UPDATE, database, name, columns.iter().map(String::as_str))?;
-    }
-    Ok(())
 }

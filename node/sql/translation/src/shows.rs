@@ -2,18 +2,25 @@
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::plan::{Scope, Show, Statement};
+use node_sql_definitions::plan::{Show, Statement};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::literals::{quoted, text};
 
 use super::ast::{Name, ShowStatement, ShowWhat, Statement as Ast};
 use super::binder::Binder;
 use super::changes::named_table;
-use super::lexer::{LexMode, Tok, syntax_error};
-use super::parser::{self, Parser};
+use super::lexer::{Tok, syntax_error};
+use super::parser::Parser;
 
 const ENGINES: &str = "SELECT ENGINE AS Engine, SUPPORT AS Support, COMMENT AS `Comment`, TRANSACTIONS AS Transactions, XA, SAVEPOINTS AS Savepoints FROM information_schema.engines";
 const CHARACTER_SETS: &str = "SELECT CHARACTER_SET_NAME AS `Charset`, DESCRIPTION AS Description, DEFAULT_COLLATE_NAME AS `Default collation`, MAXLEN AS Maxlen FROM information_schema.character_sets ORDER BY 1";
+const COLLATIONS: &str = "SELECT COLLATION_NAME AS `Collation`, CHARACTER_SET_NAME AS `Charset`, ID AS Id, IS_DEFAULT AS `Default`, IS_COMPILED AS Compiled, SORTLEN AS Sortlen, PAD_ATTRIBUTE AS Pad_attribute FROM information_schema.collations ORDER BY 1";
+const DATABASES: &str = "SELECT SCHEMA_NAME AS `Database` FROM information_schema.schemata ORDER BY 1";
+const PLUGINS: &str = "SELECT PLUGIN_NAME AS Name, PLUGIN_STATUS AS Status, PLUGIN_TYPE AS Type, PLUGIN_LIBRARY AS Library, PLUGIN_LICENSE AS License FROM information_schema.plugins";
+/// `?` stands for what is shown of a statement.
+const PROCESSES: &str = "SELECT ID AS Id, USER AS `User`, HOST AS Host, DB AS db, COMMAND AS Command, TIME AS `Time`, STATE AS State, ? AS Info FROM information_schema.processlist ORDER BY ID";
+/// Of the kind that `?` stands for.
+const ROUTINES: &str = "SELECT ROUTINE_SCHEMA AS `Db`, ROUTINE_NAME AS `Name`, ROUTINE_TYPE AS `Type`, DEFINER AS `Definer`, LAST_ALTERED AS `Modified`, CREATED AS `Created`, SECURITY_TYPE AS `Security_type`, ROUTINE_COMMENT AS `Comment`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.routines WHERE ROUTINE_TYPE = ? ORDER BY 1, 2";
 /// Behind a name `#` says that it is an INT, `##` a BIGINT.
 const BINARY_LOG_STATUS: &str = "File Position## Binlog_Do_DB Binlog_Ignore_DB Executed_Gtid_Set";
 const REPLICA_STATUS: &str = "Replica_IO_State Source_Host Source_User Source_Port# Connect_Retry# Source_Log_File Read_Source_Log_Pos## Relay_Log_File Relay_Log_Pos## Relay_Source_Log_File Replica_IO_Running Replica_SQL_Running Replicate_Do_DB Replicate_Ignore_DB Replicate_Do_Table Replicate_Ignore_Table Replicate_Wild_Do_Table Replicate_Wild_Ignore_Table Last_Errno# Last_Error Skip_Counter# Exec_Source_Log_Pos## Relay_Log_Space## Until_Condition Until_Log_File Until_Log_Pos## Source_SSL_Allowed Source_SSL_CA_File Source_SSL_CA_Path Source_SSL_Cert Source_SSL_Cipher Source_SSL_Key Seconds_Behind_Source## Source_SSL_Verify_Server_Cert Last_IO_Errno# Last_IO_Error Last_SQL_Errno# Last_SQL_Error Replicate_Ignore_Server_Ids Source_Server_Id# Source_UUID Source_Info_File SQL_Delay# SQL_Remaining_Delay# Replica_SQL_Running_State Source_Retry_Count## Source_Bind Last_IO_Error_Timestamp Last_SQL_Error_Timestamp Source_SSL_Crl Source_SSL_Crlpath Retrieved_Gtid_Set Executed_Gtid_Set Auto_Position# Replicate_Rewrite_DB Channel_Name Source_TLS_Version Source_public_key_path Get_Source_public_key# Network_Namespace";
@@ -38,14 +45,11 @@ const PROFILES: [(&str, &str); 8] = [
 
 impl Parser<'_> {
     pub(crate) fn show(&mut self) -> SqlResult<Ast> {
-        self.advance();
         let unfiltered = self.is_any(&["PLUGINS", "PROCESSLIST"]) || self.is_word_at(1, "PROCESSLIST");
         let what = self.show_what()?;
-        if unfiltered {
-            return Ok(Ast::Show(ShowStatement { what, like: None, filter: None }));
-        }
-        let like = self.after("LIKE", Self::string)?;
-        let filter = if like.is_none() { self.after("WHERE", Self::expr_text)? } else { None };
+        let like = if unfiltered { None } else { self.after("LIKE", Self::string)? };
+        let ends = unfiltered || like.is_some();
+        let filter = if ends { None } else { self.after("WHERE", |p| p.written(Self::expr))? };
         Ok(Ast::Show(ShowStatement { what, like, filter: filter.map(str::to_owned) }))
     }
 
@@ -73,19 +77,17 @@ impl Parser<'_> {
         let empty = |columns| ShowWhat::Computed(Show::Empty(columns));
         let full = self.skip_word("FULL");
         self.skip_word("EXTENDED");
-        let scope = match self.skip_any(&["GLOBAL", "SESSION", "LOCAL"]) {
-            Some("GLOBAL") => Scope::Global,
-            _ => Scope::Session,
-        };
+        let global = self.skip_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
+        let scope = if global { "global" } else { "session" };
         let start = self.start();
         let Tok::Word(word) = self.advance() else { return Err(syntax_error(self.text, start)) };
         Ok(match word.to_ascii_uppercase().as_str() {
-            "TABLES" => ShowWhat::Tables { database: self.in_database()?, full },
+            "TABLES" => ShowWhat::Tables(self.in_database()?, full),
             "TABLE" if self.skip_word("STATUS") => {
                 ShowWhat::OfDatabase(self.in_database()?, TABLE_STATUS, "Name")
             }
-            "COLUMNS" | "FIELDS" => ShowWhat::Columns { table: self.in_table()?, full },
-            "INDEX" | "INDEXES" | "KEYS" => ShowWhat::Index { table: self.in_table()? },
+            "COLUMNS" | "FIELDS" => ShowWhat::Columns(self.in_table()?, full),
+            "INDEX" | "INDEXES" | "KEYS" => ShowWhat::Index(self.in_table()?),
             "CREATE" => self.show_create()?,
             "WARNINGS" => self.show_warnings(false)?,
             "ERRORS" => self.show_warnings(true)?,
@@ -96,7 +98,7 @@ impl Parser<'_> {
             }
             "GRANTS" => {
                 let who = self.after("FOR", Self::account_name)?.filter(|who| *who != Who::default());
-                let using = self.after("USING", |p| p.list(Self::account_name))?.unwrap_or_default();
+                let using = self.list_after("USING", Self::account_name)?;
                 ShowWhat::Computed(Show::Grants { who, using })
             }
             "MASTER" | "BINARY" if self.skip_word("LOGS") => ShowWhat::BinaryLogs,
@@ -119,9 +121,8 @@ impl Parser<'_> {
                 empty("Log_name Pos## Event_type Server_id# End_log_pos## Info")
             }
             "OPEN" if self.skip_word("TABLES") => {
-                let of = self
-                    .in_database()?
-                    .map_or(String::new(), |of| format!(" WHERE OBJECT_SCHEMA = {}", text(&of)));
+                let of = self.in_database()?.map(|of| format!(" WHERE OBJECT_SCHEMA = {}", text(&of)));
+                let of = of.unwrap_or_default();
                 ShowWhat::Query(format!("{OPEN_TABLES}{of} GROUP BY 1, 2 ORDER BY 1, 2"), "Table")
             }
             "EVENTS" if !full => ShowWhat::OfDatabase(self.in_database()?, EVENTS, "Name"),
@@ -130,38 +131,22 @@ impl Parser<'_> {
                 return Err(SqlError::feature_disabled("SHOW PROCEDURE|FUNCTION CODE", "--with-debug"));
             }
             kind @ ("PROCEDURE" | "FUNCTION") if self.skip_word("STATUS") => {
-                let sql = format!(
-                    "SELECT ROUTINE_SCHEMA AS `Db`, ROUTINE_NAME AS `Name`, ROUTINE_TYPE AS `Type`, DEFINER AS `Definer`, LAST_ALTERED AS `Modified`, CREATED AS `Created`, SECURITY_TYPE AS `Security_type`, ROUTINE_COMMENT AS `Comment`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.routines WHERE ROUTINE_TYPE = '{kind}' ORDER BY 1, 2"
-                );
-                ShowWhat::Query(sql, "Name")
+                ShowWhat::Query(ROUTINES.replace('?', &format!("'{kind}'")), "Name")
             }
             "VOLUME" if self.skip_word("STATUS") => ShowWhat::Computed(Show::Volume),
             "PRIVILEGES" => ShowWhat::Computed(Show::privileges()),
             "VARIABLES" => named_values("variables", scope),
             "STATUS" => named_values("status", scope),
-            "DATABASES" | "SCHEMAS" => query(
-                "SELECT SCHEMA_NAME AS `Database` FROM information_schema.schemata ORDER BY 1",
-                "Database",
-            ),
+            "DATABASES" | "SCHEMAS" => query(DATABASES, "Database"),
             "PROCESSLIST" => {
-                let info = if full { "INFO" } else { "LEFT(INFO, 100)" };
-                let sql = format!(
-                    "SELECT ID AS Id, USER AS `User`, HOST AS Host, DB AS db, COMMAND AS Command, TIME AS `Time`, STATE AS State, {info} AS Info FROM information_schema.processlist ORDER BY ID"
-                );
-                ShowWhat::Query(sql, "Info")
+                query(&PROCESSES.replace('?', if full { "INFO" } else { "LEFT(INFO, 100)" }), "Info")
             }
             "ENGINES" => query(ENGINES, "Engine"),
             "STORAGE" if self.skip_word("ENGINES") => query(ENGINES, "Engine"),
-            "COLLATION" => query(
-                "SELECT COLLATION_NAME AS `Collation`, CHARACTER_SET_NAME AS `Charset`, ID AS Id, IS_DEFAULT AS `Default`, IS_COMPILED AS Compiled, SORTLEN AS Sortlen, PAD_ATTRIBUTE AS Pad_attribute FROM information_schema.collations ORDER BY 1",
-                "Collation",
-            ),
+            "COLLATION" => query(COLLATIONS, "Collation"),
             "CHARSET" => query(CHARACTER_SETS, "Charset"),
             "CHARACTER" if self.skip_word("SET") => query(CHARACTER_SETS, "Charset"),
-            "PLUGINS" => query(
-                "SELECT PLUGIN_NAME AS Name, PLUGIN_STATUS AS Status, PLUGIN_TYPE AS Type, PLUGIN_LIBRARY AS Library, PLUGIN_LICENSE AS License FROM information_schema.plugins",
-                "Name",
-            ),
+            "PLUGINS" => query(PLUGINS, "Name"),
             _ => return Err(syntax_error(self.text, start)),
         })
     }
@@ -187,59 +172,44 @@ impl Parser<'_> {
 
     fn show_create(&mut self) -> SqlResult<ShowWhat> {
         if let Some(what) = self.skip_any(&["TABLE", "VIEW"]) {
-            return Ok(ShowWhat::CreateTable { name: self.name()?, view: what == "VIEW" });
+            return Ok(ShowWhat::CreateTable(self.name()?, what == "VIEW"));
         }
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let if_not_exists = self.skip_word("IF NOT EXISTS");
-            return Ok(ShowWhat::CreateDatabase { name: self.identifier()?, if_not_exists });
+            return Ok(ShowWhat::Computed(Show::CreateDatabase { name: self.identifier()?, if_not_exists }));
         }
         if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"]) {
             let (database, name) = self.name()?.apart();
             return Ok(ShowWhat::Computed(Show::CreateProgram { kind, database, name }));
         }
-        if self.skip_word("USER") {
-            let who = Some(self.account_name()?).filter(|who| *who != Who::default());
-            return Ok(ShowWhat::Computed(Show::CreateUser { who }));
-        }
-        Err(self.unexpected())
+        let who = Some(self.following("USER", Self::account_name)?).filter(|who| *who != Who::default());
+        Ok(ShowWhat::Computed(Show::CreateUser { who }))
     }
 }
 
 impl Binder<'_> {
     /// SHOW.
     pub(crate) fn show(&mut self, show: ShowStatement) -> SqlResult<Statement> {
+        let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
         let (mut sql, like) = match show.what {
             ShowWhat::Computed(show) => return self.ready(Statement::Show(show)),
             ShowWhat::BinaryLogs => return Err(SqlError::no_binary_logging()),
-            ShowWhat::CreateTable { name, view } => {
+            ShowWhat::CreateTable(name, view) => {
                 self.use_lock(&name, &name.name, false)?;
-                // A temporary table hides no view.
-                self.view_depth += usize::from(view);
-                let table = self.table(&name);
-                self.view_depth -= usize::from(view);
-                let table = table?;
-                if view && table.view.is_none() {
-                    return Err(SqlError::wrong_kind(&table.database, &table.name, "VIEW"));
-                }
+                let table = if view { self.view_named(&name)?.0 } else { self.table(&name)? };
                 let (database, table) = (table.database.clone(), table.name.clone());
                 return Ok(Statement::Show(Show::CreateTable { database, table, view }));
             }
             ShowWhat::OfDatabase(database, query, like) => {
                 (query.replace('?', &text(&self.shown_database(database)?)), like.to_owned())
             }
-            ShowWhat::CreateDatabase { name, if_not_exists } => {
-                let database = self.known_database(&name)?;
-                return Ok(Statement::Show(Show::CreateDatabase { name: database.name, if_not_exists }));
-            }
             ShowWhat::Query(sql, "Database") => {
-                let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
                 let heading = format!("Database{pattern}");
                 (sql.replace("`Database`", &quoted(&heading)), heading)
             }
             ShowWhat::Query(sql, like) => (sql, like.to_owned()),
-            ShowWhat::Tables { database, full } => {
+            ShowWhat::Tables(database, full) => {
                 let database = self.shown_database(database)?;
-                let pattern = show.like.as_ref().map_or(String::new(), |like| format!(" ({like})"));
                 let heading = format!("Tables_in_{database}{pattern}");
                 let kind = if full { ", TABLE_TYPE AS `Table_type`" } else { "" };
                 let sql = format!(
@@ -249,30 +219,25 @@ impl Binder<'_> {
                 );
                 (sql, heading)
             }
-            ShowWhat::Columns { table, full } => {
+            ShowWhat::Columns(table, full) => {
                 let table = self.table(&table)?;
                 if table.view.is_some() {
                     // One that cannot be read has none.
                     self.scope_of(&named_table(&table))?;
                 }
-                (columns_query(&table.database, &table.name, full), "Field".to_owned())
+                (columns_query(&table, full), "Field".to_owned())
             }
-            ShowWhat::Index { table } => {
-                let table = self.table(&table)?;
-                (index_query(&table.database, &table.name), "Key_name".to_owned())
-            }
+            ShowWhat::Index(table) => (index_query(&*self.table(&table)?), "Key_name".to_owned()),
         };
         if let Some(pattern) = &show.like {
             sql = format!("SELECT * FROM ({sql}) shown WHERE {} LIKE {}", quoted(&like), text(pattern));
         } else if let Some(filter) = &show.filter {
             sql = format!("SELECT * FROM ({sql}) shown WHERE {filter}");
         }
-        let (statement, _) = parser::parse(&sql, LexMode::default())?;
-        let Ast::Query(parsed) = statement else { return Err(SqlError::internal("SHOW gave no query")) };
         self.cacheable = false;
         // Whatever is locked, what there is can be shown.
         let looks = std::mem::replace(&mut self.looks, true);
-        let query = self.whole_query(&parsed);
+        let query = self.own_query(&sql);
         self.looks = looks;
         Ok(Statement::Query(query?))
     }
@@ -333,8 +298,7 @@ fn has_partitions(table: &TableDef, names: &[String]) -> bool {
     table.partitioning.as_ref().is_some_and(|all| all.condition_of(table, names).is_ok())
 }
 
-fn named_values(kind: &str, scope: Scope) -> ShowWhat {
-    let scope = if scope == Scope::Global { "global" } else { "session" };
+fn named_values(kind: &str, scope: &str) -> ShowWhat {
     // The counters of statements are in no table that anybody else reads.
     let hidden = if kind == "status" { "!" } else { "" };
     let sql = format!(
@@ -343,24 +307,21 @@ fn named_values(kind: &str, scope: Scope) -> ShowWhat {
     ShowWhat::Query(sql, "Variable_name")
 }
 
-fn columns_query(database: &str, table: &str, full: bool) -> String {
-    let (collation, more) = if full {
-        (", COLLATION_NAME AS `Collation`", ", PRIVILEGES AS `Privileges`, COLUMN_COMMENT AS `Comment`")
-    } else {
-        ("", "")
-    };
+/// The rows of `information_schema` that are about a table.
+fn about(table: &TableDef) -> String {
+    format!("WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}", text(&table.database), text(&table.name))
+}
+
+fn columns_query(table: &TableDef, full: bool) -> String {
+    let collation = if full { ", COLLATION_NAME AS `Collation`" } else { "" };
+    let more = if full { ", PRIVILEGES AS `Privileges`, COLUMN_COMMENT AS `Comment`" } else { "" };
     // The place orders the rows without being shown.
     format!(
-        "SELECT COLUMN_NAME AS `Field`, COLUMN_TYPE AS `Type`{collation}, IS_NULLABLE AS `Null`, COLUMN_KEY AS `Key`, COLUMN_DEFAULT AS `Default`, EXTRA AS `Extra`{more} FROM information_schema.columns WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} ORDER BY ORDINAL_POSITION",
-        text(database),
-        text(table)
+        "SELECT COLUMN_NAME AS `Field`, COLUMN_TYPE AS `Type`{collation}, IS_NULLABLE AS `Null`, COLUMN_KEY AS `Key`, COLUMN_DEFAULT AS `Default`, EXTRA AS `Extra`{more} FROM information_schema.columns {} ORDER BY ORDINAL_POSITION",
+        about(table)
     )
 }
 
-fn index_query(database: &str, table: &str) -> String {
-    format!(
-        "SELECT TABLE_NAME AS `Table`, NON_UNIQUE AS Non_unique, INDEX_NAME AS Key_name, SEQ_IN_INDEX AS Seq_in_index, COLUMN_NAME AS Column_name, COLLATION AS `Collation`, CARDINALITY AS Cardinality, SUB_PART AS Sub_part, NULL AS Packed, NULLABLE AS `Null`, INDEX_TYPE AS Index_type, COMMENT AS `Comment`, INDEX_COMMENT AS Index_comment, IS_VISIBLE AS Visible, EXPRESSION AS Expression FROM information_schema.statistics WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-        text(database),
-        text(table)
-    )
+fn index_query(table: &TableDef) -> String {
+    "SELECT TABLE_NAME AS `Table`, NON_UNIQUE AS Non_unique, INDEX_NAME AS Key_name, SEQ_IN_INDEX AS Seq_in_index, COLUMN_NAME AS Column_name, COLLATION AS `Collation`, CARDINALITY AS Cardinality, SUB_PART AS Sub_part, NULL AS Packed, NULLABLE AS `Null`, INDEX_TYPE AS Index_type, COMMENT AS `Comment`, INDEX_COMMENT AS Index_comment, IS_VISIBLE AS Visible, EXPRESSION AS Expression FROM information_schema.statistics ".to_owned() + &about(table)
 }

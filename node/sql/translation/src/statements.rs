@@ -3,20 +3,21 @@
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{Routine, Trigger, check_length};
 use node_sql_definitions::plan::{
-    AccountChange, AlterAction, Bind, Call, Ddl, DiagnosticItem, Diagnostics, ExplainForm, Explained, Lock,
-    Measured, Page, Query, RoleChoice, SetItem, SetValue, Show, Statement, TableName, Target, Translated,
+    AccountChange, AlterAction, Bind, Call, Ddl, Diagnostics, Explained, Lock, Measured, Page, Query,
+    RoleChoice, SetItem, SetValue, Show, Statement, TableName, Target,
 };
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{ColumnMeta, Value};
 
-use super::TranslateContext;
 use super::ast::{
     AlterItem, Body, CollationSpec, Expr, ExprKind, Into, Item, Limit, Name, Query as AstQuery, Select,
     SetPart, Statement as Ast,
 };
 use super::binder::Binder;
-use super::columns::{check_database_name, check_table_name};
+use super::columns::{check_database_name, check_name, check_table_name};
+use super::lexer::LexMode;
 use super::measured::forget;
+use super::parser::parse;
 use super::program_rules::check_trigger_rows;
 use super::scope::Scope;
 use super::select::Wanted;
@@ -30,51 +31,45 @@ fn expressions(items: &[Item]) -> AstQuery {
     AstQuery::of(Body::Select(Box::new(Select { items: items.to_vec(), ..Select::default() })))
 }
 
-/// Plans a parsed statement; whoever has parsed it adds its parameters and warnings.
-pub(crate) fn plan(statement: Ast, text: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
-    let mut binder = Binder::new(ctx, text);
-    let statement = binder.statement(statement)?;
-    binder.authorize(&statement)?;
-    let Binder { cacheable, typed_by_parameters, .. } = binder;
-    Ok(Translated { statement, parameters: 0, cacheable, typed_by_parameters, warnings: Vec::new() })
-}
-
 impl Binder<'_> {
     /// In strict mode a statement that changes rows takes no `'1bad'` for 1.
     fn with_numbers(&self, planned: Statement, ignore: bool) -> SqlResult<Statement> {
-        match &self.no_number {
-            Some(text) if !ignore && self.ctx.session.variables.strict() => {
-                Err(SqlError::truncated_wrong_value(text))
-            }
-            _ => Ok(planned),
-        }
+        let refused = self.no_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.strict());
+        refused.map_or(Ok(planned), |text| Err(SqlError::truncated_wrong_value(text)))
     }
 
-    pub(crate) fn statement(&mut self, statement: Ast) -> SqlResult<Statement> {
+    /// Plans a parsed statement, if it is allowed.
+    pub(crate) fn plan(&mut self, statement: Ast) -> SqlResult<Statement> {
+        let planned = self.statement(statement)?;
+        self.authorize(&planned)?;
+        Ok(planned)
+    }
+
+    fn statement(&mut self, statement: Ast) -> SqlResult<Statement> {
         Ok(match statement {
             Ast::Query(query) => self.selected(*query)?,
             Ast::Insert(insert) => {
-                let planned = self.insert(&insert)?;
-                self.with_numbers(planned, insert.ignore)?
+                self.insert(&insert).and_then(|it| self.with_numbers(it, insert.ignore))?
             }
             Ast::Update(rows, assignments) => match self.switch(&rows, &assignments)? {
                 Some(measured) => measured,
-                None => {
-                    let planned = self.update(&rows, &assignments)?;
-                    self.with_numbers(planned, rows.ignore)?
-                }
+                None => self.update(&rows, &assignments).and_then(|it| self.with_numbers(it, rows.ignore))?,
             },
-            Ast::Delete(rows, targets) => {
-                let planned = self.delete(&rows, &targets)?;
-                self.with_numbers(planned, rows.ignore)?
+            Ast::Delete(rows, names) => {
+                self.delete(&rows, &names).and_then(|it| self.with_numbers(it, rows.ignore))?
             }
-            Ast::Explain(form, inner) => self.explain(form, *inner)?,
+            Ast::Explain(form, inner) => {
+                self.explains = Some(Vec::new());
+                let query = self.statement(*inner).and_then(|planned| self.explained(planned))?;
+                let tables = self.explains.take().unwrap_or_default();
+                Statement::Explain(Explained { query, form, tables })
+            }
             Ast::Set(parts) => {
                 self.cacheable = false;
                 Statement::Set(parts.into_iter().map(|p| self.set_item(p)).collect::<SqlResult<_>>()?)
             }
             Ast::Show(show) => self.show(show)?,
-            Ast::Prepare { name, text } => Statement::Prepare { name, text: self.value_query(&text)? },
+            Ast::Prepare(name, text) => Statement::Prepare { name, text: self.value_query(&text)? },
             Ast::Kill { connection, id } => Statement::Kill { connection, id: self.value_query(&id)? },
             Ast::Do(expressions) => Statement::Do(self.expression_query(&expressions)?),
             Ast::Event { event, create, when, definer } => self.event(*event, create, when, definer)?,
@@ -91,30 +86,33 @@ impl Binder<'_> {
                     false => AccountChange::Grant { grants, to: accounts },
                 })))?
             }
-            Ast::AlterDatabase { name, collation } => Statement::Ddl(self.alter_database(name, &collation)?),
+            Ast::AlterDatabase(name, collation) => Statement::Ddl(self.alter_database(name, &collation)?),
             Ast::CreateDatabase { name, if_not_exists, collation } => {
-                Statement::Ddl(self.create_database(name, if_not_exists, &collation)?)
+                check_database_name(&name)?;
+                let collation = collation.resolve()?.unwrap_or(self.ctx.session.variables.server_collation());
+                Statement::Ddl(Ddl::CreateDatabase { name, if_not_exists, collation })
             }
             Ast::CreateTable(create) => Statement::Ddl(self.create_table(*create)?),
             Ast::CreateTableLike { name, like, if_not_exists, temporary } => {
                 Statement::Ddl(self.create_table_like(&name, &like, if_not_exists, temporary)?)
             }
-            Ast::CreateView { name, replace, columns, query, text, options, check } => {
-                Statement::Ddl(self.create_view(&name, replace, columns, &query, text, options, check)?)
-            }
-            Ast::Call { name, arguments } => Statement::Call(self.procedure_call(name, arguments)?),
-            Ast::CreateRoutine { name, routine, if_not_exists, definer } => {
-                let routine = self.new_routine(name, *routine, definer)?;
+            Ast::CreateView(create) => Statement::Ddl(self.create_view(*create)?),
+            Ast::Call(name, arguments) => Statement::Call(self.procedure_call(name, arguments)?),
+            Ast::CreateRoutine { routine, if_not_exists, definer } => {
+                let routine = self.new_routine(routine, definer)?;
                 Statement::Ddl(Ddl::CreateRoutine { routine, if_not_exists })
             }
             Ast::Diagnostics { stacked, condition, items } => {
-                Statement::Diagnostics(self.diagnostics(stacked, condition, items)?)
+                let condition = condition.map(|number| self.value_query(&number)).transpose()?;
+                let items = items.into_iter().map(|(into, item)| Ok((self.target(into)?, item)));
+                let items = items.collect::<SqlResult<_>>()?;
+                Statement::Diagnostics(Diagnostics { stacked, condition, items })
             }
             Ast::CreateTrigger { name, table, trigger, beside, if_not_exists, definer } => {
                 let (table, trigger) = self.new_trigger(name, &table, *trigger, definer)?;
                 Statement::Ddl(Ddl::CreateTrigger { table, trigger, beside, if_not_exists })
             }
-            Ast::AlterTable { table, items } => self.altered_table(&table, items)?,
+            Ast::AlterTable(table, items) => self.altered_table(&table, items)?,
         })
     }
 
@@ -140,6 +138,7 @@ impl Binder<'_> {
                 | Ddl::DropEvent { name: TableName { database, .. }, .. },
             )
             | Statement::Show(Show::CreateProgram { database, .. }) => self.settle(database)?,
+            Statement::Show(Show::CreateDatabase { name, .. }) => *name = self.known_database(name)?.name,
             Statement::Ddl(Ddl::Truncate(name)) => {
                 self.settle(&mut name.database)?;
                 return Ok(forget(name).unwrap_or(planned));
@@ -150,31 +149,19 @@ impl Binder<'_> {
                 }
                 return Ok(Measured::rotation(pairs).map_or(planned, Statement::Measured));
             }
-            Statement::Ddl(Ddl::Accounts(AccountChange::DefaultRoles {
-                roles: RoleChoice::Default, ..
-            })) => {
-                return Err(SqlError::syntax("DEFAULT", 1));
-            }
-            Statement::Ddl(Ddl::Accounts(change)) => change.each_account(&mut |who| {
-                if *who == Who::default() {
-                    who.clone_from(&self.ctx.session.account);
+            Statement::Ddl(Ddl::Accounts(change)) => {
+                if let AccountChange::DefaultRoles { roles: RoleChoice::Default, .. } = change {
+                    return Err(SqlError::syntax("DEFAULT", 1));
                 }
-            }),
+                change.each_account(&mut |who| {
+                    if *who == Who::default() {
+                        who.clone_from(&self.ctx.session.account);
+                    }
+                });
+            }
             _ => {}
         }
         Ok(planned)
-    }
-
-    fn create_database(
-        &self,
-        name: String,
-        if_not_exists: bool,
-        collation: &CollationSpec,
-    ) -> SqlResult<Ddl> {
-        check_database_name(&name)?;
-        let server = self.ctx.session.variables.server_collation();
-        let collation = collation.resolve()?.unwrap_or(server);
-        Ok(Ddl::CreateDatabase { name, if_not_exists, collation })
     }
 
     /// SELECT, perhaps INTO variables.
@@ -195,26 +182,6 @@ impl Binder<'_> {
         }
         let targets = query.into.into_iter().map(|into| self.target(into));
         Ok(Statement::SelectInto(planned, targets.collect::<SqlResult<_>>()?))
-    }
-
-    /// GET DIAGNOSTICS.
-    fn diagnostics(
-        &mut self,
-        stacked: bool,
-        condition: Option<Expr>,
-        items: Vec<(Into, DiagnosticItem)>,
-    ) -> SqlResult<Diagnostics> {
-        let condition = condition.map(|number| self.value_query(&number)).transpose()?;
-        let items = items.into_iter().map(|(into, item)| Ok((self.target(into)?, item)));
-        Ok(Diagnostics { stacked, condition, items: items.collect::<SqlResult<_>>()? })
-    }
-
-    fn explain(&mut self, form: ExplainForm, statement: Ast) -> SqlResult<Statement> {
-        self.explains = Some(Vec::new());
-        let planned = self.statement(statement)?;
-        let query = self.explained(planned)?;
-        let tables = self.explains.take().unwrap_or_default();
-        Ok(Statement::Explain(Explained { query, form, tables }))
     }
 
     fn altered_table(&mut self, table: &Name, items: Vec<AlterItem>) -> SqlResult<Statement> {
@@ -273,17 +240,14 @@ impl Binder<'_> {
     }
 
     /// A procedure or function whose body has been read once.
-    fn new_routine(&self, name: Name, routine: Routine, definer: Option<Who>) -> SqlResult<Box<Routine>> {
-        let database = self.database_of(name.database.as_deref())?;
-        if name.name.is_empty() || name.name.ends_with(' ') {
-            return Err(SqlError::sp_wrong_name(&name.name));
-        }
-        check_length(&name.name)?;
-        let sql_mode = self.ctx.session.variables.sql_mode().to_owned();
-        let (definer, made_with) = (self.definer_of(definer)?, self.made_with(&database)?);
-        let routine = Routine { database, name: name.name, sql_mode, definer, made_with, ..routine };
-        super::programs::compile(routine.clone())?;
-        Ok(Box::new(routine))
+    fn new_routine(&self, mut routine: Box<Routine>, definer: Option<Who>) -> SqlResult<Box<Routine>> {
+        self.settle(&mut routine.database)?;
+        check_name(&routine.name, SqlError::sp_wrong_name)?;
+        routine.sql_mode = self.ctx.session.variables.sql_mode().to_owned();
+        (routine.definer, routine.made_with) =
+            (self.definer_of(definer)?, self.made_with(&routine.database)?);
+        super::programs::compile((*routine).clone())?;
+        Ok(routine)
     }
 
     /// The same of a trigger, with the table that it is on.
@@ -359,6 +323,14 @@ impl Binder<'_> {
         Ok(self.finish(&selected.sql, selected.columns))
     }
 
+    /// A query that is written here, in MySQL's SQL.
+    pub(super) fn own_query(&mut self, sql: &str) -> SqlResult<Query> {
+        match parse(sql, LexMode::default())?.0 {
+            Ast::Query(query) => self.whole_query(&query),
+            _ => Err(SqlError::internal("no query")),
+        }
+    }
+
     /// A SELECT of more expressions than SQLite has columns.
     fn side_by_side(&mut self, items: &[Item]) -> SqlResult<Query> {
         let parts = items.chunks(COLUMNS_MAX).map(|items| self.whole_query(&expressions(items)));
@@ -379,8 +351,7 @@ impl Binder<'_> {
     /// `SELECT e, e, …`.
     pub(super) fn expression_query(&mut self, expressions: &[Expr]) -> SqlResult<Query> {
         self.scopes.push(Scope::new());
-        let mut list = Vec::new();
-        let mut columns = Vec::new();
+        let (mut list, mut columns) = (Vec::new(), Vec::new());
         for expr in expressions {
             let value = self.expr(expr)?;
             list.push(value.sql());
@@ -411,15 +382,15 @@ impl Binder<'_> {
                 };
                 if let Some(local) = self.local(&qualifier, last) {
                     let value = match value {
+                        None => SetValue::Default,
                         // A bare word is a value to a system variable only.
                         Some(Expr { kind: ExprKind::Str(word), start, end })
                             if self.text.get(start..end) == Some(&word) =>
                         {
-                            Some(Expr { start, end, ..Expr::column(&word) })
+                            self.local_value(Expr { start, end, ..Expr::column(&word) })?
                         }
-                        other => other,
+                        Some(value) => self.local_value(value)?,
                     };
-                    let value = value.map_or(Ok(SetValue::Default), |value| self.local_value(value))?;
                     return Ok(SetItem::Local { target: Target::Local(local.place), value });
                 }
                 let value = value.map_or(Ok(SetValue::Default), |value| self.set_value(value))?;

@@ -33,17 +33,15 @@ impl Owner<'_> {
             Self::Check(check) => SqlError::check_constraint_function_is_not_allowed(check),
         }
     }
-    /// `None`: a default may be another one each time.
-    fn changing(&self, function: &str) -> Option<SqlError> {
-        match self {
+    fn changing(&self, function: &str) -> SqlResult<()> {
+        Err(match self {
             Self::Generated(column) => {
-                Some(SqlError::generated_column_named_function_is_not_allowed(column, function))
+                SqlError::generated_column_named_function_is_not_allowed(column, function)
             }
-            Self::Default(_) => None,
-            Self::Check(check) => {
-                Some(SqlError::check_constraint_named_function_is_not_allowed(check, function))
-            }
-        }
+            // A default may be another one each time.
+            Self::Default(_) => return Ok(()),
+            Self::Check(check) => SqlError::check_constraint_named_function_is_not_allowed(check, function),
+        })
     }
     fn variable(&self) -> SqlError {
         match self {
@@ -78,10 +76,8 @@ pub fn check_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> SqlResu
     for (place, column) in table.columns.iter().enumerate().filter(|(_, column)| column.of_index().is_none())
     {
         if let Some(generated) = &column.generated {
-            let row = matches!(parse_expression_text(&generated.expression)?.kind, ExprKind::Row(_));
-            if row {
-                let name = &column.name;
-                return Err(SqlError::generated_column_row_value(name));
+            if let ExprKind::Row(_) = parse_expression_text(&generated.expression)?.kind {
+                return Err(SqlError::generated_column_row_value(&column.name));
             }
             of_one_row(&generated.expression, &table, place, &Owner::Generated(&column.name))?;
             translate_on_row(&generated.expression, &table, ctx)?;
@@ -134,18 +130,10 @@ fn check_sizes(table: &TableDef) -> SqlResult<()> {
 
 /// Whether an expression is true or false by its kind, not a number: checks have to be, and documents tell them apart.
 pub(super) fn is_truth(expr: &Expr) -> bool {
+    use ExprKind::{Between, Bool, Exists, In, InQuery, IsBool, IsNull, Like, Not, Quantified, Regexp};
     match &expr.kind {
-        ExprKind::Bool(_)
-        | ExprKind::Not(_)
-        | ExprKind::IsNull(..)
-        | ExprKind::IsBool(..)
-        | ExprKind::In(..)
-        | ExprKind::Between(..)
-        | ExprKind::Like { .. }
-        | ExprKind::Regexp(..)
-        | ExprKind::InQuery(..)
-        | ExprKind::Exists(_)
-        | ExprKind::Quantified(..) => true,
+        Bool(_) | Not(_) | IsNull(..) | IsBool(..) | In(..) | Between(..) | Like { .. } | Regexp(..) => true,
+        InQuery(..) | Exists(_) | Quantified(..) => true,
         ExprKind::Binary(op, ..) => op.is_comparison() || op.is_logical(),
         ExprKind::Function(call) => call.database.is_none() && gives_truth(&call.name),
         _ => false,
@@ -155,48 +143,33 @@ pub(super) fn is_truth(expr: &Expr) -> bool {
 /// Refuses what is not always the same for a row: subqueries, aggregates, variables, columns of other tables, and those that
 /// are not known yet when the column at `place` is computed.
 fn of_one_row(expression: &str, table: &TableDef, place: usize, owner: &Owner<'_>) -> SqlResult<()> {
-    let mut error = None;
-    let mut refuse = |found: SqlError| _ = error.get_or_insert(found);
-    parse_expression_text(expression)?.each(&mut |part| match &part.kind {
-        ExprKind::Subquery(_) | ExprKind::Exists(_) | ExprKind::InQuery(..) | ExprKind::Quantified(..) => {
-            refuse(owner.disallowed());
-        }
-        ExprKind::UserVar(_) | ExprKind::SysVar(..) | ExprKind::Assign(..) => refuse(owner.variable()),
-        ExprKind::Function(call) if Grouping::of(&call.name).is_some() => {
-            refuse(SqlError::misused_aggregate());
-        }
-        ExprKind::Function(call) if call.database.is_some() => refuse(owner.disallowed()),
-        ExprKind::Function(call) if is_changing(&call.name, call.args.len()) => {
-            if let Some(found) = owner.changing(&call.name) {
-                refuse(found);
-            }
-        }
+    parse_expression_text(expression)?.flattened().into_iter().try_for_each(|part| match &part.kind {
+        _ if part.query().is_some() => Err(owner.disallowed()),
+        ExprKind::UserVar(_) | ExprKind::SysVar(..) | ExprKind::Assign(..) => Err(owner.variable()),
+        ExprKind::Function(call) if Grouping::of(&call.name).is_some() => Err(SqlError::misused_aggregate()),
+        ExprKind::Function(call) if call.database.is_some() => Err(owner.disallowed()),
+        ExprKind::Function(call) if is_changing(&call.name, call.args.len()) => owner.changing(&call.name),
         ExprKind::Column { qualifier, name } => match table.column(name) {
-            Some(other) if qualifier.last().is_none_or(|of| *of == table.name) => {
-                if let Some(found) = too_early(&table.columns, other, place, owner) {
-                    refuse(found);
-                }
+            Some(read) if qualifier.last().is_none_or(|of| *of == table.name) => {
+                check_known(&table.columns[read], read < place, owner)
             }
-            _ => refuse(owner.unknown(&full_name(qualifier, name))),
+            _ => Err(owner.unknown(&full_name(qualifier, name))),
         },
-        _ => {}
-    });
-    error.map_or(Ok(()), Err)
+        _ => Ok(()),
+    })
 }
 
 /// A column is computed after those before it, and before an AUTO_INCREMENT value is known.
-fn too_early(columns: &[ColumnDef], other: usize, place: usize, owner: &Owner<'_>) -> Option<SqlError> {
-    let computed = columns[other].generated.is_some();
+fn check_known(read: &ColumnDef, is_before: bool, owner: &Owner<'_>) -> SqlResult<()> {
+    let computed = read.generated.is_some();
     match owner {
-        _ if columns[other].auto_increment => Some(owner.automatic()),
-        Owner::Generated(_) if computed && other >= place => Some(SqlError::generated_column_non_prior()),
-        Owner::Default(column)
-            if other >= place
-                && (computed || matches!(columns[other].default, Some(Default::Expression(_)))) =>
-        {
-            Some(SqlError::default_val_generated_non_prior(column))
+        _ if read.auto_increment => Err(owner.automatic()),
+        _ if is_before => Ok(()),
+        Owner::Generated(_) if computed => Err(SqlError::generated_column_non_prior()),
+        Owner::Default(column) if computed || matches!(read.default, Some(Default::Expression(_))) => {
+            Err(SqlError::default_val_generated_non_prior(column))
         }
-        _ => None,
+        _ => Ok(()),
     }
 }
 

@@ -19,10 +19,6 @@ fn wrong(code: u16, window: &str, why: &str) -> SqlError {
     SqlError::new(code, format!("Window '{window}'{why}"))
 }
 
-fn as_time(edge: &Edge) -> bool {
-    matches!(edge, Edge::Offset { unit: Some(_), .. })
-}
-
 impl Parser<'_> {
     /// What follows OVER.
     pub(super) fn over(&mut self) -> SqlResult<Window> {
@@ -34,23 +30,16 @@ impl Parser<'_> {
 
     /// `( [name] [PARTITION BY …] [ORDER BY …] [frame] )`.
     pub(crate) fn window(&mut self) -> SqlResult<Window> {
-        self.expect_op("(")?;
-        let mut window = Window { name: self.try_identifier(), ..Window::default() };
-        if self.skip_word("PARTITION BY") {
-            window.partition_by = self.list(|p| Ok(OrderItem { expr: p.expr()?, descending: false }))?;
-        }
-        window.order_by = self.order_by()?;
-        window.frame = self.frame()?;
-        self.expect_op(")")?;
-        Ok(window)
+        self.enclosed(|p| {
+            let (name, partition_by) = (p.try_identifier(), p.groups("PARTITION BY")?);
+            Ok(Window { name, is_named: false, partition_by, order_by: p.order_by()?, frame: p.frame()? })
+        })
     }
 
     fn frame(&mut self) -> SqlResult<Option<Frame>> {
         let Some(word) = self.skip_any(&["ROWS", "RANGE", "GROUPS"]) else { return Ok(None) };
         let (start, end) = if self.skip_word("BETWEEN") {
-            let start = self.edge(true)?;
-            self.expect_word("AND")?;
-            (start, self.edge(true)?)
+            (self.edge(true)?, self.following("AND", |p| p.edge(true))?)
         } else {
             (self.edge(false)?, Edge::Current)
         };
@@ -65,8 +54,7 @@ impl Parser<'_> {
         if self.skip_word("CURRENT ROW") {
             return Ok(Edge::Current);
         }
-        let unbounded = self.skip_word("UNBOUNDED");
-        let offset = if unbounded {
+        let offset = if self.skip_word("UNBOUNDED") {
             None
         } else if self.is_word("INTERVAL") {
             let interval = self.interval()?;
@@ -132,12 +120,7 @@ impl Binder<'_> {
             return Err(wrong(3583, own, &why));
         }
         let order_by = if from.order_by.is_empty() { window.order_by.clone() } else { from.order_by };
-        Ok(Window {
-            partition_by: from.partition_by,
-            order_by,
-            frame: window.frame.clone(),
-            ..Window::default()
-        })
+        Ok(Window { order_by, frame: window.frame.clone(), ..from })
     }
 
     /// What stands in the parentheses of a window.
@@ -174,10 +157,9 @@ impl Binder<'_> {
                     parts.push(sql!("ORDER BY {}", self.order_terms(&window.order_by)?));
                 }
                 if let Some(frame) = frame {
-                    let word = if frame.by_rows { "ROWS" } else { "RANGE" };
-                    parts.push(
-                        self.frame_sql(word, frame, |binder, amount, _| Ok(binder.expr(amount)?.sql()))?,
-                    );
+                    let offset =
+                        |binder: &mut Self, amount: &Expr, _: Option<&str>| Ok(binder.expr(amount)?.sql());
+                    parts.push(self.frame_sql(frame, offset)?);
                 }
             }
         }
@@ -192,9 +174,9 @@ impl Binder<'_> {
         let [term] = order_by else { return Err(wrong(3587, own, what)) };
         let value = self.expr(&term.expr)?;
         let of = class(&value.ty);
-        let times = [&frame.start, &frame.end].map(as_time).contains(&true);
-        let counts =
-            [&frame.start, &frame.end].iter().any(|edge| matches!(edge, Edge::Offset { unit: None, .. }));
+        let edges = [&frame.start, &frame.end];
+        let times = edges.iter().any(|edge| matches!(edge, Edge::Offset { unit: Some(_), .. }));
+        let counts = edges.iter().any(|edge| matches!(edge, Edge::Offset { unit: None, .. }));
         if of.is_temporal() && counts {
             let why = " with RANGE frame has ORDER BY expression of datetime type. Only INTERVAL bound value allowed.";
             return Err(wrong(3588, own, why));
@@ -203,7 +185,7 @@ impl Binder<'_> {
             let why = " with RANGE frame has ORDER BY expression of numeric type, INTERVAL bound value not allowed.";
             return Err(wrong(3589, own, why));
         }
-        let digits = [&frame.start, &frame.end].map(|edge| match edge {
+        let digits = edges.map(|edge| match edge {
             Edge::Offset { amount: Expr { kind: ExprKind::Decimal(text), .. }, .. } => {
                 text.split_once('.').map_or(0, |(_, digits)| digits.len())
             }
@@ -225,16 +207,12 @@ impl Binder<'_> {
             }
             _ => return Err(wrong(3587, own, what)),
         };
-        let own = own.to_owned();
-        let frame = self.frame_sql("RANGE", frame, |binder, amount, span| match span {
-            Some(span) => binder.microseconds(amount, span, &own),
-            None => {
-                let amount = binder.expr(amount)?.sql();
-                Ok(match unit {
-                    Some(unit) => sql!("CAST({} * {} + 0.5 AS INTEGER)", amount, unit),
-                    None => sql!("({} + 0)", amount),
-                })
+        let frame = self.frame_sql(frame, |binder, amount, span| match (span, unit) {
+            (Some(span), _) => binder.microseconds(amount, span, own),
+            (None, Some(unit)) => {
+                Ok(sql!("CAST({} * {} + 0.5 AS INTEGER)", binder.expr(amount)?.sql(), unit))
             }
+            (None, None) => Ok(sql!("({} + 0)", binder.expr(amount)?.sql())),
         })?;
         Ok(sql!("ORDER BY {}{} {}", sql, if term.descending { " DESC" } else { "" }, frame))
     }
@@ -251,7 +229,6 @@ impl Binder<'_> {
     /// `offset`: the SQL of one, with its unit of time if it has one.
     fn frame_sql(
         &mut self,
-        word: &'static str,
         frame: &Frame,
         mut offset: impl FnMut(&mut Self, &Expr, Option<&str>) -> SqlResult<Sql>,
     ) -> SqlResult<Sql> {
@@ -266,7 +243,7 @@ impl Binder<'_> {
                 }
             });
         }
-        Ok(sql!("{} BETWEEN {} AND {}", word, &edges[0], &edges[1]))
+        Ok(sql!("{} BETWEEN {} AND {}", if frame.by_rows { "ROWS" } else { "RANGE" }, &edges[0], &edges[1]))
     }
 }
 
@@ -288,30 +265,25 @@ fn wrong_edge(own: &str) -> SqlError {
 }
 
 fn check_frame(frame: &Frame, own: &str) -> SqlResult<()> {
+    let of_rows = |edge: &Edge| match edge {
+        Edge::Offset { unit: Some(_), .. } => {
+            Err(wrong(3596, own, ": INTERVAL can only be used with RANGE frames."))
+        }
+        Edge::Offset { amount, .. } if !matches!(amount.kind, ExprKind::Int(_) | ExprKind::Param(_)) => {
+            Err(wrong_edge(own))
+        }
+        _ => Ok(()),
+    };
     match (&frame.start, &frame.end) {
         (Edge::Unbounded { following: true }, _) => {
-            return Err(wrong(3584, own, ": frame start cannot be UNBOUNDED FOLLOWING."));
+            Err(wrong(3584, own, ": frame start cannot be UNBOUNDED FOLLOWING."))
         }
         (_, Edge::Unbounded { following: false }) => {
-            return Err(wrong(3585, own, ": frame end cannot be UNBOUNDED PRECEDING."));
+            Err(wrong(3585, own, ": frame end cannot be UNBOUNDED PRECEDING."))
         }
         (Edge::Current | Edge::Offset { following: true, .. }, Edge::Offset { following: false, .. })
-        | (Edge::Offset { following: true, .. }, Edge::Current) => return Err(wrong_edge(own)),
-        _ => {}
+        | (Edge::Offset { following: true, .. }, Edge::Current) => Err(wrong_edge(own)),
+        (start, end) if frame.by_rows => of_rows(start).and_then(|()| of_rows(end)),
+        _ => Ok(()),
     }
-    if !frame.by_rows {
-        return Ok(());
-    }
-    for edge in [&frame.start, &frame.end] {
-        match edge {
-            Edge::Offset { unit: Some(_), .. } => {
-                return Err(wrong(3596, own, ": INTERVAL can only be used with RANGE frames."));
-            }
-            Edge::Offset { amount, .. } if !matches!(amount.kind, ExprKind::Int(_) | ExprKind::Param(_)) => {
-                return Err(wrong_edge(own));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
 }

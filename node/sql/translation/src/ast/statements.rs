@@ -1,7 +1,9 @@
 //! Statements but queries.
 
 use node_sql_definitions::accounts::{Privileges, Who};
-use node_sql_definitions::catalog::{Check, CheckOption, ColumnDef, Routine, Trigger, ViewAlgorithm};
+use node_sql_definitions::catalog::{
+    Check, CheckOption, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm,
+};
 use node_sql_definitions::load::FileFormat;
 use node_sql_definitions::partitions::Partitioning;
 use node_sql_definitions::plan::{
@@ -14,7 +16,8 @@ use super::{Expr, Into, Limit, Name, OrderItem, Query, TableRef, With};
 /// INSERT and REPLACE.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct InsertStatement {
-    pub(crate) replace: bool,
+    pub(crate) kind: plan::InsertKind,
+    /// IGNORE is said, of REPLACE too.
     pub(crate) ignore: bool,
     pub table: Name,
     pub(crate) columns: Option<Vec<String>>,
@@ -96,11 +99,8 @@ pub(crate) struct ForeignSpec {
     pub(crate) name: Option<String>,
     /// Of the index that comes with it, if the key itself has no name.
     pub(crate) index_name: Option<String>,
-    pub(crate) columns: Vec<String>,
-    pub(crate) parent: Name,
-    pub(crate) parent_columns: Vec<String>,
-    pub(crate) on_delete: String,
-    pub(crate) on_update: String,
+    /// Without a name; the parent's database is empty unless it is said.
+    pub(crate) key: ForeignKey,
 }
 
 /// A line of CREATE TABLE.
@@ -165,30 +165,17 @@ pub(crate) struct ShowStatement {
 /// What SHOW shows.
 #[derive(Clone, Debug)]
 pub(crate) enum ShowWhat {
-    Tables {
-        database: Option<String>,
-        full: bool,
-    },
-    Columns {
-        table: Name,
-        full: bool,
-    },
-    Index {
-        table: Name,
-    },
-    /// SHOW CREATE TABLE, or VIEW.
-    CreateTable {
-        name: Name,
-        view: bool,
-    },
-    CreateDatabase {
-        name: String,
-        if_not_exists: bool,
-    },
+    /// Of a database, and whether FULL.
+    Tables(Option<String>, bool),
+    /// Of a table, and whether FULL.
+    Columns(Name, bool),
+    Index(Name),
+    /// SHOW CREATE TABLE, or (true) VIEW.
+    CreateTable(Name, bool),
     BinaryLogs,
     /// A query with `?` for the database, and which of its columns LIKE looks at.
     OfDatabase(Option<String>, &'static str, &'static str),
-    /// What is computed without a look at the catalog.
+    /// What is computed: see [`Statement::Ready`].
     Computed(Show),
     /// A query in MySQL's SQL, and which of its columns LIKE looks at.
     Query(String, &'static str),
@@ -216,6 +203,19 @@ pub(crate) struct ProgramOptions {
     pub(crate) alters: bool,
 }
 
+/// CREATE VIEW and ALTER VIEW.
+#[derive(Clone, Debug)]
+pub(crate) struct CreateView {
+    pub(crate) name: Name,
+    pub(crate) replace: bool,
+    pub(crate) columns: Vec<String>,
+    pub(crate) query: Query,
+    /// The query as it is written.
+    pub(crate) text: String,
+    pub(crate) options: ProgramOptions,
+    pub(crate) check: Option<CheckOption>,
+}
+
 /// A statement.
 #[derive(Clone, Debug)]
 pub(crate) enum Statement {
@@ -231,10 +231,7 @@ pub(crate) enum Statement {
         /// REVOKE.
         revoke: bool,
     },
-    AlterDatabase {
-        name: Option<String>,
-        collation: CollationSpec,
-    },
+    AlterDatabase(Option<String>, CollationSpec),
     Query(Box<Query>),
     Insert(Box<InsertStatement>),
     Update(Box<ChangedRows>, Vec<Assignment>),
@@ -253,23 +250,10 @@ pub(crate) enum Statement {
         if_not_exists: bool,
         temporary: bool,
     },
-    CreateView {
-        name: Name,
-        replace: bool,
-        columns: Vec<String>,
-        query: Box<Query>,
-        /// The query as it is written.
-        text: String,
-        options: ProgramOptions,
-        check: Option<CheckOption>,
-    },
-    Call {
-        name: Name,
-        arguments: Vec<Expr>,
-    },
-    /// Without what the session and the name say.
+    CreateView(Box<CreateView>),
+    Call(Name, Vec<Expr>),
+    /// Without what the session says.
     CreateRoutine {
-        name: Name,
         routine: Box<Routine>,
         if_not_exists: bool,
         definer: Option<Who>,
@@ -306,16 +290,11 @@ pub(crate) enum Statement {
         id: Expr,
     },
     /// CREATE INDEX and DROP INDEX too.
-    AlterTable {
-        table: Name,
-        items: Vec<AlterItem>,
-    },
+    AlterTable(Name, Vec<AlterItem>),
     Set(Vec<SetPart>),
     Show(ShowStatement),
-    Prepare {
-        name: String,
-        text: Expr,
-    },
+    /// The name, and what gives the text.
+    Prepare(String, Expr),
     Do(Vec<Expr>),
     /// CREATE EVENT and ALTER EVENT.
     Event {

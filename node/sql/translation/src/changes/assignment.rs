@@ -24,11 +24,11 @@ impl Binder<'_> {
         ordinal: usize,
         value: &Expr,
     ) -> SqlResult<Typed> {
-        if matches!(value.kind, ExprKind::Default(None)) {
-            let column = table.columns[ordinal].clone();
-            return self.default_value(&column, &column.ty);
+        let column = &table.columns[ordinal];
+        match value.kind {
+            ExprKind::Default(None) => self.default_value(column, &column.ty),
+            _ => self.value_given(value, &column.ty),
         }
-        self.value_given(value, &table.columns[ordinal].ty)
     }
 
     /// The value of an expression for a column of this type.
@@ -61,10 +61,7 @@ impl Binder<'_> {
             Body::Select(select) if !select.distinct && select.group_by.is_empty() => Some(select),
             _ => None,
         };
-        let is_chosen = |n: usize| match select.and_then(|select| select.items.get(n)) {
-            Some(Item::Expr(item, _)) => chooses(item),
-            _ => false,
-        };
+        let is_chosen = |n: usize| select.and_then(|select| select.items.get(n)?.expr()).is_some_and(chooses);
         let alias = self.new_alias("i");
         let (mut same, mut list) = (true, Vec::new());
         for (n, meta) in selected.columns.iter().enumerate() {

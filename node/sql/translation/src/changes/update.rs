@@ -35,9 +35,7 @@ impl Binder<'_> {
         }
         let from = self.changed_rows(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE")?;
         self.enter("field list", AliasUse::No);
-        let mut list = Vec::new();
-        let mut metas = Vec::new();
-        let mut targets = Vec::new();
+        let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
         for (at, base) in &changed {
             let Base { table, key } = self.scope().tables[*at].bases[*base].clone();
             targets.push(UpdateTarget { table, key: list.len(), assignments: Vec::new(), through: None });
@@ -53,31 +51,29 @@ impl Binder<'_> {
         let mut in_order: Vec<(&Place, &Assignment)> = places.iter().zip(assignments).collect();
         in_order.sort_by_key(|(place, _)| target_of(place));
         for (place, assignment) in in_order {
-            let target = target_of(place);
-            let ordinal = &place.ordinal;
-            let table = targets[target].table.clone();
+            let (target, ordinal) = (&mut targets[target_of(place)], place.ordinal);
+            let defined = &target.table.columns[ordinal];
             // A generated column is what it is anyway.
-            if table.columns[*ordinal].generated.is_some() && assignment.value.kind == ExprKind::Default(None)
-            {
+            if defined.generated.is_some() && assignment.value.kind == ExprKind::Default(None) {
                 continue;
             }
-            let given = self.assigned_value(&table, *ordinal, &assignment.value)?;
-            targets[target].assignments.retain(|a| a.0 != *ordinal);
-            targets[target].assignments.push((*ordinal, list.len()));
+            let given = self.assigned_value(&target.table, ordinal, &assignment.value)?;
+            target.assignments.retain(|(assigned, _)| *assigned != ordinal);
+            target.assignments.push((ordinal, list.len()));
             if at_once == Some(place.table) {
                 // Assignments further right see the new value.
                 let column = &mut self.scope_mut().tables[place.table].columns[place.column];
-                column.sql = given.as_column(&table.columns[*ordinal].ty);
+                column.sql = given.as_column(&defined.ty);
                 column.source = Source::Computed;
             }
             list.push(given.sql());
-            metas.push(ColumnMeta::expression(table.columns[*ordinal].name.clone(), given.ty));
+            metas.push(ColumnMeta::expression(defined.name.clone(), given.ty));
         }
         self.changed.clear();
         let scope = self.scopes.pop().unwrap_or_default();
         self.locking = true;
         let mut select = self.finish(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
-        select.keyed = self.keyed(rows, &scope, changed.iter().map(|(at, _)| *at))?;
+        select.keyed = self.keyed(rows, &scope)?;
         for (target, (at, base)) in targets.iter_mut().zip(&changed) {
             target.through = self.through(&scope, *at, *base)?;
         }
@@ -108,13 +104,10 @@ impl Binder<'_> {
     /// A view that no statement changes alone: one with an outer join may be changed beside another table.
     pub(super) fn refuse_view(&self, tables: &TableRef, statement: &str) -> SqlResult<()> {
         let TableRef::Table { name, alias, .. } = tables else { return Ok(()) };
-        let view = self.table(name).ok().and_then(|table| table.view.as_ref().map(|view| view.updatable));
-        match view {
-            Some(false) => {
-                Err(SqlError::non_updatable_table(alias.as_ref().unwrap_or(&name.name), statement))
-            }
-            _ => Ok(()),
+        if self.table(name).is_ok_and(|table| table.view.as_ref().is_some_and(|view| !view.updatable)) {
+            return Err(SqlError::non_updatable_table(alias.as_ref().unwrap_or(&name.name), statement));
         }
+        Ok(())
     }
 
     /// 1393: the changed tables of each view, as places in the scope and among its bases, are one.
