@@ -1,6 +1,6 @@
 """What runs on Borealis as it does on MySQL 8.0: `make compat` plays both and writes docs/compatibility.md.
 
-usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,drivers] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,drivers] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script
@@ -33,6 +33,7 @@ from cases import cases
 from page import put
 from servers import ROOT, Borealis, MySql, apart, mysql_home, run
 from suites import FAILED, SUITES, Outcome, Tools
+from tools import TITLE, installed_tools, use_tools
 
 KEPT = ROOT / "target/compat"
 
@@ -54,6 +55,7 @@ SUITES["applications"] = (
     "Hibernate, Flyway, Liquibase, Flowable, Keycloak, WordPress, Ghost and Directus, used by programs",
     applications,
 )
+SUITES["tools"] = (TITLE, use_tools)
 SUITES["cases"] = ("questions of clients, BI tools, migrations, dumps and monitors", cases)
 # The parts in the order of the page, and what they are called there.
 TITLES = {
@@ -224,9 +226,12 @@ def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
         return judge_statements(options, tools)
     if part == "random":
         return judge_random(options)
-    if part not in ("applications", "drivers"):
+    if part not in ("applications", "tools", "drivers"):
         return judge_suite(part, tools)
-    installed(tools)
+    if part == "tools":
+        installed_tools(tools)
+    else:
+        installed(tools)
     if part == "applications":
         installed_applications(tools)
     # What these are made of would like to talk to others.
