@@ -77,7 +77,7 @@ def there_and_back() -> None:
 
 def accounts() -> None:
     rights = {"objects[0]": "shop.*", "grants[0][SELECT]": "1", "grants[0][SHOW VIEW]": "1"}
-    send("new user", "db=shop&user=", {"user": "clerk", "host": "%", "pass": "only-here", **rights}, "pass", NO_ROWS)
+    send("new user", "db=shop&user=", {"user": "clerk", "host": "%", "pass": "of-the-clerk", **rights}, "pass", NO_ROWS)
     page("db=shop&user=clerk&host=%25")
     send("drop user", "user=clerk&host=%25", {"drop": "1"}, "pass", NO_ROWS)
     sql(None, "DROP USER IF EXISTS clerk")

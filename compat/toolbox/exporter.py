@@ -32,8 +32,11 @@ for name in COLLECTORS:
     say(f"collector {name}", failures.get(name, "succeeds" if ran else "is left out"))
 for name, kind in re.findall(r"^# TYPE (mysql_\S+) (\w+)", page, re.M):
     say(name, kind)
+measured = set()
 for line in page.splitlines():
     if re.match(VALUES, line):
         say(*line.rsplit(" ", 1))
     elif 'schema="watched"' in line and "digest=" not in line:
-        say(line.rsplit(" ", 1)[0], "is there")
+        measured.add(re.sub(r',?operation="\w+"', "", line.rsplit(" ", 1)[0]))
+for name in sorted(measured):
+    say(name, "is there")

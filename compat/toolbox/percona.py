@@ -51,7 +51,9 @@ def summary() -> None:
         say(f"pt-mysql-summary, {name}", "has a value" if value.strip() else "is empty")
     say(
         "pt-mysql-summary",
-        "\n".join(re.findall(r"^(?:# \w.*?(?= #)|exit \d+|.*(?:ERROR \d|rror:|line \d+).*)", text, re.M)),
+        "\n".join(
+            re.findall(r"^(?:# (?!Report On Port)\w.*?(?= #)|exit \d+|.*(?:ERROR \d|rror:|line \d+).*)", text, re.M)
+        ),
     )
 
 

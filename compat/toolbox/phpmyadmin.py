@@ -18,7 +18,9 @@ OWN = {
     r"\[ Edit inline \].*?\[ Create PHP code \]|Table structure Table structure.*": "",
     r"(session_max_rows|token|sql_signature)=\w+": "",
 }
-FIGURES = {r"\d[\d,.]*( ?[kM%]\b)?": "N"}
+FIGURES = {r"\d[\d,.]*( [kMmµ]\b)?": "N"}
+# It labels the rows of a parent by the first column of text in an answer that has no order, also on MySQL.
+LABELS = {r"^( +\| +author +\| +int unsigned).*": r"\1"}
 # Only messages: the rows are the server's own affair.
 NO_ROWS = {r"^ +\|.*": ""}
 
@@ -84,7 +86,7 @@ def programs() -> None:
 def rows() -> None:
     for table, key in (("author", 1), ("book", 100)):
         where = {"db": "shop", "table": table, "where_clause": f"id = {key}", "clause_is_unique": "1"}
-        form = post(f"row of {table}", "table/change", {**where, "default_action": "update"})
+        form = post(f"row of {table}", "table/change", {**where, "default_action": "update"}, LABELS)
         names = {
             values[0]: name for _, fields in form.forms for name, values in fields.items() if "fields_name" in name
         }
@@ -92,7 +94,11 @@ def rows() -> None:
         tell(f"edit {table}", form.submit(field, {field: "Änn 😀", "ajax_request": "1"}), NO_ROWS)
     for query in ("SELECT title, 1 / 0 FROM book ORDER BY id", "SELECT nothing", "DELETE FROM author WHERE id = 3"):
         post(query, "import", {"db": "shop", "sql_query": query})
-    words: Fields = {"criteriaSearchString": "garden", "criteriaSearchType": "1", "criteriaTables[]": ["author", "book"]}
+    words: Fields = {
+        "criteriaSearchString": "garden",
+        "criteriaSearchType": "1",
+        "criteriaTables[]": ["author", "book"],
+    }
     post("search", "database/search", {"db": "shop", "submit_search": "1", **words})
 
 
@@ -145,7 +151,7 @@ def accounts() -> None:
 
 
 def server() -> None:
-    page("server/databases")
+    page("server/databases", {r"^.*(\bapp\b|Total:).*": ""})  # The playground begins with one of its own.
     page("server/status", FIGURES)
     page("server/status/processes", {r"^ +\| +Kill.*": "a process"})
     page("server/engines/InnoDB/Bufferpool", FIGURES)
