@@ -194,6 +194,7 @@ impl<'a> Change<'a> {
             return Err(SqlError::new(4091, text));
         }
         self.engine.hold(table, Use::Write)?;
+        self.store.auto_increment_since(table.id, table.renumbered);
         let key = definition_key(table);
         let row = with_txn(&self.engine.slot, |txn| txn.get(&key, ReadMode::Present))?;
         if !row.is_some_and(|row| is_row_of(&row, table)) {
@@ -358,11 +359,12 @@ impl<'a> Change<'a> {
         Ok(())
     }
 
-    /// AUTO_INCREMENT goes on above what an UPDATE has written.
-    fn count_on(&self, table: &TableDef, row: &[Value]) {
-        if let Some(value) = table.auto_increment_column().and_then(|column| counted(&row[column])) {
-            self.store.auto_increment_at_least(table.id, value);
-        }
+    /// AUTO_INCREMENT goes on above the value that a row has been written with, which is given back. A row that was refused
+    /// does not move it.
+    fn count_on(&self, table: &TableDef, row: &[Value]) -> Option<u64> {
+        let value = counted(&row[table.auto_increment_column()?])?;
+        self.store.auto_increment_at_least(table.id, value);
+        Some(value)
     }
 
     /// ON UPDATE CURRENT_TIMESTAMP, for columns that are not assigned.

@@ -8,6 +8,7 @@
 //! after the definition has changed.
 
 mod accounts;
+mod algorithm;
 mod alter;
 mod events;
 mod long_change;

@@ -4,6 +4,7 @@
 mod accounts;
 mod columns;
 mod constraints;
+mod dictionary;
 mod events;
 mod innodb;
 mod locks;
@@ -29,12 +30,13 @@ use node_sql_values::types::{ColumnType, Storage, Value};
 use node_sql_values::zone::Zone;
 
 use accounts::{granted, privileges, role_rows, seen_accounts};
-use columns::{columns, escaped_expression, geometry_columns, statistics};
+use columns::{escaped_expression, geometry_columns, statistics};
 use constraints::{key_column_usage, referential_constraints, table_constraints};
+pub(crate) use innodb::status as innodb_status;
 pub(crate) use programs::{event_name, moment, surroundings};
 use programs::{parameter_rows, per_routine, routine_row, trigger_rows};
-use tables::{partitions, sizes, table_row};
-use views::{usage, view_row};
+use tables::{partitions, sizes};
+use views::{present_columns, usage, view_row};
 
 const IS: &str = "information_schema";
 
@@ -133,19 +135,13 @@ fn about_definitions(
     asked: &Asked<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     Ok(Some(match table.name.as_str() {
-        "COLUMNS" => per_table(catalog, asked, columns)?,
+        "COLUMNS" => present_columns(catalog, ctx, asked)?,
         "KEY_COLUMN_USAGE" => per_table(catalog, asked, key_column_usage)?,
         "REFERENTIAL_CONSTRAINTS" => per_table(catalog, asked, referential_constraints)?,
         "SCHEMATA" => schemata(catalog)?,
         "STATISTICS" => per_counted_table(catalog, asked, false, statistics)?,
         "PARTITIONS" => per_counted_table(catalog, asked, true, partitions)?,
-        "TABLES" => {
-            let mut rows = per_counted_table(catalog, asked, true, table_row)?;
-            let began = moment(ctx.instance.performance.began_seconds);
-            let created = table.column("CREATE_TIME").unwrap_or_default();
-            rows.iter_mut().filter(|row| row[created].is_null()).for_each(|row| row[created] = began.clone());
-            rows
-        }
+        "TABLES" => tables::rows(table, catalog, ctx, asked)?,
         "CHECK_CONSTRAINTS" => per_table(catalog, asked, |table| {
             let row = |check: &Check| {
                 vec![
@@ -164,19 +160,20 @@ fn about_definitions(
             };
             table.histograms.iter().filter(is_there).map(row).collect()
         })?,
-        "INNODB_TABLES" | "INNODB_TABLESPACES" | "INNODB_TABLESTATS" | "FILES" | "innodb_table_stats"
-        | "innodb_index_stats" => {
-            let mut rows = Vec::new();
-            for stored in tables_asked(catalog, asked, true)? {
-                if stored.id != 0 && stored.view.is_none() {
-                    let counts = catalog.counts(&stored)?;
-                    match table.name.as_str() {
-                        "innodb_index_stats" => rows.extend(innodb::index_rows(table, &stored, counts)),
-                        _ => rows.push(innodb::table_row(table, &stored, counts)),
-                    }
-                }
-            }
-            rows
+        "INNODB_TABLES"
+        | "INNODB_TABLESPACES"
+        | "INNODB_TABLESPACES_BRIEF"
+        | "INNODB_TABLESTATS"
+        | "INNODB_DATAFILES"
+        | "FILES"
+        | "innodb_table_stats" => per_stored_table(catalog, asked, |stored| {
+            Ok(vec![innodb::table_row(table, stored, catalog.counts(stored)?)])
+        })?,
+        "innodb_index_stats" => per_stored_table(catalog, asked, |stored| {
+            Ok(innodb::index_rows(table, stored, catalog.counts(stored)?))
+        })?,
+        "INNODB_COLUMNS" | "INNODB_INDEXES" | "INNODB_FIELDS" | "INNODB_FOREIGN" | "INNODB_FOREIGN_COLS" => {
+            per_stored_table(catalog, asked, |stored| Ok(dictionary::rows(table, stored)))?
         }
         "TABLE_CONSTRAINTS" => per_table(catalog, asked, table_constraints)?,
         "VIEWS" => per_table(catalog, asked, view_row)?,
@@ -190,9 +187,10 @@ fn about_definitions(
         "TABLES_EXTENSIONS" => per_table(catalog, asked, |table| {
             vec![vec!["def".into(), text(&table.database), text(&table.name)]]
         })?,
-        "COLUMNS_EXTENSIONS" => per_table(catalog, asked, |table| {
-            columns(table).into_iter().map(|row| row.into_iter().take(4).collect()).collect()
-        })?,
+        "COLUMNS_EXTENSIONS" => present_columns(catalog, ctx, asked)?
+            .into_iter()
+            .map(|row| row.into_iter().take(4).collect())
+            .collect(),
         "SCHEMATA_EXTENSIONS" => {
             let row = |row: Vec<Value>| row.into_iter().take(2).chain(["".into()]).collect();
             schemata(catalog)?.into_iter().map(row).collect()
@@ -270,6 +268,7 @@ fn about_server(
         "INNODB_CMP" | "INNODB_CMP_RESET" | "INNODB_CMPMEM" | "INNODB_CMPMEM_RESET" => {
             innodb::compression(table)
         }
+        "INNODB_BUFFER_POOL_STATS" => vec![innodb::pool(table, ctx)],
         "INNODB_METRICS" => innodb::metrics(table, ctx),
         "INNODB_TRX" => locks::transactions(table, catalog, ctx)?,
         "data_locks" => locks::held(table, catalog)?,
@@ -384,6 +383,21 @@ fn per_table(
     make: fn(&TableDef) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     Ok(tables_asked(catalog, asked, false)?.iter().flat_map(|table| make(table)).collect())
+}
+
+/// The same of tables that have rows of their own.
+fn per_stored_table(
+    catalog: &dyn Catalog,
+    asked: &Asked<'_>,
+    make: impl Fn(&TableDef) -> SqlResult<Vec<Vec<Value>>>,
+) -> SqlResult<Vec<Vec<Value>>> {
+    let mut all = Vec::new();
+    for table in
+        tables_asked(catalog, asked, true)?.iter().filter(|table| table.id != 0 && table.view.is_none())
+    {
+        all.extend(make(table)?);
+    }
+    Ok(all)
 }
 
 /// The same of what tells how many rows a table has.

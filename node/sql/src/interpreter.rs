@@ -471,6 +471,7 @@ impl<'p> Run<'p, '_> {
                         Some(_) => Err(SqlError::several_rows()),
                     })
                 })?;
+                self.runner.context().session.lock().row_count = found.is_some().into();
                 let Some(row) = found else { return self.raise(no_data()) };
                 targets.iter().zip(row).try_for_each(|(target, value)| self.set(target, value))
             }

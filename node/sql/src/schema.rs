@@ -258,6 +258,7 @@ impl Catalog for SchemaView {
         let changed_micros = self.cache.instance.performance.tables.lock().changed(table.id);
         let counts = Counts { statistics, next: None, changed_micros };
         let Some(column) = table.auto_increment_column() else { return Ok(counts) };
+        store.auto_increment_since(table.id, table.renumbered);
         let last = match store.last_auto_increment(table.id) {
             Some(last) => last.max(table.auto_increment.unwrap_or(1) - 1),
             None => largest(table, column, &mut *self.begin(Freshness::Local)?, ReadMode::Snapshot)?,

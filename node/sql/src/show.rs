@@ -12,10 +12,11 @@ use node_sql_definitions::schedule::{Schedule, Status};
 use node_sql_translation::{option_place, shown_expression};
 use node_sql_values::collation::Collation;
 use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_values::keywords::is_keyword;
 use node_sql_values::literals::{hex_text, quoted, text};
 use node_sql_values::types::{ColumnMeta, ColumnType, Value};
 
-use crate::information_schema::{event_name, moment, surroundings};
+use crate::information_schema::{event_name, innodb_status, moment, surroundings};
 
 fn texts(names: &[&str]) -> Vec<ColumnMeta> {
     names.iter().map(|n| ColumnMeta::expression(*n, ColumnType::varchar(256))).collect()
@@ -69,6 +70,7 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             columns
         }
         Show::CreateDatabase { .. } => texts(&["Database", "Create Database"]),
+        Show::InnodbStatus => texts(&["Type", "Name", "Status"]),
         Show::Volume => texts(&["Variable_name", "Value"]),
         Show::Warnings { .. } => vec![
             ColumnMeta::expression("Level", ColumnType::varchar(7)),
@@ -118,8 +120,7 @@ pub(crate) fn run(
                 Some(view) => return Ok(create_view(&found, view, ctx)),
                 None => {
                     let sql = create_table(&found, catalog.counts(&found)?.next, has_mode(ctx, "ANSI"));
-                    let sql = if is_ansi(ctx) { in_ansi_quotes(&sql) } else { sql };
-                    vec![vec![found.name.as_str().into(), sql.into()]]
+                    vec![vec![found.name.as_str().into(), Quoting::of(ctx).apply(sql).into()]]
                 }
             }
         }
@@ -136,13 +137,14 @@ pub(crate) fn run(
                 quoted(name),
                 info.charset
             );
-            vec![vec![name.as_str().into(), sql.into()]]
+            vec![vec![name.as_str().into(), Quoting::of(ctx).apply(sql).into()]]
         }
         Show::CreateProgram { kind, database, name } => vec![match *kind {
             "EVENT" => create_event(database, name, catalog, ctx)?,
             "TRIGGER" => create_trigger(database, name, catalog)?,
             _ => create_routine(kind, database, name, catalog)?,
         }],
+        Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx).into()]],
         Show::Volume => {
             let nodes = ctx.instance.host.storage_nodes().to_string();
             ["Disks", "Nodes"].map(|name| vec![name.into(), nodes.as_str().into()]).to_vec()
@@ -191,7 +193,7 @@ pub(crate) fn run(
 /// How the statement begins that makes a program.
 fn definition(kind: &str, definer: &str, name: &str, ansi: bool) -> String {
     let begin = format!("CREATE DEFINER={} {kind} {}", Who::of_definer(definer).quoted(), quoted(name));
-    if ansi { in_ansi_quotes(&begin) } else { begin }
+    Quoting { ansi, always: true }.apply(begin)
 }
 
 fn program_row(said: &[&str], made_with: &MadeWith) -> Vec<Value> {
@@ -369,30 +371,53 @@ fn has_ansi_quotes(sql_mode: &str) -> bool {
     sql_mode.split(',').any(|mode| mode == "ANSI_QUOTES")
 }
 
-/// Names in double quotes; strings stay as they are.
-fn in_ansi_quotes(sql: &str) -> String {
-    let mut quoted = String::with_capacity(sql.len());
-    let mut within = None;
-    let mut letters = sql.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match (within, letter) {
-            (None, '`') => (within, _) = (Some('`'), quoted.push('"')),
-            (Some('`'), '`') if letters.peek() == Some(&'`') => {
-                letters.next();
-                quoted.push('`');
+/// How names are shown.
+#[derive(Clone, Copy)]
+struct Quoting {
+    /// In double quotes.
+    ansi: bool,
+    /// Also those that need none.
+    always: bool,
+}
+
+impl Quoting {
+    fn of(ctx: &Context) -> Self {
+        let always = ctx.session.lock().variables.is_on("sql_quote_show_create");
+        Self { ansi: is_ansi(ctx), always }
+    }
+
+    /// To a text that has its names in backticks; strings stay as they are.
+    fn apply(self, sql: String) -> String {
+        if self.always && !self.ansi {
+            return sql;
+        }
+        let mut shown = String::with_capacity(sql.len());
+        let (mut letters, mut in_string) = (sql.chars().peekable(), false);
+        while let Some(letter) = letters.next() {
+            if letter == '`' && !in_string {
+                let next =
+                    || letters.next().filter(|letter| *letter != '`' || letters.next_if_eq(&'`').is_some());
+                shown.push_str(&self.name(std::iter::from_fn(next).collect()));
+                continue;
             }
-            (Some('`'), '`') => (within, _) = (None, quoted.push('"')),
-            (Some('`'), '"') => quoted.push_str("\"\""),
-            (Some('\''), '\\') => {
-                quoted.push(letter);
-                quoted.extend(letters.next());
+            shown.push(letter);
+            in_string ^= letter == '\'';
+            if in_string && letter == '\\' {
+                shown.extend(letters.next());
             }
-            (None, '\'') => (within, _) = (Some('\''), quoted.push(letter)),
-            (Some('\''), '\'') => (within, _) = (None, quoted.push(letter)),
-            _ => quoted.push(letter),
+        }
+        shown
+    }
+
+    fn name(self, name: String) -> String {
+        let is_letter = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
+        let is_word = name.chars().all(is_letter) && name.starts_with(|first: char| !first.is_ascii_digit());
+        match self.ansi {
+            _ if !self.always && is_word && !is_keyword(&name) => name,
+            true => format!("\"{}\"", name.replace('"', "\"\"")),
+            false => quoted(&name),
         }
     }
-    quoted
 }
 
 /// A view's query as it is written in a database: there its tables are named without it.
@@ -439,7 +464,7 @@ fn create_view(table: &TableDef, view: &View, ctx: &Context) -> (Vec<ColumnMeta>
     let options = if has_mode(ctx, "ANSI") { "" } else { &options };
     let sql =
         format!("CREATE {options}VIEW {name}{columns} AS {}{check}", in_database(&view.query, &current));
-    let sql = if is_ansi(ctx) { in_ansi_quotes(&sql) } else { sql };
+    let sql = Quoting::of(ctx).apply(sql);
     let (charset, collation) =
         (view.made_with.client.as_str().into(), view.made_with.connection.as_str().into());
     let names = ["View", "Create View", "character_set_client", "collation_connection"];
@@ -525,7 +550,7 @@ fn index_line(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
 }
 
 fn foreign_line(table: &TableDef, key: &ForeignKey) -> String {
-    let list = |names: &[String]| names.iter().map(|n| quoted(n)).collect::<Vec<_>>().join(",");
+    let list = |names: &[String]| names.iter().map(|n| quoted(n)).collect::<Vec<_>>().join(", ");
     let mut parent = quoted(&key.parent_table);
     if key.parent_database != table.database {
         parent = format!("{}.{parent}", quoted(&key.parent_database));

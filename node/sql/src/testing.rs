@@ -32,6 +32,7 @@ struct Inner {
     prepared: Mutex<BTreeMap<Bytes, MemoryTxn>>,
     freed: Condvar,
     counters: Mutex<HashMap<u32, u64>>,
+    renumbered: Mutex<HashMap<u32, Option<u64>>>,
     catalog_version: AtomicU64,
     read_only: AtomicBool,
     /// How often transactions have asked for rows.
@@ -141,6 +142,11 @@ impl Store for MemoryStore {
     fn auto_increment_at_least(&self, table: u32, value: u64) {
         if let Some(next) = self.0.counters.lock().get_mut(&table) {
             *next = (*next).max(value.saturating_add(1));
+        }
+    }
+    fn auto_increment_since(&self, table: u32, renumbered: Option<u64>) {
+        if self.0.renumbered.lock().insert(table, renumbered).is_some_and(|known| known < renumbered) {
+            self.0.counters.lock().remove(&table);
         }
     }
     fn auto_increment_back(&self, table: u32, first: u64, count: u64) {

@@ -12,6 +12,8 @@ struct Sequence {
     last: u64,
     /// Whether the rows have been asked for their largest value.
     loaded: bool,
+    /// How often the table had been renumbered when these began. Unknown while only prepared transactions have said any.
+    since: Option<u64>,
 }
 
 /// The AUTO_INCREMENT values of all tables.
@@ -74,6 +76,15 @@ impl Sequences {
         sequence.last = sequence.last.max(value);
     }
 
+    /// Forgets the values that were given out before the table had been renumbered so often.
+    pub(super) fn since(&self, table: u32, renumbered: u64) {
+        let table = self.table(table);
+        let mut sequence = table.lock();
+        if *sequence.since.get_or_insert(renumbered) < renumbered {
+            *sequence = Sequence { since: Some(renumbered), ..Sequence::default() };
+        }
+    }
+
     /// Forgets all tables: another instance may have given out values meanwhile.
     pub(super) fn clear(&self) {
         self.tables.lock().clear();
@@ -118,6 +129,17 @@ mod tests {
         assert_eq!(asked, 1);
         sequences.clear();
         assert_eq!(sequences.reserve(7, 1, &mut || Ok(7)), Ok(8));
+    }
+
+    #[test]
+    fn values_begin_anew_once_each_time_that_the_table_is_renumbered() {
+        let sequences = Sequences::new(1, 1);
+        // Of a prepared transaction, which stays.
+        sequences.at_least(7, 50);
+        for (renumbered, next) in [(3, 51), (3, 52), (4, 3), (3, 4), (4, 5)] {
+            sequences.since(7, renumbered);
+            assert_eq!(sequences.reserve(7, 1, &mut || Ok(2)), Ok(next));
+        }
     }
 
     #[test]

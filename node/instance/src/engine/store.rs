@@ -63,6 +63,10 @@ impl Store for EngineStore {
         self.engine.sequences.at_least(table, value);
     }
 
+    fn auto_increment_since(&self, table: u32, renumbered: Option<u64>) {
+        self.engine.sequences.since(table, renumbered.unwrap_or(0));
+    }
+
     fn auto_increment_back(&self, table: u32, first: u64, count: u64) {
         self.engine.sequences.take_back(table, first, count);
     }

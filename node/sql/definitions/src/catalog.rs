@@ -82,6 +82,10 @@ impl ColumnDef {
     pub fn of_index(&self) -> Option<&str> {
         self.name.strip_prefix(OF_INDEX)
     }
+    /// Whether it stands for `CAST(… AS … ARRAY)` in an index: it is computed otherwise than its name says.
+    pub fn is_multi_valued(&self) -> bool {
+        self.of_index().zip(self.generated.as_ref()).is_some_and(|(said, by)| said != by.expression)
+    }
     /// A column that may be NULL and defaults to it.
     pub fn new(name: impl Into<String>, ty: ColumnType) -> Self {
         Self {
@@ -136,7 +140,7 @@ pub struct IndexDef {
     /// No query is planned with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub invisible: bool,
-    /// It came with a foreign key, and goes when another index begins with its columns.
+    /// It came with a foreign key, and goes when another index begins with its columns ([`crate::indexes::needed_indexes`]).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub generated: bool,
     /// USING BTREE was said. Shown only: all are.
@@ -153,10 +157,6 @@ impl IndexDef {
     /// Whether its entries are in the order of its columns' values.
     pub fn is_ordered(&self) -> bool {
         !self.fulltext && !self.spatial
-    }
-    /// Whether a foreign key of these columns gets no index of its own beside it: with DESC it does.
-    pub fn replaces_generated(&self, columns: &[usize]) -> bool {
-        self.serves(columns) && !self.descending.iter().take(columns.len()).any(|descending| *descending)
     }
     /// Whether it finds the same rows in the same order as the other.
     pub fn is_twin(&self, other: &Self) -> bool {
@@ -402,6 +402,9 @@ pub struct TableDef {
     pub indexes: Vec<IndexDef>,
     /// The smallest AUTO_INCREMENT value to give out, where the table has been told one.
     pub auto_increment: Option<u64>,
+    /// How often ALTER TABLE has told it one: what instances have given out before that does not count any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renumbered: Option<u64>,
     /// Default collation of columns.
     pub collation: Collation,
     pub comment: String,
@@ -474,6 +477,7 @@ impl TableDef {
         };
         match self.state {
             _ if self.collation.info().new || types.any(is_later) => forms::LATER_TYPES,
+            _ if self.columns.iter().any(ColumnDef::is_multi_valued) => forms::LATER_TYPES,
             TableState::Public | TableState::ReadOnly => forms::FIRST,
             TableState::Unfilled => forms::UNFILLED_TABLES,
         }

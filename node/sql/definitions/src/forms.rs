@@ -18,7 +18,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 pub const FIRST: u8 = 1;
 /// [`crate::catalog::TableState::Unfilled`].
 pub const UNFILLED_TABLES: u8 = 2;
-/// Geometries, and collations that are [`node_sql_values::collation::CollationInfo::new`].
+/// Geometries, multi-valued indexes, and collations that are [`node_sql_values::collation::CollationInfo::new`].
 pub const LATER_TYPES: u8 = 3;
 /// Up to which form this build reads.
 pub const NEWEST: u8 = LATER_TYPES;

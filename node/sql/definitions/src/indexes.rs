@@ -204,6 +204,55 @@ pub fn make_index(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
     })
 }
 
+/// What decides whether an index does the work of one that came with a foreign key.
+struct Reach {
+    /// The columns that it begins with, whole and ascending, in lower case.
+    columns: Vec<String>,
+    generated: bool,
+}
+
+impl Reach {
+    fn of(spec: &IndexSpec) -> Self {
+        let serves = |(part, (_, prefix)): &(usize, &(String, Option<u32>))| {
+            !spec.fulltext && !spec.spatial && prefix.is_none() && spec.descending.get(*part) != Some(&true)
+        };
+        let columns = spec.columns.iter().enumerate().take_while(serves);
+        Self {
+            columns: columns.map(|(_, (name, _))| name.to_lowercase()).collect(),
+            generated: spec.generated,
+        }
+    }
+
+    fn of_stored(table: &TableDef, index: &IndexDef) -> Self {
+        let serves = |parts: &usize| {
+            index.serves(&index.columns[..*parts]) && index.descending.get(parts - 1) != Some(&true)
+        };
+        let columns = &index.columns[..(1..=index.columns.len()).take_while(serves).count()];
+        let columns = columns.iter().map(|column| table.columns[*column].name.to_lowercase());
+        Self { columns: columns.collect(), generated: index.generated }
+    }
+
+    /// Of two that came with foreign keys the longer one stays, or else the later one.
+    fn yields_to(&self, other: &Self, is_later: bool) -> bool {
+        let wins = !other.generated || other.columns.len() > self.columns.len() || is_later;
+        self.generated && wins && other.columns.starts_with(&self.columns)
+    }
+}
+
+/// Those of a statement's new indexes that the table needs. An index that comes with a foreign key is none of them if another
+/// begins with its columns, and for the same reason one that the table has goes: before names are given, so its name is free.
+pub fn needed_indexes<'s>(table: &mut TableDef, new: Vec<&'s IndexSpec>) -> Vec<&'s IndexSpec> {
+    let stored = table.indexes.iter().map(|index| Reach::of_stored(table, index));
+    let all: Vec<Reach> = stored.chain(new.iter().map(|spec| Reach::of(spec))).collect();
+    let old = table.indexes.len();
+    let mut stay = all.iter().enumerate().map(|(at, own)| {
+        let mut others = all.iter().enumerate().filter(|(other, _)| *other != at && at.max(*other) >= old);
+        !others.any(|(place, other)| own.yields_to(other, place > at))
+    });
+    table.indexes.retain(|_| stay.next().unwrap_or(true));
+    new.into_iter().zip(stay).filter_map(|(spec, stays)| stays.then_some(spec)).collect()
+}
+
 /// A name for an index that has none: its first column's, with `_2`, `_3` … if taken.
 fn free_index_name(table: &TableDef, first: &ColumnDef) -> String {
     let wanted = if first.of_index().is_some() { "functional_index" } else { &first.name };

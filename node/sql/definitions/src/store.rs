@@ -241,6 +241,10 @@ pub trait Store: Send + Sync + 'static {
     ) -> Result<u64, StoreError>;
     /// Makes sure that later AUTO_INCREMENT values of the table are above `value` (explicitly inserted).
     fn auto_increment_at_least(&self, table: u32, value: u64);
+    /// Forgets which values of the table were given out, if it has been [`renumbered`] since.
+    ///
+    /// [`renumbered`]: crate::catalog::TableDef::renumbered
+    fn auto_increment_since(&self, table: u32, renumbered: Option<u64>);
     /// Values that were reserved are given out again, if they were the last ones.
     fn auto_increment_back(&self, table: u32, first: u64, count: u64);
     /// The largest AUTO_INCREMENT value of the table that was given out or seen; `None` if nobody has asked for one.

@@ -273,10 +273,11 @@ fn read_member(text: &str) -> Option<(Step, &str)> {
 
 /// `3`, `last` or `last-3`.
 fn read_item(text: &str) -> Option<Step> {
+    let place = |digits: &str| digits.trim().parse::<u32>().ok().map(|place| place as usize);
     Some(match text.trim().strip_prefix("last") {
         Some("") => Step::FromLast(0),
-        Some(back) => Step::FromLast(back.trim().strip_prefix('-')?.trim().parse().ok()?),
-        None => Step::Item(text.trim().parse().ok()?),
+        Some(back) => Step::FromLast(place(back.trim().strip_prefix('-')?)?),
+        None => Step::Item(place(text)?),
     })
 }
 

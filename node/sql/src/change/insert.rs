@@ -240,14 +240,6 @@ impl Change<'_> {
         };
         let zero = matches!(value, Value::Int(0)) || value == Value::Double(0.0);
         if !value.is_null() && (!zero || self.zero_is_a_value) {
-            if let Some(explicit) = counted(&value) {
-                state.explicit = state.explicit.max(explicit);
-                self.store.auto_increment_at_least(table.id, explicit);
-                // Values reserved for this statement may now be below it.
-                if explicit >= state.next {
-                    state.reserved = 0;
-                }
-            }
             return Ok(value);
         }
         let (step, _) = self.store.auto_increment_step();
@@ -299,6 +291,11 @@ impl Change<'_> {
                 state.affected += 1;
                 state.note_value(&insert.table, &row);
                 self.check_parents(&insert.table, None, &row)?;
+                if state.generated.is_none()
+                    && let Some(explicit) = self.count_on(&insert.table, &row)
+                {
+                    state.note_explicit(explicit);
+                }
                 self.fire(&insert.table, (Event::Insert, false), &[], &mut row.clone(), state.number)?;
                 if state.first_generated.is_none() {
                     state.first_generated = state.generated;
@@ -428,6 +425,13 @@ impl InsertState {
                 Value::Int(number) => number.cast_unsigned(),
                 other => counted(other).unwrap_or(0),
             };
+        }
+    }
+    fn note_explicit(&mut self, value: u64) {
+        self.explicit = self.explicit.max(value);
+        // Values reserved for this statement may now be below it.
+        if value >= self.next {
+            self.reserved = 0;
         }
     }
     /// The next row gets the value that was made for this one.

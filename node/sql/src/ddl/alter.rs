@@ -12,6 +12,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::temporal::ZeroDates;
 use node_sql_values::types::ColumnType;
 
+use super::algorithm::Algorithm;
 use super::partitions::moves_rows;
 use super::redefine::{is_replaced, redefined};
 use super::references::check_cascades;
@@ -76,11 +77,9 @@ impl Definer<'_> {
         }
         let replaced = table.columns.iter().any(|column| is_replaced(&column.name, &asked.parts));
         let anew = replaced || asked.parts.iter().any(|action| stores_anew(&table, action));
-        let retyped = asked.parts.iter().any(|action| changes_type(&table, action));
-        let referring = self.foreign_keys && !asked.keys.is_empty();
-        refuse_copy(actions, retyped, referring)?;
-        let copied = retyped || referring || asked.parts.iter().any(|action| is_copied(&table, action));
-        refuse_way(actions, anew && !empty, asked.adds_index() && !empty)?;
+        let algorithm = Algorithm::of(&table, &draft, actions, self.foreign_keys);
+        algorithm.refuse_less(actions)?;
+        let copied = algorithm.copies();
         let zeros = if copied { self.zero_dates() } else { ZeroDates::ALL };
         let rows = self.redefine(name, &asked, anew.then_some(zeros))?;
         if let Some(change) = asked.partitions {
@@ -127,9 +126,6 @@ impl Definer<'_> {
     /// What a table becomes.
     fn target(&mut self, txn: &mut dyn StoreTxn, old: &TableDef, asked: &Asked<'_>) -> SqlResult<TableDef> {
         let mut new = redefined(old, &asked.parts)?;
-        if asked.adds_index() {
-            drop_covered(&mut new);
-        }
         self.keep_own_references(old, &mut new)?;
         for key in &asked.keys {
             self.parent_of(txn, &new, key)?;
@@ -248,6 +244,7 @@ impl Definer<'_> {
         if new.id == old.id {
             return Ok(());
         }
+        self.store.auto_increment_since(old.id, old.renumbered);
         let last = match self.store.last_auto_increment(old.id) {
             Some(last) => last,
             None => numbers::largest(old, before, txn, ReadMode::Present)?,
@@ -400,15 +397,6 @@ fn added_indexes<'t>(old: &'t TableDef, new: &'t TableDef) -> impl Iterator<Item
     new.indexes.iter().filter(|index| old.indexes.iter().all(|other| other.id != index.id))
 }
 
-/// An index that came with a foreign key goes when another does its work.
-fn drop_covered(table: &mut TableDef) {
-    let all = table.indexes.clone();
-    table.indexes.retain(|index| {
-        let replaces = |other: &IndexDef| other.id != index.id && other.replaces_generated(&index.columns);
-        !(index.generated && all.iter().any(replaces))
-    });
-}
-
 fn is_empty(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<bool> {
     Ok(txn.scan(&index_range(table.id, ROW_INDEX), false, 1, ReadMode::Present)?.is_empty())
 }
@@ -442,101 +430,6 @@ fn stores_anew(table: &TableDef, action: &AlterAction) -> bool {
         AlterAction::DropIndex { name, .. } => name.eq_ignore_ascii_case("PRIMARY"),
         _ => false,
     }
-}
-
-/// Whether a column has another type then, for which MySQL copies the rows.
-fn changes_type(table: &TableDef, action: &AlterAction) -> bool {
-    let AlterAction::ModifyColumn { old_name, column, .. } = action else { return false };
-    let Some(place) = table.column(old_name) else { return false };
-    // Lengths up to 255 bytes take one byte in a row.
-    let longer = |old: u32, new: u32, bytes: u32| old <= new && (old * bytes > 255) == (new * bytes > 255);
-    match (&table.columns[place].ty, &column.ty) {
-        (
-            ColumnType::Int { kind, unsigned, .. },
-            ColumnType::Int { kind: new_kind, unsigned: new_unsigned, .. },
-        ) => (kind, unsigned) != (new_kind, new_unsigned),
-        (
-            ColumnType::VarChar { length, collation },
-            ColumnType::VarChar { length: new_length, collation: new_collation },
-        ) => collation != new_collation || !longer(*length, *new_length, collation.character_bytes()),
-        (ColumnType::VarBinary(length), ColumnType::VarBinary(new_length)) => {
-            !longer(*length, *new_length, 1)
-        }
-        (
-            ColumnType::Enum { labels, collation },
-            ColumnType::Enum { labels: new_labels, collation: new_collation },
-        ) => {
-            let wider = (labels.len() > 255) != (new_labels.len() > 255);
-            collation != new_collation || wider || !new_labels.starts_with(labels)
-        }
-        (
-            ColumnType::Set { labels, collation },
-            ColumnType::Set { labels: new_labels, collation: new_collation },
-        ) => {
-            let wider = labels.len().div_ceil(8) != new_labels.len().div_ceil(8);
-            collation != new_collation || wider || !new_labels.starts_with(labels)
-        }
-        (old, new) => old != new,
-    }
-}
-
-/// Whether MySQL copies the rows for it, and says how many there are.
-fn is_copied(table: &TableDef, action: &AlterAction) -> bool {
-    match action {
-        AlterAction::AddColumn(column, _) => column.generated.as_ref().is_some_and(|by| by.stored),
-        AlterAction::AddCheck(_) | AlterAction::EnforceCheck { .. } | AlterAction::DropIndex { .. } => {
-            stores_anew(table, action)
-        }
-        _ => false,
-    }
-}
-
-fn algorithm_of(actions: &[AlterAction]) -> Option<&'static str> {
-    actions.iter().rev().find_map(|action| match action {
-        AlterAction::Algorithm(algorithm) => Some(*algorithm),
-        _ => None,
-    })
-}
-
-/// 1846 for what MySQL does by copying the rows alone.
-fn refuse_copy(actions: &[AlterAction], retyped: bool, referring: bool) -> SqlResult<()> {
-    let (algorithm, others) = match algorithm_of(actions) {
-        Some("INSTANT") => ("INSTANT", "COPY/INPLACE"),
-        Some("INPLACE") => ("INPLACE", "COPY"),
-        _ => return Ok(()),
-    };
-    let reason = match algorithm {
-        "INSTANT" if retyped => "Need to rebuild the table to change column type",
-        _ if retyped => "Cannot change column type INPLACE",
-        _ if referring => "Adding foreign keys needs foreign_key_checks=OFF",
-        _ => return Ok(()),
-    };
-    let text = format!("ALGORITHM={algorithm} is not supported. Reason: {reason}. Try ALGORITHM={others}.");
-    Err(SqlError::new(1846, text))
-}
-
-/// Refuses ALGORITHM and LOCK where they ask for less than is needed.
-fn refuse_way(actions: &[AlterAction], copies: bool, builds: bool) -> SqlResult<()> {
-    let algorithm = algorithm_of(actions);
-    let lock = actions.iter().rev().find_map(|action| match action {
-        AlterAction::Lock(lock) => Some(*lock),
-        _ => None,
-    });
-    let text = match (algorithm, lock) {
-        (Some("INSTANT"), _) if copies || builds => {
-            let others = if copies { "COPY" } else { "COPY/INPLACE" };
-            format!("ALGORITHM=INSTANT is not supported for this operation. Try ALGORITHM={others}.")
-        }
-        (Some("INPLACE"), _) if copies => {
-            "ALGORITHM=INPLACE is not supported for this operation. Try ALGORITHM=COPY.".to_owned()
-        }
-        (Some("COPY"), Some("NONE")) => {
-            let text = "LOCK=NONE is not supported. Reason: COPY algorithm requires a lock. Try LOCK=SHARED.";
-            return Err(SqlError::new(1846, text));
-        }
-        _ => return Ok(()),
-    };
-    Err(SqlError::new(1845, text))
 }
 
 pub(super) fn check_named<'t>(table: &'t mut TableDef, name: &str) -> SqlResult<&'t mut Check> {

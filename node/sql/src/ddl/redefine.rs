@@ -6,7 +6,8 @@
 use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, IndexDef, TableDef};
 use node_sql_definitions::convert::implicit_default;
 use node_sql_definitions::indexes::{
-    check_index_name, column_place, duplicate_key_name, index_place, make_index, no_such_key, publish,
+    check_index_name, column_place, duplicate_key_name, index_place, make_index, needed_indexes, no_such_key,
+    publish,
 };
 use node_sql_definitions::plan::{AlterAction, Position};
 use node_sql_translation::{check_auto_increment, columns_of_expression, name_checks};
@@ -79,6 +80,14 @@ pub(super) fn redefined(old: &TableDef, actions: &[&AlterAction]) -> SqlResult<T
     set_columns(&mut table, columns);
     keep_indexes(old, &mut table, actions);
     rename_indexes(old, &mut table, actions)?;
+    let added = actions.iter().filter_map(|action| match action {
+        AlterAction::AddIndex(spec) => Some(spec),
+        _ => None,
+    });
+    for spec in needed_indexes(&mut table, added.collect()) {
+        let index = make_index(&table, spec)?;
+        publish(&mut table, index);
+    }
     let checks = table.checks.len();
     actions.iter().try_for_each(|action| add_parts(&mut table, action))?;
     name_checks(&mut table, checks)?;
@@ -233,6 +242,8 @@ fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]
         let place = place.ok_or_else(|| missing_key(table, old_name))?;
         check_index_name(new_name)?;
         table.indexes[place].name.clone_from(new_name);
+        // Who names it wants it.
+        table.indexes[place].generated = false;
     }
     for (place, index) in table.indexes.iter().enumerate() {
         if index_place(table, &index.name) != Some(place) {
@@ -251,13 +262,12 @@ fn add_parts(table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
             }
             table.indexes[place].invisible = *invisible;
         }
-        AlterAction::AddIndex(spec) => {
-            let index = make_index(table, spec)?;
-            publish(table, index);
-        }
         AlterAction::AddCheck(check) => table.checks.push(check.clone()),
         AlterAction::EnforceCheck { name, enforced } => check_named(table, name)?.enforced = *enforced,
-        AlterAction::AutoIncrement(value) => table.auto_increment = Some(*value),
+        AlterAction::AutoIncrement(value) => {
+            table.auto_increment = Some(*value);
+            *table.renumbered.get_or_insert(0) += 1;
+        }
         AlterAction::Comment(comment) => table.comment.clone_from(comment),
         AlterAction::Collation(collation) => table.collation = *collation,
         AlterAction::Options(options) => {

@@ -249,6 +249,12 @@ impl Definer<'_> {
 
     /// Makes a table's own definition right after a change of it.
     pub(super) fn keep_own_references(&self, old: &TableDef, new: &mut TableDef) -> SqlResult<()> {
+        // A name that nobody has given follows the table's.
+        for check in &mut new.checks {
+            if let Some(number) = check.name.strip_prefix(&format!("{}_chk_", old.name)) {
+                check.name = format!("{}_chk_{number}", new.name);
+            }
+        }
         let mut keys = new.foreign_keys.clone();
         let renamed = Renamed { old, new };
         for key in &mut keys {
@@ -269,7 +275,6 @@ impl Definer<'_> {
             if let Some(index) = lost {
                 return Err(needed_index(index));
             }
-            // A name that nobody has given follows the table's.
             if let Some(number) = name.strip_prefix(&format!("{}_ibfk_", old.name)) {
                 key.name = format!("{}_ibfk_{number}", new.name);
             }

@@ -1,17 +1,19 @@
 //! What monitors ask InnoDB for: here a table is a part of the cluster's volume, of about the size that its rows have.
 
 use std::collections::HashMap;
+use std::fmt::Write as _;
 
-use node_sql_definitions::catalog::{Counts, TableDef};
+use node_sql_definitions::catalog::{Catalog, Counts, TableDef};
 use node_sql_definitions::context::Context;
 use node_sql_definitions::status;
-use node_sql_values::types::Value;
+use node_sql_definitions::store::OpenTransaction;
+use node_sql_values::types::{Storage, Value};
 
 use super::{count, counted_row, moment, sizes, text};
 
 const PAGE: i64 = 16_384;
 
-/// The row of a stored table in INNODB_TABLES, INNODB_TABLESPACES, INNODB_TABLESTATS and FILES.
+/// The row of a stored table in INNODB_TABLES, FILES, and those about tablespaces.
 pub(super) fn table_row(
     of: &TableDef,
     table: &TableDef,
@@ -24,7 +26,8 @@ pub(super) fn table_row(
     let file = of.name == "FILES";
     let mut cells = vec![
         ("TABLE_ID", count(table.id)),
-        ("SPACE", count(table.id)),
+        ("SPACE", super::dictionary::number(of, "SPACE", table.id.into())),
+        ("PATH", text(format!("./{name}.ibd"))),
         ("FILE_ID", count(table.id)),
         // Three columns are InnoDB's own.
         ("N_COLS", count(table.columns.len() + 3)),
@@ -99,9 +102,9 @@ pub(super) fn index_rows(
     all
 }
 
-/// Metrics by their subsystems, and which of SHOW GLOBAL STATUS they are; `=`: it goes up and down.
+/// Metrics by their subsystems, and which of the [`counters`] they are; `=`: it goes up and down.
 const METRICS: &str = "
-lock lock_row_lock_current_waits= Innodb_row_lock_current_waits
+lock lock_row_lock_current_waits Innodb_row_lock_current_waits
 lock lock_row_lock_time Innodb_row_lock_time
 lock lock_row_lock_time_avg= Innodb_row_lock_time_avg
 lock lock_row_lock_time_max= Innodb_row_lock_time_max
@@ -138,6 +141,7 @@ file_system file_num_open_files= Innodb_num_open_files
 server innodb_dblwr_writes Innodb_dblwr_writes
 server innodb_dblwr_pages_written Innodb_dblwr_pages_written
 server innodb_page_size= Innodb_page_size
+server buffer_pool_size= innodb_buffer_pool_size
 dml dml_reads 0
 dml dml_inserts Innodb_rows_inserted
 dml dml_deletes Innodb_rows_deleted
@@ -183,7 +187,7 @@ const FAILURES: [(&str, u16); 2] = [("lock_deadlocks", 1213), ("lock_timeouts", 
 
 /// `information_schema.INNODB_METRICS`: those that somebody counts.
 pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
-    let status: HashMap<String, String> = status::list(ctx, false).into_iter().collect();
+    let status = counters(ctx);
     let performance = &ctx.instance.performance;
     let (errors, began) = (performance.statements.errors(), performance.began_seconds);
     let seconds = i64::try_from(ctx.instance.counters.begun.elapsed().as_secs()).unwrap_or(i64::MAX);
@@ -217,7 +221,7 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
         let value = status.get(source).map_or(source, String::as_str).parse().ok()?;
         let about = match source {
             "0" => "There is none here".to_owned(),
-            source => format!("{source} of SHOW GLOBAL STATUS"),
+            source => format!("The same as {source}"),
         };
         Some(row(system, name, kind, value, about))
     });
@@ -238,4 +242,68 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
 pub(super) fn compression(table: &TableDef) -> Vec<Vec<Value>> {
     let row = |size: i64| counted_row(table, vec![("page_size", Value::Int(size))]);
     [1024, 2048, 4096, 8192, 16_384].map(row).to_vec()
+}
+
+/// SHOW GLOBAL STATUS, and how large the cache is.
+fn counters(ctx: &Context) -> HashMap<String, String> {
+    let size = "innodb_buffer_pool_size";
+    let size = ctx.instance.variables.get(size).map(|bytes| (size.to_owned(), bytes.text().into_owned()));
+    status::list(ctx, false).into_iter().chain(size).collect()
+}
+
+/// The one row of INNODB_BUFFER_POOL_STATS.
+pub(super) fn pool(of: &TableDef, ctx: &Context) -> Vec<Value> {
+    let counters = counters(ctx);
+    let told = [
+        ("POOL_SIZE", "Innodb_buffer_pool_pages_total"),
+        ("FREE_BUFFERS", "Innodb_buffer_pool_pages_free"),
+        ("DATABASE_PAGES", "Innodb_buffer_pool_pages_data"),
+        ("NUMBER_PAGES_READ", "Innodb_pages_read"),
+        ("NUMBER_PAGES_GET", "Innodb_buffer_pool_read_requests"),
+    ];
+    let told = told
+        .into_iter()
+        .filter_map(|(column, name)| Some((column, Value::Int(counters.get(name)?.parse().ok()?))));
+    let rates = of.columns.iter().filter(|column| column.ty.storage() == Storage::Real);
+    counted_row(of, rates.map(|column| (column.name.as_str(), Value::Double(0.0))).chain(told))
+}
+
+/// The text of SHOW ENGINE INNODB STATUS: those of its sections and lines that monitors take apart and that have a meaning here.
+pub(crate) fn status(catalog: &dyn Catalog, ctx: &Context) -> String {
+    let counters = counters(ctx);
+    let counter = |name: &str| counters.get(&format!("Innodb_{name}")).map_or("0", String::as_str);
+    let mut open = catalog.open_transactions();
+    open.retain(|transaction| transaction.connection != 0);
+    let mut transactions = "History list length 0\nLIST OF TRANSACTIONS FOR EACH SESSION:\n".to_owned();
+    for OpenTransaction { number, connection, age, locks } in &open {
+        let waits = if locks.iter().all(|lock| lock.granted) { "" } else { "LOCK WAIT " };
+        let (seconds, locks) = (age.as_secs(), locks.len());
+        let _ = write!(
+            transactions,
+            "---TRANSACTION {number}, ACTIVE {seconds} sec\n{waits}{locks} lock struct(s), heap size 0, {locks} row lock(s)\n\
+             MySQL thread id {connection}\n"
+        );
+    }
+    let [total, free, data] =
+        ["total", "free", "data"].map(|kind| counter(&format!("buffer_pool_pages_{kind}")));
+    let pool = format!(
+        "Buffer pool size   {total}\nFree buffers       {free}\nDatabase pages     {data}\nModified db pages  0\n"
+    );
+    let [inserted, updated, deleted, read] =
+        ["inserted", "updated", "deleted", "read"].map(|kind| counter(&format!("rows_{kind}")));
+    let rows = format!(
+        "0 queries inside InnoDB, 0 queries in queue\n{} read views open inside InnoDB\n\
+         Number of rows inserted {inserted}, updated {updated}, deleted {deleted}, read {read}\n",
+        open.len()
+    );
+    let sections = [
+        ("TRANSACTIONS", transactions),
+        ("BUFFER POOL AND MEMORY", pool),
+        ("ROW OPERATIONS", rows),
+        ("END OF INNODB MONITOR OUTPUT", String::new()),
+    ];
+    sections.into_iter().fold("\n".to_owned(), |all, (title, lines)| {
+        let rule = "-".repeat(title.len());
+        format!("{all}{rule}\n{title}\n{rule}\n{lines}")
+    })
 }

@@ -1,11 +1,14 @@
 //! TABLES and PARTITIONS, and about how large a table is.
 
-use node_sql_definitions::catalog::{Counts, TableDef};
+use node_sql_definitions::catalog::{Catalog, Counts, TableDef};
+use node_sql_definitions::context::Context;
 use node_sql_definitions::partitions::Rule;
+use node_sql_values::error::SqlResult;
 use node_sql_values::temporal::DateTime;
 use node_sql_values::types::Value;
 
-use super::{IS, count, text};
+use super::views::present;
+use super::{Asked, IS, count, moment, tables_asked, text};
 
 /// NULL for a computed one, which is as old as the server.
 fn table_created(table: &TableDef) -> Value {
@@ -45,10 +48,30 @@ pub(super) fn sizes(table: &TableDef, rows: u64) -> [u64; 6] {
     [rows, data.checked_div(rows).unwrap_or(0), data, 0, others * all(INDEX_ENTRY), 0]
 }
 
-pub(super) fn table_row(
-    table: &TableDef,
-    Counts { statistics, next, changed_micros }: Counts,
-) -> Vec<Vec<Value>> {
+/// The rows of TABLES, which is `of`.
+pub(super) fn rows(
+    of: &TableDef,
+    catalog: &dyn Catalog,
+    ctx: &Context,
+    asked: &Asked<'_>,
+) -> SqlResult<Vec<Vec<Value>>> {
+    let [created, comment] = ["CREATE_TIME", "TABLE_COMMENT"].map(|name| of.column(name).unwrap_or_default());
+    let mut rows = Vec::new();
+    for table in tables_asked(catalog, asked, true)? {
+        let mut row = table_row(&table, catalog.counts(&table)?);
+        if row[created].is_null() {
+            row[created] = moment(ctx.instance.performance.began_seconds);
+        }
+        // That is how people find broken views.
+        if let Err(invalid) = present(&table, catalog, ctx) {
+            row[comment] = text(invalid.message);
+        }
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+fn table_row(table: &TableDef, Counts { statistics, next, changed_micros }: Counts) -> Vec<Value> {
     let rows = statistics.rows();
     if table.view.is_some() || table.database == "sys" && table.id == 0 && table.name != "sys_config" {
         // Clients tell a view by what it has not.
@@ -56,7 +79,7 @@ pub(super) fn table_row(
         row.resize(20, Value::Null);
         row[14] = table_created(table);
         row.push("VIEW".into());
-        return vec![row];
+        return row;
     }
     let stored = table.id != 0;
     let computed = table.database == IS;
@@ -82,7 +105,7 @@ pub(super) fn table_row(
         text(create_options(table)),
         text(&table.comment),
     ]);
-    vec![row]
+    row
 }
 
 /// As CREATE_OPTIONS has them.

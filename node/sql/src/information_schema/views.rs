@@ -1,13 +1,48 @@
 //! What views are made of: VIEWS, VIEW_TABLE_USAGE and VIEW_ROUTINE_USAGE.
 
 use std::mem::take;
+use std::sync::Arc;
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{Catalog, CheckOption, TableDef, View};
+use node_sql_definitions::context::{Context, Level};
+use node_sql_translation::view_columns;
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
+use super::columns::columns;
 use super::{Asked, tables_asked, text};
+use crate::connection::with_translation;
+
+/// A table as it is, or a view with the columns that it shows now; 1356 if it can show none.
+pub(super) fn present(
+    table: &Arc<TableDef>,
+    catalog: &dyn Catalog,
+    ctx: &Context,
+) -> SqlResult<Arc<TableDef>> {
+    if table.view.is_none() {
+        return Ok(table.clone());
+    }
+    let columns = with_translation(ctx, catalog, |ctx| view_columns(table, ctx))?;
+    Ok(columns
+        .map_or_else(|| table.clone(), |columns| Arc::new(TableDef { columns, ..TableDef::clone(table) })))
+}
+
+/// The rows of COLUMNS.
+pub(super) fn present_columns(
+    catalog: &dyn Catalog,
+    ctx: &Context,
+    asked: &Asked<'_>,
+) -> SqlResult<Vec<Vec<Value>>> {
+    let mut rows = Vec::new();
+    for table in tables_asked(catalog, asked, false)? {
+        match present(&table, catalog, ctx) {
+            Ok(table) => rows.extend(columns(&table)),
+            Err(invalid) => ctx.session.lock().warn(Level::Warning, invalid.code, invalid.message),
+        }
+    }
+    Ok(rows)
+}
 
 pub(super) fn view_row(table: &TableDef) -> Vec<Vec<Value>> {
     let row = |view: &View| {

@@ -140,6 +140,8 @@ pub(crate) enum ExprKind {
         otherwise: Option<Box<Expr>>,
     },
     Cast(Box<Expr>, ColumnType),
+    /// `CAST(… AS … ARRAY)`, which only an index may have.
+    CastArray(Box<Expr>, ColumnType),
     /// CONVERT(x USING charset), also `BINARY x`.
     Using(Box<Expr>, String),
     /// `_charset'x'`: what the bytes of a literal are.
@@ -217,6 +219,7 @@ impl Expr {
             | ExprKind::InQuery(inner, ..)
             | ExprKind::Quantified(_, inner, ..)
             | ExprKind::Cast(inner, _)
+            | ExprKind::CastArray(inner, _)
             | ExprKind::Using(inner, _)
             | ExprKind::Introduced(inner, _)
             | ExprKind::Collate(inner, _) => all(&[inner]),

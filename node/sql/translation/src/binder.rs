@@ -208,8 +208,7 @@ impl<'a> Binder<'a> {
 
     /// A text that is made of literals is as good as one: MySQL reads it before there are rows.
     pub(crate) fn known(&self, value: &Typed) -> Typed {
-        let plain = value.is_literal() || matches!(value.node, Node::Moment { .. });
-        if !value.constant || plain || class(&value.ty) != Class::Text {
+        if !value.constant || value.is_literal() || class(&value.ty) != Class::Text {
             return value.clone();
         }
         let written = sql!("SELECT {}", value.sql()).write(usize::MAX);
@@ -218,23 +217,17 @@ impl<'a> Binder<'a> {
             _ => Value::Null,
         };
         let binds: Vec<Value> = written.binds.into_iter().map(constant).collect();
-        match (self.ctx.constant)(&written.text, &binds) {
-            Some(known @ (Value::Text(_) | Value::Null)) => {
-                Typed::literal(known, value.ty.clone()).with_coercibility(value.coercibility)
-            }
-            _ => value.clone(),
+        let Some(known @ (Value::Text(_) | Value::Null)) = (self.ctx.constant)(&written.text, &binds) else {
+            return value.clone();
+        };
+        let mut literal =
+            Typed::literal(known.clone(), value.ty.clone()).with_coercibility(value.coercibility);
+        // Functions of dates and times still read what they would have.
+        if value.has_moment() {
+            let (text, date, time) = (literal.sql(), value.moment(), value.time());
+            literal.node = Node::Moment { text, date, time, known: Some(known) };
         }
-    }
-
-    /// The same of a time, also where a function has made it of texts.
-    pub(crate) fn known_time(&self, value: &Typed) -> Typed {
-        if !matches!(value.node, Node::Moment { .. }) {
-            return self.known(value);
-        }
-        let known = self.known(&value.clone().written_as(value.sql()));
-        // One with a date stays what it is.
-        let is_time = |text: &str| !text.trim_start_matches('-').contains('-');
-        if known.letters().is_some_and(is_time) { known } else { value.clone() }
+        literal
     }
 
     /// Finishes a query made by this binder.

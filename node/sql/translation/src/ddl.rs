@@ -5,14 +5,14 @@ use std::sync::Arc;
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{
     ColumnDef, Default, ForeignKey, Generated, IndexDef, MadeWith, OF_INDEX, TableDef, View, ViewAlgorithm,
-    places,
 };
-use node_sql_definitions::indexes::{check_key_part, make_index};
+use node_sql_definitions::indexes::{check_key_part, make_index, needed_indexes};
 use node_sql_definitions::plan::{
     Access, AlterAction, Ddl, IndexSpec, InsertKind, Position, Selected, TableName, TableUse,
 };
 use node_sql_values::collation::Collation;
 use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_values::literals::quoted;
 use node_sql_values::types::{ColumnType, LobKind};
 
 use super::ast::{
@@ -97,7 +97,7 @@ impl Binder<'_> {
             ..TableDef::default()
         };
         let mut indexes: Vec<IndexSpec> = Vec::new();
-        let (mut key_indexes, mut nulls, mut own_checks) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut nulls, mut own_checks) = (Vec::new(), Vec::new());
         for item in create.items {
             match item {
                 TableItem::Column(spec) => {
@@ -111,7 +111,7 @@ impl Binder<'_> {
                 TableItem::Index(spec) => indexes.push(spec),
                 TableItem::Foreign(spec) => {
                     let (key, index) = foreign_key(spec, &table, &table.foreign_keys);
-                    key_indexes.push((index, indexes.len()));
+                    indexes.push(index);
                     table.foreign_keys.push(key);
                 }
                 TableItem::Check(check) => table.checks.push(check),
@@ -119,14 +119,6 @@ impl Binder<'_> {
         }
         let select =
             create.select.map(|(kind, query)| self.add_selected(&mut table, kind, &query)).transpose()?;
-        // A foreign key has an index of its columns, where it stands among the others.
-        let mut added = 0;
-        for (key, (generated, place)) in table.foreign_keys.iter().zip(key_indexes) {
-            if !indexes.iter().any(|index| replaces_generated(index, &key.columns)) {
-                indexes.insert(place + added, generated);
-                added += 1;
-            }
-        }
         if !has_foreign_keys {
             table.foreign_keys.clear();
         }
@@ -346,10 +338,7 @@ impl Binder<'_> {
                     let (key, index) = foreign_key(spec, &table, &keys);
                     added.foreign_keys.push(key.clone());
                     keys.push(key.clone());
-                    if !has_index_for(&key, &table, &actions) {
-                        actions.push(AlterAction::AddIndex(index));
-                    }
-                    actions.push(AlterAction::AddForeignKey(key));
+                    actions.extend([AlterAction::AddIndex(index), AlterAction::AddForeignKey(key)]);
                 }
                 AlterItem::Rename(new) => {
                     let new = self.table_name(&new)?;
@@ -428,12 +417,22 @@ impl Binder<'_> {
             if parsed.calls(|call| is_changing(&call.name, call.args.len())) {
                 return Err(SqlError::functional_index_function_is_not_allowed(index_name));
             }
-            let query = translate_on_row(expression, &Arc::new(table.clone()), self.ctx)?;
+            let expression = match &parsed.kind {
+                ExprKind::CastArray(..) if index.unique => {
+                    return Err(SqlError::unsupported("a multi-valued index that is UNIQUE"));
+                }
+                // Members have no entries: whoever looks for one reads the rows. This depends on the same columns.
+                ExprKind::CastArray(..) => named
+                    .iter()
+                    .fold("0".to_owned(), |all, name| format!("{all} OR {} IS NULL", quoted(name))),
+                _ => expression.to_owned(),
+            };
+            let query = translate_on_row(&expression, &Arc::new(table.clone()), self.ctx)?;
             let ty = query.columns.first().map_or(ColumnType::Null, |meta| meta.ty.clone());
             if ty.is_large() {
                 return Err(SqlError::functional_index_on_lob());
             }
-            let generated = Some(Generated { expression: expression.to_owned(), stored: false });
+            let generated = Some(Generated { expression, stored: false });
             let column = ColumnDef::new(name.clone(), ty);
             columns.push(ColumnDef { generated, default: None, invisible: true, ..column });
         }
@@ -516,24 +515,6 @@ fn add_column(table: &mut TableDef, column: ColumnDef) -> SqlResult<()> {
     }
     table.columns.push(column);
     Ok(())
-}
-
-/// As [`IndexDef::replaces_generated`], before the index is there.
-fn replaces_generated(index: &IndexSpec, key: &[String]) -> bool {
-    let begins = key
-        .iter()
-        .zip(&index.columns)
-        .all(|(column, (name, prefix))| prefix.is_none() && name.eq_ignore_ascii_case(column));
-    let descending = index.descending.iter().take(key.len()).any(|descending| *descending);
-    !index.fulltext && index.columns.len() >= key.len() && begins && !descending
-}
-
-/// Whether an index that is there or being made does the work of the one that would come with a new foreign key.
-fn has_index_for(key: &ForeignKey, table: &TableDef, actions: &[AlterAction]) -> bool {
-    let places = places(table, &key.columns);
-    let of_table = |index: &IndexDef| places.len() == key.columns.len() && index.replaces_generated(&places);
-    let of_statement = |action: &AlterAction| matches!(action, AlterAction::AddIndex(spec) if replaces_generated(spec, &key.columns));
-    table.indexes.iter().any(of_table) || actions.iter().any(of_statement)
 }
 
 /// A foreign key and the index that comes with it, which has the key's name if that was given one. `others`: the foreign keys
@@ -629,7 +610,7 @@ fn column_constraints(spec: &ColumnSpec) -> impl Iterator<Item = AlterAction> {
 
 /// Gives indexes their names and places: the primary key first, then unique ones, then the others, FULLTEXT last.
 fn set_indexes(table: &mut TableDef, specs: &[IndexSpec]) -> SqlResult<()> {
-    for spec in specs {
+    for spec in needed_indexes(table, specs.iter().collect()) {
         let index = make_index(table, spec)?;
         for &ordinal in index.columns.iter().filter(|_| index.primary) {
             let column = &mut table.columns[ordinal];

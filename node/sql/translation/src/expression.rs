@@ -24,6 +24,8 @@ pub(crate) use operators::quotient_digits;
 /// Longest expression in SQLite's SQL.
 const SQL_BYTES_MAX: usize = 16 << 20;
 
+const ARRAY_OUTSIDE_OF_INDEX: &str = "Use of CAST( .. AS .. ARRAY) outside of functional index in CREATE(non-SELECT)/ALTER TABLE or in general expressions";
+
 fn type_of_number(value: &Value) -> Option<ColumnType> {
     match value {
         Value::Int(_) => Some(ColumnType::BIGINT),
@@ -185,6 +187,7 @@ impl Binder<'_> {
                 self.case(operand.as_deref(), whens, otherwise.as_deref())
             }
             ExprKind::Cast(inner, ty) => self.cast_to(inner, ty),
+            ExprKind::CastArray(..) => Err(SqlError::unsupported(ARRAY_OUTSIDE_OF_INDEX)),
             ExprKind::Using(inner, charset) => self.using(inner, charset),
             ExprKind::Introduced(inner, charset) => self.introduced(inner, charset),
             ExprKind::Collate(inner, name) => self.collate(inner, name),

@@ -19,10 +19,11 @@ use super::binder::{Binder, ChangedTable};
 use super::columns::rename;
 use super::lexer::LexMode;
 use super::scope::{AliasUse, Base, Scope, ScopeTable, Source};
-use super::select::Wanted;
+use super::select::{Selected, Wanted};
 use super::sql::{Sql, sql};
 use super::typed::Typed;
 use super::typing::{Class, class};
+use super::views::invalid_view;
 use super::{parse_expression_text, parser};
 
 /// Views within views at most.
@@ -259,26 +260,20 @@ impl Binder<'_> {
         Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
     }
 
-    /// A view is a derived table that sees what it saw when it was made.
-    fn view_reference(
+    /// A view's query, which sees what it saw when it was made.
+    pub(crate) fn view_query(
         &mut self,
         table: &Arc<TableDef>,
         view: &View,
         shown: &str,
-        sql_name: &str,
         changed: bool,
-    ) -> SqlResult<Sql> {
-        let invalid = || {
-            let name = format!("{}.{}", table.database, table.name);
-            let why = "references invalid table(s) or column(s) or function(s) or definer/invoker of view lack rights to use them";
-            SqlError::view_invalid(&name, why)
-        };
+    ) -> SqlResult<Selected> {
         // A view may have been replaced by one that shows it.
         if self.view_depth == VIEWS_MAX {
-            return Err(invalid());
+            return Err(invalid_view(table));
         }
         let (statement, _) = parser::parse(&view.query, LexMode::of(&view.sql_mode))?;
-        let Statement::Query(query) = statement else { return Err(invalid()) };
+        let Statement::Query(query) = statement else { return Err(invalid_view(table)) };
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.named));
         let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
         let database = self.database.replace(view.database.clone());
@@ -312,8 +307,20 @@ impl Binder<'_> {
         self.view_depth -= 1;
         (self.scopes, self.named, self.text, self.database) = (scopes, named, text, database);
         (self.reads, self.definer) = (reads, definer);
-        let selected = selected.map_err(|error| match error.code {
-            1054 | 1142 | 1143 | 1146 | 1305 | 1370 => invalid(),
+        selected
+    }
+
+    /// A view is a derived table.
+    fn view_reference(
+        &mut self,
+        table: &Arc<TableDef>,
+        view: &View,
+        shown: &str,
+        sql_name: &str,
+        changed: bool,
+    ) -> SqlResult<Sql> {
+        let selected = self.view_query(table, view, shown, changed).map_err(|error| match error.code {
+            1054 | 1142 | 1143 | 1146 | 1305 | 1370 => invalid_view(table),
             _ => error,
         })?;
         let metas = rename(selected.columns, &view.columns)?;
@@ -333,6 +340,9 @@ impl Binder<'_> {
             if column.ty == ColumnType::Null || column.ty.storage() == defined.ty.storage() {
                 (column.ty, column.nullable, column.made) = (defined.ty.clone(), defined.nullable, None);
             }
+        }
+        for (column, meta) in reached.columns.iter_mut().zip(&metas).filter(|_| table.id != 0) {
+            column.origin_flags = (!meta.org_table.is_empty() && selected.merged).then_some(meta.flags);
         }
         if changed {
             reached.view = Some(table.clone());

@@ -352,7 +352,7 @@ impl Binder<'_> {
         let Some(rolled) = self.rolled.take() else {
             return Err(SqlError::misused_aggregate());
         };
-        let args = call.args.iter().map(|arg| self.expr(arg)).collect::<SqlResult<Vec<_>>>()?;
+        let args = call.args.iter().map(|arg| self.grouped_or_not(arg)).collect::<SqlResult<Vec<_>>>()?;
         self.rolled = Some(rolled);
         let bit = |(arg, value)| i64::from(self.is_rolled(arg, value));
         let bits = call.args.iter().zip(&args).map(bit).fold(0, |bits, bit| bits * 2 + bit);

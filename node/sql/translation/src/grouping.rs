@@ -113,13 +113,15 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Columns within an item that rows are grouped by as a whole need not have one value by themselves. `seen`: how many had
-    /// been named before it.
-    pub(crate) fn forget_grouped(&mut self, value: &Typed, seen: usize) {
+    /// An expression that rows may be grouped by as a whole: then the columns in it need not have one value by themselves.
+    pub(crate) fn grouped_or_not(&mut self, expr: &Expr) -> SqlResult<Typed> {
+        let seen = self.scope().seen.len();
+        let value = self.expr(expr)?;
         let scope = self.scope_mut();
         if scope.seen.len() > seen && !scope.grouped.is_empty() && scope.grouped.contains(&value.sql()) {
             scope.seen.truncate(seen);
         }
+        Ok(value)
     }
 
     /// The columns by which rows are grouped.

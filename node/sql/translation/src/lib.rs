@@ -63,6 +63,7 @@ pub mod system_tables;
 mod table_rules;
 mod typed;
 mod typing;
+mod views;
 mod windows;
 
 use std::sync::Arc;
@@ -88,6 +89,7 @@ pub use program_rules::ProgramKind;
 pub use programs::{compile, compile_trigger};
 use sql::sql;
 pub use table_rules::{check_auto_increment, check_definition, name_checks};
+pub use views::view_columns;
 
 /// What a translation may look at.
 #[derive(Clone, Copy)]

@@ -53,7 +53,9 @@ impl Parser<'_> {
     pub(crate) fn create_accounts(&mut self, role: bool) -> SqlResult<Statement> {
         let if_not_exists = self.skip_word("IF NOT EXISTS");
         let new_role = |p: &mut Self| {
-            Ok(AccountSpec { who: p.account_name()?, locked: Some(true), ..AccountSpec::default() })
+            // Tools know a role by both.
+            let (locked, expired) = (Some(true), Some(true));
+            Ok(AccountSpec { who: p.account_name()?, locked, expired, ..AccountSpec::default() })
         };
         let accounts = if role { self.list(new_role)? } else { self.account_specs()? };
         Ok(statement(AccountChange::Create { accounts, if_not_exists, role }))

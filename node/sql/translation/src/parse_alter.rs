@@ -32,7 +32,11 @@ impl Parser<'_> {
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let named = !self.is_any(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
             let name = if named { Some(self.identifier()?) } else { None };
-            return Ok(Statement::AlterDatabase(name, self.table_options()?.unwrap_or_default().collation));
+            let collation = self.table_options()?.unwrap_or_default().collation;
+            if self.skip_word("READ ONLY") {
+                return Err(SqlError::unsupported("ALTER DATABASE … READ ONLY"));
+            }
+            return Ok(Statement::AlterDatabase(name, collation));
         }
         if self.is_word("INSTANCE") {
             return Err(SqlError::unsupported("ALTER INSTANCE"));

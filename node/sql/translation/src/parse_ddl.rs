@@ -570,7 +570,7 @@ impl Parser<'_> {
             } else if self.setting("ENGINE") {
                 options.engine = Some(self.identifier_or_string()?);
             } else if let Some((name, zero)) = OPTIONS.iter().find(|(name, _)| self.setting(name)) {
-                self.refuse_if(*name == "ROW_FORMAT" && !self.is_any(ROW_FORMATS))?;
+                self.refuse_if(self.at_end() || *name == "ROW_FORMAT" && !self.is_any(ROW_FORMATS))?;
                 let value = self.written(|p| Ok(p.advance()))?.to_owned();
                 let value = if value.starts_with('\'') { value } else { value.to_ascii_uppercase() };
                 // The most that MySQL keeps.

@@ -475,7 +475,12 @@ impl Parser<'_> {
         } else {
             self.expect_op(",")?;
         }
-        Ok(ExprKind::Cast(inner, self.cast_type()?))
+        let ty = self.cast_type()?;
+        Ok(if cast && self.skip_word("ARRAY") {
+            ExprKind::CastArray(inner, ty)
+        } else {
+            ExprKind::Cast(inner, ty)
+        })
     }
 
     /// True for `INTERVAL amount unit`, false for the function `INTERVAL(a, b, …)`.

@@ -99,6 +99,11 @@ pub(super) trait Print {
                 format!("(case{operand}{whens}{} end)", self.clause("else", otherwise.as_deref())?)
             }
             ExprKind::Cast(inner, ty) => format!("cast({} as {})", self.expr(inner)?, cast_name(ty)?),
+            ExprKind::CastArray(inner, ty) => {
+                let name = cast_name(ty)?;
+                let name = name.split_once(" charset ").map_or(&*name, |(name, _)| name);
+                format!("cast({} as {name} array)", self.expr(inner)?)
+            }
             ExprKind::Using(inner, charset) => match charset.as_str() {
                 "binary" => format!("cast({} as char charset binary)", self.expr(inner)?),
                 _ => format!("convert({} using {charset})", self.expr(inner)?),

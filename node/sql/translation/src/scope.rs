@@ -48,6 +48,8 @@ pub(crate) struct ScopeColumn {
     pub(crate) made: Option<ColumnType>,
     /// See [`ColumnMeta::length`].
     pub(crate) length: Option<u32>,
+    /// Of a view's column that is a table's as it is: the flags that clients are told of that.
+    pub(crate) origin_flags: Option<u16>,
     /// Which of the table's bases has it, and its ordinal there.
     pub(crate) base: Option<(usize, usize)>,
 }
@@ -64,6 +66,7 @@ impl ScopeColumn {
             coercibility: Coercibility::Implicit,
             made: None,
             length: None,
+            origin_flags: None,
             base: None,
         }
     }
@@ -157,6 +160,19 @@ impl ScopeTable {
             length: column.length.or_else(|| column.made.as_ref().map(text_length)),
             made: column.made.clone(),
             ..Typed::of(node, column.ty.clone()).with_coercibility(column.coercibility)
+        }
+    }
+    /// Tells the client where a column of a derived table or view is from: by a view's keys it edits rows.
+    pub(crate) fn name_origin(&self, ordinal: usize, meta: &mut ColumnMeta) {
+        let column = &self.columns[ordinal];
+        if !meta.table.is_empty() {
+            return;
+        }
+        meta.table.clone_from(&self.alias);
+        if let (Some((database, view)), Some(own)) = (&self.source, column.origin_flags) {
+            (meta.database, meta.org_table, meta.org_name) =
+                (database.clone(), view.clone(), column.name.clone());
+            meta.flags = own & !flags::NOT_NULL | meta.flags & flags::NOT_NULL;
         }
     }
     /// What the client is told of a column of a stored table.

@@ -75,8 +75,8 @@ impl Parser<'_> {
     fn show_what(&mut self) -> SqlResult<ShowWhat> {
         let query = |sql: &str, like| ShowWhat::Query(sql.to_owned(), like);
         let empty = |columns| ShowWhat::Computed(Show::Empty(columns));
-        let full = self.skip_word("FULL");
         self.skip_word("EXTENDED");
+        let full = self.skip_word("FULL");
         let global = self.skip_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
         let scope = if global { "global" } else { "session" };
         let start = self.start();
@@ -114,7 +114,7 @@ impl Parser<'_> {
             "ENGINE" => {
                 let tells = self.is_word("INNODB") && self.is_word_at(1, "STATUS");
                 self.skip_rest();
-                if tells { ShowWhat::Computed(Show::innodb_status()) } else { empty("Type Name Status") }
+                if tells { ShowWhat::Computed(Show::InnodbStatus) } else { empty("Type Name Status") }
             }
             "BINLOG" | "RELAYLOG" if self.skip_word("EVENTS") => {
                 self.skip_rest();
@@ -268,7 +268,10 @@ impl Binder<'_> {
             let messages = match (locked, operation) {
                 (Err(error), _) => failed(error.message),
                 (Ok(None), _) => failed(format!("Table '{name}' doesn't exist")),
-                (Ok(Some(_)), "check") => vec![done],
+                (Ok(Some(table)), "check") => match super::view_columns(&table, self.ctx) {
+                    Ok(_) => vec![done],
+                    Err(error) => vec![("Error", error.message), ("error", "Corrupt".to_owned())],
+                },
                 (Ok(Some(table)), _) if table.view.is_some() => failed(format!("'{name}' is not BASE TABLE")),
                 (Ok(Some(table)), _) if partitions.is_some_and(|names| !has_partitions(&table, names)) => {
                     failed(format!("Error in list of partitions to {name}"))

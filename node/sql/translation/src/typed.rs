@@ -47,8 +47,8 @@ pub(crate) enum Node {
     /// A text with a number that its letters do not say.
     Numbered(Sql, Box<Typed>),
     /// A text that is a date or time, from functions that give what they are given; and what functions of dates and of times
-    /// read of it.
-    Moment { text: Sql, date: Sql, time: Sql },
+    /// read of it. `known`: the text, where it has been computed before there are rows.
+    Moment { text: Sql, date: Sql, time: Sql, known: Option<Value> },
     /// Anything else.
     Computed(Sql),
 }
@@ -129,11 +129,12 @@ impl Typed {
                 Bind::Constant(value) => Some(value),
                 _ => None,
             },
+            Node::Moment { known, .. } => known.as_ref(),
             _ => None,
         }
     }
     pub(crate) fn is_literal(&self) -> bool {
-        matches!(self.node, Node::Literal(_))
+        self.value().is_some()
     }
     /// The text of a literal.
     pub(crate) fn letters(&self) -> Option<&str> {

@@ -34,6 +34,8 @@ pub enum Show {
         /// Its name.
         name: String,
     },
+    /// SHOW ENGINE INNODB STATUS.
+    InnodbStatus,
     /// SHOW VOLUME STATUS.
     Volume,
     /// SHOW WARNINGS, SHOW ERRORS.
@@ -113,15 +115,7 @@ pub struct ShownTable {
     pub definition: Option<Arc<TableDef>>,
 }
 
-/// Answers that are the same for everybody.
 impl Show {
-    /// SHOW ENGINE INNODB STATUS: monitors take its one row apart.
-    pub fn innodb_status() -> Self {
-        let text = "The rows are in the cluster's volume: SHOW GLOBAL STATUS LIKE 'Borealis%' and 'Innodb_row_lock%' have what is counted.";
-        let row = ["InnoDB", "", text].map(str::to_owned).to_vec();
-        Self::Rows { columns: &["Type", "Name", "Status"], rows: vec![row] }
-    }
-
     /// SHOW PRIVILEGES.
     pub fn privileges() -> Self {
         let row = |line: &str| line.split('|').map(str::to_owned).collect();

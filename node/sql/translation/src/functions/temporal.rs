@@ -63,7 +63,7 @@ pub(super) const FUNCTIONS: &[Own] = &[
         Ok(Typed::new(sql!("to_time({},{})", args[0].time(), digits), ColumnType::Time(digits)))
     }),
     own("timediff", (2, 2), |binder, call| {
-        let args: Vec<Typed> = binder.args(call)?.iter().map(|arg| binder.known_time(arg)).collect();
+        let args = binder.moments(call)?;
         let digits = fraction(&args);
         let sql = sql!("time_diff({},{},{})", dated(&args[0]), dated(&args[1]), digits);
         Ok(Typed::new(sql, ColumnType::Time(digits)))
@@ -216,8 +216,7 @@ impl Binder<'_> {
 
     /// ADDTIME and SUBTIME.
     fn add_time(&mut self, call: &Call, sign: i64) -> SqlResult<Typed> {
-        let given = self.args(call)?;
-        let args = [self.known(&given[0]), self.known_time(&given[1])];
+        let args = self.moments(call)?;
         let most = fraction(&args);
         let ty = match class(&args[0].ty) {
             Class::Time => ColumnType::Time(most),
@@ -242,7 +241,7 @@ impl Binder<'_> {
             return Ok(Typed::new(time, ty));
         }
         let date = sql!("of_today({})", &time);
-        Ok(Typed::of(Node::Moment { text: time.clone(), date, time }, ty))
+        Ok(Typed::of(Node::Moment { text: time.clone(), date, time, known: None }, ty))
     }
 
     fn unix_timestamp(&mut self, call: &Call) -> SqlResult<Typed> {
@@ -335,7 +334,7 @@ impl Binder<'_> {
         Ok(match class(&ty) {
             Class::Text => {
                 let time = sql!("at_midnight({})", &sql);
-                Typed::of(Node::Moment { text: sql.clone(), date: sql, time }, ty)
+                Typed::of(Node::Moment { text: sql.clone(), date: sql, time, known: None }, ty)
             }
             _ => Typed::new(sql, ty),
         })

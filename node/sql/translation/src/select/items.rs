@@ -62,18 +62,17 @@ impl Binder<'_> {
     /// An item that is no `*`.
     fn item(&mut self, select: &Select, expr: &Expr, alias: Option<&String>) -> SqlResult<SelectItem> {
         let seen = self.scope().seen.len();
-        let value = self.expr(expr)?;
-        self.forget_grouped(&value, seen);
+        let value = self.grouped_or_not(expr)?;
         if self.is_grouped_by(select, expr) {
             self.scope_mut().seen.truncate(seen);
         }
         let place = self.column_of(expr);
         let mut meta = value.meta(narrow(self.item_name(expr, alias, &value, place)));
-        if meta.table.is_empty()
+        if !value.is_stored()
             && let ExprKind::Column { qualifier, name } = &expr.kind
-            && let Ok(Some((table, _))) = self.scope().find_column(qualifier, name)
+            && let Ok(Some((table, column))) = self.scope().find_column(qualifier, name)
         {
-            meta.table.clone_from(&self.scope().tables[table].alias);
+            self.scope().tables[table].name_origin(column, &mut meta);
         }
         self.scope_mut().aliases.extend(alias.cloned().zip(Some(expr.clone())));
         Ok(SelectItem { expr: Some(expr.clone()), alias: alias.cloned(), value, meta, place })
@@ -129,9 +128,7 @@ impl Binder<'_> {
             if scope.arbitrary.contains(&(t, c)) {
                 value = first_of_group(value);
             }
-            if meta.table.is_empty() {
-                meta.table.clone_from(&scope.tables[t].alias);
-            }
+            scope.tables[t].name_origin(c, &mut meta);
             items.push(SelectItem { expr: None, alias: None, value, meta, place: Some((t, c)) });
         }
         let first = items.len() - places.len();

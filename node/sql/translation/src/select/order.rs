@@ -118,7 +118,7 @@ impl Binder<'_> {
     pub(crate) fn order_terms(&mut self, items: &[OrderItem]) -> SqlResult<Sql> {
         let mut terms = Vec::new();
         for item in items {
-            terms.push(order_term(&self.expr(&item.expr)?, item));
+            terms.push(order_term(&self.grouped_or_not(&item.expr)?, item));
         }
         Ok(Sql::join(terms, ","))
     }
@@ -129,12 +129,10 @@ impl Binder<'_> {
         for (n, item) in order_by.iter().enumerate() {
             self.scope_mut().number = n + 1;
             let place = self.item_place(&item.expr, items, "order clause")?;
-            let seen = self.scope().seen.len();
             let value = match place {
                 Some(place) => items[place - 1].value.clone(),
-                None => self.expr(&item.expr)?,
+                None => self.grouped_or_not(&item.expr)?,
             };
-            self.forget_grouped(&value, seen);
             if value.is_literal() {
                 continue;
             }
