@@ -177,6 +177,19 @@ impl Subscriber {
         self.at.join(&chunk.after);
         self.next = self.next.map(|next| next + 1);
     }
+    /// The same for a chunk and those behind it, up to about so many bytes, as one message: for whoever is in no hurry.
+    pub fn gathered(&mut self, first: &Chunk, feed: &Feed, bytes_max: usize) -> Reply {
+        let (mut items, mut bytes, mut chunk) = (Vec::new(), 0, first);
+        loop {
+            items.extend(chunk.items.iter().filter(|item| !has(&self.at, item)).cloned());
+            bytes += chunk.bytes;
+            self.sent(chunk);
+            match self.next.and_then(|next| feed.chunk(next)) {
+                Some(next) if bytes + next.bytes <= bytes_max => chunk = next,
+                _ => return Reply::Feed { items, low: chunk.low.clone() },
+            }
+        }
+    }
     /// It has been sent what is stored up to here.
     pub fn stored(&mut self, to: &Vector) {
         self.at.join(to);
@@ -244,6 +257,22 @@ mod tests {
         assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(4, 1)], &Vector::new()));
         assert!(matches!(subscriber.next(&feed), Next::Wait));
         assert_eq!(*subscriber.at(), up_to(0, 4));
+    }
+
+    #[test]
+    fn chunks_are_gathered_in_their_order_as_far_as_they_fit() {
+        let mut feed = Feed::new(up_to(0, 1), FEED_BYTES);
+        feed.push(vec![commit(2, 1), commit(3, 1)], &up_to(0, 1));
+        feed.push(vec![commit(4, 1)], &up_to(0, 1));
+        feed.push(vec![commit(5, 5_000)], &up_to(0, 1));
+        let mut subscriber = Subscriber::new(up_to(0, 2));
+        for items in [vec![commit(3, 1), commit(4, 1)], vec![commit(5, 5_000)]] {
+            let Next::Chunk(first) = subscriber.next(&feed) else { panic!("there is one") };
+            let gathered = subscriber.gathered(&first, &feed, 1_000);
+            assert_eq!(gathered.in_version(WIRE_VERSION), encode(&items, &Vector::new()));
+        }
+        assert!(matches!(subscriber.next(&feed), Next::Wait));
+        assert_eq!(*subscriber.at(), up_to(0, 5));
     }
 
     #[test]

@@ -31,6 +31,10 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const CONNECTIONS_MAX: usize = 256;
 /// Decided history read back at once.
 const BACKLOG_BYTES: usize = 1 << 20;
+/// An archive gets what was decided over so long in one message, of at most so much: waking it for each round of votes would
+/// cost as much as a replica does.
+const ARCHIVE_GATHERS: Duration = Duration::from_millis(25);
+const ARCHIVE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// Serves a connection until it closes.
 pub(crate) async fn serve(shared: Arc<Shared>, accepted: Accepted) {
@@ -296,9 +300,15 @@ async fn feed(shared: &Shared, connection: &Connection, number: u64, at: Vector)
     connection.sender.send_bulk(&Reply::Subscribed { number })?;
     let mut changed = shared.feed.watch();
     let mut subscriber = Subscriber::new(at);
+    let gathers = matches!(connection.peer, Peer::Archive { .. });
     loop {
         let next = subscriber.next(&changed.borrow_and_update());
         match next {
+            Next::Chunk(chunk) if gathers => {
+                connection.sender.ready().await?;
+                let gathered = subscriber.gathered(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
+                connection.sender.send_bulk(&gathered)?;
+            }
             Next::Chunk(chunk) => {
                 connection.sender.ready().await?;
                 let version = connection.version;
@@ -318,6 +328,9 @@ async fn feed(shared: &Shared, connection: &Connection, number: u64, at: Vector)
             Next::Wait => {
                 if changed.changed().await.is_err() {
                     return Ok(());
+                }
+                if gathers {
+                    tokio::time::sleep(ARCHIVE_GATHERS).await;
                 }
             }
         }
