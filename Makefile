@@ -131,8 +131,7 @@ bench: ## Measures Borealis next to MariaDB and Galera on this machine
 	@bench/run.sh --threads 64 --rounds 1 --subjects single,mariadb,galera --output bench/results-64.md
 
 bench-options: ## Measures what TLS between the nodes and a backtrackWindow cost writes
-	@bench/run.sh --subjects single,single-tls,single-archive,multi,multi-tls,multi-archive --output bench/options.md \
-	  --tests oltp_update_index,oltp_insert,oltp_write_only
+	@bench/options.sh
 
 bench-bounds: ## Updates the same rows ten million times and draws memory and disk
 	@bench/bounds.sh

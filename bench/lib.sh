@@ -40,6 +40,7 @@ if [ "$server_user" = root ]; then
   chmod 755 "$work"
 fi
 pids=()
+oltp_log=$work/sysbench.log
 # Whatever else the machine does shows in the figures, so they say how busy it was.
 busy_before=$(cut -d' ' -f1 /proc/loadavg)
 release=${CARGO_TARGET_DIR:-target}/release
@@ -59,7 +60,10 @@ build() {
 }
 
 finish() {
-  if [ -d "$work/playground" ]; then "$node" playground down --data-dir "$work/playground" >/dev/null 2>&1 || true; fi
+  local data
+  for data in "$work"/playground*/; do
+    if [ -d "$data" ]; then "$node" playground down --data-dir "$data" >/dev/null 2>&1 || true; fi
+  done
   stop_servers
   rm -rf "$work"
 }
@@ -85,6 +89,36 @@ print(",".join(map(str, ports)), has["user"], has["password"], has["database"], 
 
 # volume STATEMENT, through the first port of cluster_of.
 volume() { MYSQL_PWD=$password mariadb -N -h 127.0.0.1 -P "${ports%%,*}" -u "$user" "$database" -e "$1"; }
+
+# cpu_ticks PID...: user and system time of processes, in clock ticks. The name in brackets may hold blanks.
+cpu_ticks() {
+  local pid
+  for pid in "$@"; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ all += $12 + $13 } END { print all }'
+}
+
+# processes_of DIR: the ids of all that a playground has. Its endpoints are in the one that started the others.
+processes_of() {
+  local parent
+  parent=$("$node" playground status --data-dir "$1" -o json | python3 -c '
+import json, sys
+print(json.load(sys.stdin)["instances"][0]["pid"])' | xargs ps -o ppid= -p | tr -d ' ')
+  echo "$parent"
+  pgrep -P "$parent"
+}
+
+# oltp TEST ROWS ARGUMENT...: sysbench on four tables of so many rows. It says nothing unless it fails; oltp_log has the rest.
+oltp() {
+  local common=(--db-driver=mysql --mysql-host=127.0.0.1 --tables=4 --table-size="$2" "--mysql-ignore-errors=1213,1205,1020")
+  # Where several servers write, AUTO_INCREMENT counts in steps, and sysbench would look for rows that are not there.
+  [ "$1" = oltp_insert ] || common+=(--auto-inc=off)
+  sysbench "$1" "${common[@]}" "${@:3}" >"$oltp_log" 2>&1 || {
+    tail -5 "$oltp_log" >&2
+    return 1
+  }
+}
+
+# How many the last run of oltp had, and how many a second.
+transactions() { sed -n 's/.*transactions: *\([0-9]*\) *(\([0-9.]*\) per sec.*/\1 \2/p' "$oltp_log"; }
 
 free_port() { python3 -c 'import socket; s=socket.socket(); s.bind(("127.0.0.1",0)); print(s.getsockname()[1])'; }
 

@@ -7,7 +7,7 @@
 #                [--output bench/results.md]
 #
 # single-tls and multi-tls have TLS between the nodes, single-archive and multi-archive a backtrackWindow. Without mariadb among
-# the subjects they are compared with `single` and `multi`.
+# the subjects they are compared with `single` and `multi`; bench/options.sh tells smaller differences.
 # Every round starts each subject anew, so that a disk or a machine that is slow for a while is so for all of them.
 # Every rate is the median of the rounds, in transactions a second (for point selects and single statements a
 # transaction is one statement), with that of the rounds' ratios to MariaDB alone behind it; the CPU time is that of all processes of
@@ -29,12 +29,6 @@ results=$work/results.tsv rest=$work/rest.tsv threads_of=$work/threads.tsv
 : >"$rest"
 : >"$threads_of"
 
-# cpu_ticks PID...: user and system time of processes, in clock ticks. The name in brackets may hold blanks.
-cpu_ticks() {
-  local pid
-  for pid in "$@"; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ all += $12 + $13 } END { print all }'
-}
-
 # thread_ticks PID...: the same by the names of threads, a line each.
 thread_ticks() {
   python3 - "$@" <<'P'
@@ -53,34 +47,22 @@ P
 load() {
   local subject=$1 ports=$2 user=$3 password=$4 first=${2%%,*}
   shift 4
-  local server=(--db-driver=mysql --mysql-host=127.0.0.1 --mysql-user="$user" --mysql-password="$password"
-    --mysql-db=app --tables=4 --table-size="$rows" "--mysql-ignore-errors=1213,1205,1020")
-  local hertz test rate before after transactions common
+  local server=("$rows" --mysql-user="$user" --mysql-password="$password" --mysql-db=app)
+  local hertz test rate before after transactions
   hertz=$(getconf CLK_TCK)
   for test in ${tests//,/ }; do
-    common=("${server[@]}")
-    # Where several servers write, AUTO_INCREMENT counts in steps, and sysbench would look for rows that are not there.
-    [ "$test" = oltp_insert ] || common+=(--auto-inc=off)
-    sysbench "$test" "${common[@]}" --mysql-port="$first" --threads=1 prepare >"$work/sysbench.log" 2>&1 \
-      || {
-        tail -5 "$work/sysbench.log" >&2
-        return 1
-      }
+    oltp "$test" "${server[@]}" --mysql-port="$first" --threads=1 prepare
     thread_ticks "$@" | sed "s/^/$subject\t$test\t-1\t/" >>"$threads_of"
     before=$(cpu_ticks "$@")
-    sysbench "$test" "${common[@]}" --mysql-port="$ports" --threads="$threads" --time="$seconds" run \
-      >"$work/sysbench.log" 2>&1 || {
-      tail -5 "$work/sysbench.log" >&2
-      return 1
-    }
+    oltp "$test" "${server[@]}" --mysql-port="$ports" --threads="$threads" --time="$seconds" run
     after=$(cpu_ticks "$@")
     thread_ticks "$@" | sed "s/^/$subject\t$test\t1\t/" >>"$threads_of"
-    read -r transactions rate < <(sed -n 's/.*transactions: *\([0-9]*\) *(\([0-9.]*\) per sec.*/\1 \2/p' "$work/sysbench.log")
+    read -r transactions rate < <(transactions)
     printf '%s\t%s\t1\ttransactions\t%s\n' "$subject" "$test" "$transactions" >>"$threads_of"
     printf '%s\t%s\t%s\t%s\n' "$subject" "$test" "$rate" \
       "$(awk -v t=$((after - before)) -v h="$hertz" -v n="$transactions" 'BEGIN { print t / h * 1e6 / n }')" >>"$results"
     say "$subject $test round $round: $rate/s"
-    sysbench "$test" "${common[@]}" --mysql-port="$first" --threads=1 cleanup >/dev/null 2>&1
+    oltp "$test" "${server[@]}" --mysql-port="$first" --threads=1 cleanup
   done
 }
 
@@ -89,23 +71,18 @@ borealis() { # borealis SUBJECT MANIFEST
   ready=$("$node" playground up -f "$2" --data-dir "$data" --port 0 --detach | sed -n 's/^Ready after \([0-9.]*\) s.*/\1/p')
   status=$("$node" playground status --data-dir "$data" -o json)
   cluster_of "$data"
-  # Process ids, and what every process takes before there is any load.
-  processes=$(
-    python3 - "$status" "$1" "$ready" "$rest" <<'P'
-import json, statistics, subprocess, sys
+  # What every process takes before there is any load.
+  python3 - "$status" "$1" "$ready" "$rest" <<'P'
+import json, statistics, sys
 status, subject, ready, rest = json.loads(sys.argv[1]), *sys.argv[2:]
 pids = {kind: [one["pid"] for one in status[kind]] for kind in ("instances", "storage")}
 def field(pid, name):
     return next(int(line.split()[1]) for line in open(f"/proc/{pid}/status") if line.startswith(name + ":"))
 memory = [statistics.median(field(pid, "VmRSS") for pid in pids[kind]) / 1024 for kind in ("storage", "instances")]
 print(subject, ready, *(f"{one:.0f}" for one in memory), sep="\t", file=open(rest, "a"))
-# The endpoints are in the process that started the others, so its time counts too.
-parent = str(field(pids["instances"][0], "PPid"))
-print(parent, *subprocess.run(["pgrep", "-P", parent], capture_output=True, text=True, check=True).stdout.split())
 P
-  )
-  # shellcheck disable=SC2086
-  load "$1" "$ports" "$user" "$password" $processes
+  mapfile -t processes < <(processes_of "$data")
+  load "$1" "$ports" "$user" "$password" "${processes[@]}"
   "$node" playground down --data-dir "$data" >/dev/null
   rm -rf "$data"
 }
