@@ -21,6 +21,8 @@ from statements import BROKEN, Answer, Explained, Note, Record, Result, Server, 
 # So many statements see the same tables.
 ROUND = 1000
 SHRINKING_SECONDS = 5
+# How often tables are made before that counts as impossible.
+BEGINNINGS = 3
 NUMBERS = {0, 1, 2, 3, 4, 5, 8, 9, 13, 16, 246}  # MySQL's codes of types
 TEXTS = re.compile(
     r"\b(DISTINCT|GROUP BY|UNION|INTERSECT|EXCEPT|MIN|MAX|GREATEST|LEAST|NULLIF|PARTITION|GROUP_CONCAT)\b"
@@ -49,8 +51,7 @@ class Pair:
             for session in self.sessions:
                 session._execute_command(COM_QUERY, text)  # noqa: SLF001 (query() would wait for the answer)
         except BROKEN:  # a session that was lost with the last statement, and maybe the last rows with the server
-            self.open()
-            self.make(self.tables)
+            self.begin(self.tables)
             return self.ask(sql)
         return [self.answer(session) for session in self.sessions]
 
@@ -65,8 +66,19 @@ class Pair:
             return Answer([([field.type_code for field in result.fields], result.rows)])
         return Answer(affected=affected)
 
-    def make(self, statements: list[str]) -> None:
+    def begin(self, statements: list[str]) -> None:
+        """New sessions and tables. Meanwhile a statement of the other player may be the end of a server."""
         self.tables = statements
+        for left in reversed(range(BEGINNINGS)):
+            try:
+                self.open()
+                return self.make(statements)
+            except BROKEN:
+                if not left:
+                    raise
+        return None
+
+    def make(self, statements: list[str]) -> None:
         for session in self.sessions:
             session.query(f"DROP DATABASE IF EXISTS {self.database}")
             session.query(f"CREATE DATABASE {self.database} CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci")
@@ -172,9 +184,8 @@ class Player:
         for number in numbers:
             if number // ROUND != made:
                 made = number // ROUND
-                self.pair.open()
                 statements, tables = grammar.tables(f"{self.seed} {made}")
-                self.pair.make(statements)
+                self.pair.begin(statements)
             statement, table = grammar.Writer(f"{self.seed} {number}", tables).statement()
             found = self.differs(str(statement), table)
             if not found:

@@ -672,5 +672,5 @@ pub(crate) fn with_translation<T>(
         constant_value(sql, binds, &Context { session, instance })
     };
     let host = &*context.instance.host;
-    body(&TranslateContext { catalog, session, host, within: false, constant: &constant, given: &[] })
+    body(&TranslateContext { catalog, session, host, nested: false, constant: &constant, parameters: &[] })
 }

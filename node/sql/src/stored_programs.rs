@@ -139,7 +139,7 @@ impl Runner for NestedRunner<'_> {
         let version = self.engine.context.shared_version(self.engine.store.catalog_version());
         piece.planned(version, || {
             with_translation(&self.engine.context, self.view, |ctx| {
-                translate_piece(program, piece, &TranslateContext { within: true, ..*ctx })
+                translate_piece(program, piece, &TranslateContext { nested: true, ..*ctx })
             })
         })
     }

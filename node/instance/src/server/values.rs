@@ -13,10 +13,11 @@ pub(super) fn column(meta: &ColumnMeta, results: (u16, u32)) -> Column<'_> {
     let stored = !meta.org_name.is_empty();
     let binary = meta.ty.protocol_collation() == 63 || stored && meta.ty == ColumnType::Json;
     // A text that is never long is no TEXT.
-    let ty = match (&meta.made, &meta.ty) {
-        (Some(made @ ColumnType::VarChar { .. }), ColumnType::Text { .. } | ColumnType::VarChar { .. }) => {
-            made
-        }
+    let ty = match (&meta.stored_type, &meta.ty) {
+        (
+            Some(stored_type @ ColumnType::VarChar { .. }),
+            ColumnType::Text { .. } | ColumnType::VarChar { .. },
+        ) => stored_type,
         (_, ty) => ty,
     };
     let length = match (meta.length, ty) {

@@ -208,7 +208,7 @@ impl Session {
             let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
             let all = format!("SELECT * FROM {}.{}", quoted(&table.database), quoted(&table.name));
             let read = with_translation(&self.context, view, |ctx| {
-                node_sql_translation::translate(&all, &TranslateContext { within: true, ..*ctx })
+                node_sql_translation::translate(&all, &TranslateContext { nested: true, ..*ctx })
             })?;
             beside.extend(used_by(&read.statement).into_iter().map(|(table, _)| (table, write)));
         }
@@ -216,7 +216,7 @@ impl Session {
             for program in view.triggers(table)?.iter() {
                 for piece in program.pieces() {
                     let translated = with_translation(&self.context, view, |ctx| {
-                        translate_piece(program, piece, &TranslateContext { within: true, ..*ctx })
+                        translate_piece(program, piece, &TranslateContext { nested: true, ..*ctx })
                     });
                     // What fails here will when it runs.
                     beside.extend(translated.iter().flat_map(|it| used_by(&it.statement)));

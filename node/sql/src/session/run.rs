@@ -139,11 +139,11 @@ impl Session {
     }
 
     /// The plan for parameters of such types, where these matter.
-    fn typed_plan(&self, sql: &str, plan: &Plan, given: &[Value]) -> SqlResult<Option<Arc<Translated>>> {
-        if !plan.translated.typed_by_parameters || given.iter().all(|value| kind(value).is_none()) {
+    fn typed_plan(&self, sql: &str, plan: &Plan, parameters: &[Value]) -> SqlResult<Option<Arc<Translated>>> {
+        if !plan.translated.typed_by_parameters || parameters.iter().all(|value| kind(value).is_none()) {
             return Ok(None);
         }
-        let kinds: Vec<Kind> = given.iter().map(kind).collect();
+        let kinds: Vec<Kind> = parameters.iter().map(kind).collect();
         let mut last = plan.typed.lock();
         if let Some((known, translated)) = &*last
             && *known == kinds
@@ -151,7 +151,7 @@ impl Session {
             return Ok(Some(translated.clone()));
         }
         let translated = with_translation(&self.context, &self.view(), |ctx| {
-            translate(sql, &TranslateContext { given, ..*ctx })
+            translate(sql, &TranslateContext { parameters, ..*ctx })
         })?;
         Ok(Some(last.insert((kinds, Arc::new(translated))).1.clone()))
     }

@@ -285,7 +285,7 @@ impl Binder<'_> {
         }
         if over.is_empty() && (result.ty != value.ty || matches!(value.ty, ColumnType::Char { .. })) {
             // A column made of it is like the one that it is of.
-            (result.length, result.made) = (Some(text_length(&value.ty)), Some(value.ty.clone()));
+            (result.length, result.stored_type) = (Some(text_length(&value.ty)), Some(value.ty.clone()));
         }
         Ok(result.with_coercibility_of(std::slice::from_ref(value)))
     }

@@ -282,7 +282,7 @@ impl<'a> Binder<'a> {
     /// 1100 and 1099.
     pub(crate) fn use_lock(&mut self, name: &Name, alias: &str, write: bool) -> SqlResult<()> {
         let session = self.ctx.session;
-        let Some(locked) = session.locked.as_ref().filter(|_| !self.ctx.within && !self.looks) else {
+        let Some(locked) = session.locked.as_ref().filter(|_| !self.ctx.nested && !self.looks) else {
             return Ok(());
         };
         let name = self.table_name(name)?;

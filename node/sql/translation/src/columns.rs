@@ -220,7 +220,7 @@ impl Binder<'_> {
 
     /// The column that a result column makes: a table's keeps its default and its comment.
     pub(super) fn selected_column(&self, meta: &ColumnMeta) -> SqlResult<ColumnDef> {
-        let ty = match meta.made.as_ref().unwrap_or(&meta.ty) {
+        let ty = match meta.stored_type.as_ref().unwrap_or(&meta.ty) {
             ColumnType::Null => ColumnType::Binary(0),
             other => other.clone(),
         };

@@ -88,7 +88,7 @@ impl Binder<'_> {
     /// A parameter that nothing beside it says a type for: it has that of its value.
     fn free_parameter(&mut self, number: usize) -> Typed {
         self.typed_by_parameters = true;
-        let ty = match self.ctx.given.get(number) {
+        let ty = match self.ctx.parameters.get(number) {
             Some(Value::Null) => Some(ColumnType::Null),
             given => given.and_then(type_of_number),
         };
@@ -227,13 +227,13 @@ impl Binder<'_> {
             value = value.with_more_digits();
         }
         value.nullable = !bare || column.flags & flags::NOT_NULL == 0;
-        value.made = match column.ty {
+        value.stored_type = match column.ty {
             ColumnType::Int { unsigned, .. } => {
                 let length = column.length.unwrap_or_else(|| column.ty.protocol_length());
                 let kind = if length < 10 { IntKind::Int } else { IntKind::Big };
                 Some(ColumnType::Int { kind, unsigned, width: None })
             }
-            _ => column.made.clone(),
+            _ => column.stored_type.clone(),
         };
         Ok(value.with_coercibility(coercibility_of(column)))
     }

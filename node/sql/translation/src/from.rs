@@ -338,7 +338,8 @@ impl Binder<'_> {
         // Those of `sys` are said to have types that what they show need not have: NULL for what nobody measures.
         for (column, defined) in reached.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0) {
             if column.ty == ColumnType::Null || column.ty.storage() == defined.ty.storage() {
-                (column.ty, column.nullable, column.made) = (defined.ty.clone(), defined.nullable, None);
+                (column.ty, column.nullable, column.stored_type) =
+                    (defined.ty.clone(), defined.nullable, None);
             }
         }
         for (column, meta) in reached.columns.iter_mut().zip(&metas).filter(|_| table.id != 0) {

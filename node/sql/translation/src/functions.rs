@@ -396,7 +396,7 @@ impl Binder<'_> {
         self.reads.function(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
         let mut result = Typed::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
-        (result.length, result.made) = (Some(text_length(&ty)), Some(ty));
+        (result.length, result.stored_type) = (Some(text_length(&ty)), Some(ty));
         Ok(result)
     }
 }

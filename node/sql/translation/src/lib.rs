@@ -101,11 +101,11 @@ pub struct TranslateContext<'a> {
     /// The instance.
     pub host: &'a dyn Host,
     /// It is for a part of a statement that has begun: LOCK TABLES says nothing of what functions and triggers use.
-    pub within: bool,
+    pub nested: bool,
     /// What a SELECT of one value without tables gives, if it looks at nothing else than its parameters.
     pub constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
     /// The values of its parameters, where it is translated for them.
-    pub given: &'a [Value],
+    pub parameters: &'a [Value],
 }
 
 /// Translates one statement.

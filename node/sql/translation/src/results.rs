@@ -82,7 +82,7 @@ pub(crate) fn settle(expr: &Expr, value: &mut Typed, operands: &[Operand], stric
         return;
     }
     // A stored function says what it returns.
-    if value.made.is_some() {
+    if value.stored_type.is_some() {
         return;
     }
     let call = match &expr.kind {
@@ -110,7 +110,7 @@ pub(crate) fn settle(expr: &Expr, value: &mut Typed, operands: &[Operand], stric
         }
     }
     value.nullable |= strict && is_new_text(expr, value) || is_read_as_date(expr);
-    value.made = column_type(call, value);
+    value.stored_type = column_type(call, value);
 }
 
 /// Texts that a function makes may be too long in strict mode, and then NULL.

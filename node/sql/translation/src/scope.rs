@@ -44,8 +44,8 @@ pub(crate) struct ScopeColumn {
     /// `*` does not show it.
     pub(crate) invisible: bool,
     pub(crate) coercibility: Coercibility,
-    /// See [`ColumnMeta::made`].
-    pub(crate) made: Option<ColumnType>,
+    /// See [`ColumnMeta::stored_type`].
+    pub(crate) stored_type: Option<ColumnType>,
     /// See [`ColumnMeta::length`].
     pub(crate) length: Option<u32>,
     /// Of a view's column that is a table's as it is: the flags that clients are told of that.
@@ -64,7 +64,7 @@ impl ScopeColumn {
             source,
             invisible: false,
             coercibility: Coercibility::Implicit,
-            made: None,
+            stored_type: None,
             length: None,
             origin_flags: None,
             base: None,
@@ -157,8 +157,8 @@ impl ScopeTable {
         };
         Typed {
             nullable: column.nullable,
-            length: column.length.or_else(|| column.made.as_ref().map(text_length)),
-            made: column.made.clone(),
+            length: column.length.or_else(|| column.stored_type.as_ref().map(text_length)),
+            stored_type: column.stored_type.clone(),
             ..Typed::of(node, column.ty.clone()).with_coercibility(column.coercibility)
         }
     }
@@ -181,7 +181,7 @@ impl ScopeTable {
         let shown = crate::system_tables::shown_type(table, ordinal);
         ColumnMeta {
             // Of a view: a query that puts its rows into a table has them as they are defined.
-            made: shown
+            stored_type: shown
                 .filter(|ty| self.defined_names && **ty != ColumnType::Null)
                 .map(|_| column.ty.clone()),
             org_name: column.name.clone(),
@@ -197,9 +197,9 @@ impl ScopeTable {
         let columns = metas.iter().enumerate().map(|(n, meta)| ScopeColumn {
             nullable: meta.flags & flags::NOT_NULL == 0,
             coercibility: coercibility_of(meta),
-            made: meta.made.clone(),
+            stored_type: meta.stored_type.clone(),
             // Of others a table's column says it.
-            length: meta.length.filter(|_| meta.made == Some(ColumnType::INT)),
+            length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),
             ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), Source::Derived)
         });
         Self { alias: alias.to_owned(), sql: sql.to_owned(), columns: columns.collect(), ..Self::default() }

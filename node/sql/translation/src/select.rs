@@ -365,10 +365,10 @@ impl Binder<'_> {
         let stored = clauses.stores(select, around, items);
         for (meta, item) in columns.iter_mut().zip(items).filter(|_| stored) {
             // What is chosen among BITs is a number there.
-            if let (ColumnType::Bit(_), Some(made)) = (&meta.ty, &item.value.made)
+            if let (ColumnType::Bit(_), Some(stored_type)) = (&meta.ty, &item.value.stored_type)
                 && item.place.is_none()
             {
-                meta.ty = made.clone();
+                meta.ty = stored_type.clone();
             }
         }
         let one_table = self.scope().tables.len() == 1;
@@ -531,8 +531,8 @@ fn is_of_system(table: &ScopeTable) -> bool {
 /// A short integer that is computed for each row is an INT in a table, and to clients then; in a derived table (`is_table`)
 /// one that is written there, too. A system table's column is what its definition says.
 fn store_column(meta: &mut ColumnMeta, item: &SelectItem, is_table: bool) {
-    if let (true, Some(made)) = (item.value.is_stored(), &meta.made) {
-        meta.ty = made.clone();
+    if let (true, Some(stored_type)) = (item.value.is_stored(), &meta.stored_type) {
+        meta.ty = stored_type.clone();
     }
     let computed = !item.value.is_stored() && (is_table || !item.value.is_literal());
     if let (ColumnType::Int { kind: kind @ IntKind::Big, .. }, Some(..10)) = (&mut meta.ty, meta.length)

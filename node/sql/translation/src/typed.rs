@@ -23,8 +23,8 @@ pub(crate) struct Typed {
     pub(crate) constant: bool,
     /// How many characters its text has at most, where the type says more.
     pub(crate) length: Option<u32>,
-    /// See [`ColumnMeta::made`].
-    pub(crate) made: Option<ColumnType>,
+    /// See [`ColumnMeta::stored_type`].
+    pub(crate) stored_type: Option<ColumnType>,
 }
 
 /// What an expression is, as far as it matters to what is made of it.
@@ -81,7 +81,7 @@ impl Typed {
             nullable: true,
             constant: false,
             length: None,
-            made: None,
+            stored_type: None,
         }
     }
     pub(crate) fn literal(value: Value, ty: ColumnType) -> Self {
@@ -222,13 +222,13 @@ impl Typed {
         if !self.nullable {
             meta.flags |= flags::NOT_NULL;
         }
-        meta.made = self.made.clone();
+        meta.stored_type = self.stored_type.clone();
         meta.coercibility = Some(self.coercibility);
         meta.length = matches!(self.ty, ColumnType::Int { .. }).then(|| self.characters());
         // Clients take a TINYINT(1) for truth: what is computed of one is a number.
         if let ColumnType::Int { width: width @ Some(_), unsigned: false, .. } = &mut meta.ty {
             (*width, meta.length) = (None, None);
-            meta.made.get_or_insert_with(|| self.ty.clone());
+            meta.stored_type.get_or_insert_with(|| self.ty.clone());
         }
         meta
     }

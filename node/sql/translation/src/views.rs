@@ -23,7 +23,7 @@ pub(crate) fn invalid_view(view: &TableDef) -> SqlError {
 /// 1356 if something that it names is gone.
 pub fn view_columns(table: &Arc<TableDef>, ctx: &TranslateContext<'_>) -> SqlResult<Option<Vec<ColumnDef>>> {
     let Some(view) = table.view.as_ref().filter(|_| table.id != 0) else { return Ok(None) };
-    let ctx = TranslateContext { within: true, ..*ctx };
+    let ctx = TranslateContext { nested: true, ..*ctx };
     let columns = deep::with_room_for(view.query.len(), || {
         let mut binder = Binder::new(&ctx, "");
         binder.collation = Collation::by_name(&view.made_with.connection).unwrap_or(binder.collation);

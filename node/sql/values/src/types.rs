@@ -652,7 +652,7 @@ pub struct ColumnMeta {
     /// The protocol's flags.
     pub flags: u16,
     /// What a column is that a table or a view makes of it, where that is another type.
-    pub made: Option<ColumnType>,
+    pub stored_type: Option<ColumnType>,
     /// How many characters an integer has at most, where its type says too much.
     pub length: Option<u32>,
     /// That of an expression, as far as the translator knows it.
@@ -672,7 +672,7 @@ impl ColumnMeta {
             database: String::new(),
             ty,
             flags,
-            made: None,
+            stored_type: None,
             length: None,
             coercibility: None,
         }

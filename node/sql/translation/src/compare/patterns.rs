@@ -48,6 +48,10 @@ impl Binder<'_> {
         } else if class(&all[0].ty).is_temporal() {
             self.agreed_collation(&all, "between", true)?;
         }
+        // Of what functions have made of texts it reads the text.
+        for value in all.iter_mut().filter(|value| is_text(value) && value.has_moment()) {
+            *value = value.clone().written_as(value.sql());
+        }
         if all[0].ty != ColumnType::Year {
             all.iter_mut().for_each(plain_year);
         }

@@ -99,7 +99,7 @@ impl Binder<'_> {
             .with_coercibility_of(&values);
         result.nullable = nullable;
         if let ColumnType::Bit(_) = result.ty {
-            result.made = Some(INT_UNSIGNED);
+            result.stored_type = Some(INT_UNSIGNED);
         }
         Ok(result)
     }
@@ -153,7 +153,7 @@ impl Binder<'_> {
         if dated {
             return Ok(result.with_coercibility(Coercibility::Numeric));
         }
-        let made = match &result.ty {
+        let stored_type = match &result.ty {
             ColumnType::Text { collation, .. } => {
                 Some(ColumnType::Text { kind: LobKind::Long, collation: *collation })
             }
@@ -161,7 +161,7 @@ impl Binder<'_> {
             ColumnType::Bit(_) => Some(INT_UNSIGNED),
             _ => None,
         };
-        Ok(Typed { made, ..result }.with_digits_of(&args[..1]).with_coercibility_of(&args[..1]))
+        Ok(Typed { stored_type, ..result }.with_digits_of(&args[..1]).with_coercibility_of(&args[..1]))
     }
 
     /// COALESCE and IFNULL.

@@ -210,7 +210,7 @@ impl Binder<'_> {
         let text = if call.name == "collation" { of.name() } else { of.info().charset };
         let ty = varchar(64, Collation::of_system());
         let said = self.said_of(&args[0], Value::Text(text.to_owned()), ty.clone());
-        Ok(Typed { made: Some(ty), nullable: true, ..said })
+        Ok(Typed { stored_type: Some(ty), nullable: true, ..said })
     }
 
     /// What is known of an operand without its value. An aggregate is evaluated all the same: it makes one row of many.

@@ -167,11 +167,11 @@ impl Binder<'_> {
                 ColumnType::Text { collation, .. } if l.ty != r.ty => {
                     let length = u64::from(a.characters().max(b.characters()));
                     let kind = LobKind::of_bytes(length * u64::from(collation.character_bytes()));
-                    meta.made = Some(ColumnType::Text { kind, collation: *collation });
+                    meta.stored_type = Some(ColumnType::Text { kind, collation: *collation });
                 }
                 ColumnType::Blob(_) if l.ty != r.ty => {
                     let length = a.characters().max(b.characters());
-                    meta.made = Some(ColumnType::Blob(LobKind::of_bytes(length.into())));
+                    meta.stored_type = Some(ColumnType::Blob(LobKind::of_bytes(length.into())));
                 }
                 _ => {}
             }
