@@ -50,6 +50,7 @@ test: setup ## Everything that continuous integration checks
 	@$(stage) integration-tests 1500 $(tests) --test it -- --show-output
 	@$(stage) containers 600 e2e/container.sh
 	@$(stage) aws 300 e2e/aws.sh
+	@$(stage) aws-cli 600 e2e/aws.sh cli
 	@$(stage) store 300 e2e/store.sh
 	@$(stage) pools 300 e2e/pools/run.py python go
 	@$(stage) console 600 $(MAKE) console-test
@@ -180,11 +181,12 @@ packages-test: ## Installs what `make packages` has made on a Debian without Rus
 container-test: setup ## The image in the place of mysql:8.0, with podman and Testcontainers
 	@e2e/container.sh
 
-aws-test: setup ## The API of Amazon RDS by boto3, where no network is
+aws-test: setup ## The API of Amazon RDS by boto3 and by `aws`, which micromamba installs, where no network is
 	@cargo build --quiet --workspace --bins --tests
 	@e2e/aws.sh
+	@e2e/aws.sh cli
 
-terraform-test: setup ## The same by Terraform, which micromamba installs: 1.3 GB
+terraform-test: setup ## The same by Terraform, which micromamba installs: 1.3 GB, and seven minutes
 	@cargo build --quiet --workspace --bins --tests
 	@e2e/aws.sh terraform
 

@@ -65,7 +65,7 @@ TITLES = {
     "drivers": drivers.TITLE,
 }
 # Percent that have to be alike.
-LEAST = {"statements": 97.0, "cases": 85.0}
+LEAST = {"statements": 97.0, "cases": 98.0}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The API of Amazon RDS by its own clients: boto3, or with `terraform` Terraform and its provider (1.3 GB, by micromamba).
+# The API of Amazon RDS by its own clients: boto3; with `cli` version 2 of `aws`, with `terraform` Terraform and its provider
+# (1.3 GB), which micromamba installs.
 # They run where there is no network but this machine's own, so that no mistake reaches Amazon.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -18,14 +19,30 @@ trap cleanup EXIT
 # shellcheck source=e2e/aws/client.sh
 . "$root/e2e/aws/client.sh"
 python=$(client_python "$target")
-tests=(test_data_api.py test_boto3.py test_backtrack.py)
-if [ "${1:-}" = terraform ]; then
-  tests=(test_terraform.py)
-  terraform=$target/terraform
-  [ -e "$terraform/bin/terraform" ] || micromamba create --yes --quiet --prefix "$terraform" --channel conda-forge terraform=1.9.8 terraform-provider-aws=6.46.0
-  PATH=$terraform/bin:$PATH
-  export TERRAFORM_PLUGINS=$terraform/plugins
-fi
+installed() { # FOLDER PACKAGE...
+  [ -d "$1/bin" ] || command -v micromamba >/dev/null || {
+    echo "skipped: ${*:2} come from conda-forge, which needs micromamba"
+    exit
+  }
+  [ -d "$1/bin" ] || micromamba create --yes --quiet --prefix "$1" --channel conda-forge "${@:2}"
+  PATH=$1/bin:$PATH
+}
+case ${1:-boto3} in
+  boto3) tests=(test_errors.py test_data_api.py test_boto3.py test_backtrack.py) ;;
+  cli)
+    tests=(test_cli.py)
+    installed "$target/awscli" awscli=2
+    ;;
+  terraform)
+    tests=(test_terraform.py)
+    installed "$target/terraform" terraform=1.9.8 terraform-provider-aws=6.46.0
+    export TERRAFORM_PLUGINS=$target/terraform/plugins
+    ;;
+  *)
+    echo "usage: $0 [boto3 | cli | terraform]" >&2
+    exit 2
+    ;;
+esac
 export AWS_ENDPOINT_URL=http://127.0.0.1:4566 AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=eu-west-1 \
   AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test AWS_EC2_METADATA_DISABLED=true \
   BOREALIS_PLAYGROUND_DIR=$work/data PATH=$target/debug:$PATH

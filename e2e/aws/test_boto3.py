@@ -1,40 +1,11 @@
 """What people do with boto3 and its waiters, on clusters that really run. The tests go on from one another."""
 
-import threading
-import time
-from collections.abc import Iterator
-
 import boto3
 import pymysql
 import pytest
 from botocore.exceptions import ClientError
 from here import HERE, SOON
-
-RDS = boto3.client("rds", **HERE)
-LOGIN = {"user": "boss", "password": "secret-word", "connect_timeout": 5}
-ENGINE = "aurora-mysql"
-
-
-def cluster(name: str = "shop") -> dict:
-    return RDS.describe_db_clusters(DBClusterIdentifier=name)["DBClusters"][0]
-
-
-def ask(host: str, query: str, password: str = LOGIN["password"]) -> object:
-    login = LOGIN | {"password": password}
-    with (
-        pymysql.connect(host=host, port=cluster()["Port"], autocommit=True, **login) as connection,
-        connection.cursor() as cursor,
-    ):
-        cursor.execute(query)
-        row = cursor.fetchone()
-        return row[0] if row else None
-
-
-def until(condition) -> None:
-    end = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < end, condition
-        time.sleep(0.05)
+from shop import ENGINE, LOGIN, RDS, ask, cluster, fail_over_under_load, until, writer
 
 
 def add(instance: str, of: str = "shop") -> None:
@@ -45,11 +16,6 @@ def add(instance: str, of: str = "shop") -> None:
 
 def serves(instance: str) -> None:
     RDS.get_waiter("db_instance_available").wait(DBInstanceIdentifier=instance, WaiterConfig=SOON)
-
-
-def writer(name: str = "shop") -> str | None:
-    members = cluster(name)["DBClusterMembers"]
-    return next((one["DBInstanceIdentifier"] for one in members if one["IsClusterWriter"]), None)
 
 
 def test_a_cluster_is_made_with_its_parameters() -> None:
@@ -152,60 +118,8 @@ def test_custom_endpoints_lead_to_their_members() -> None:
         ask(made["Endpoint"], "SELECT 1")
 
 
-class Load:
-    """One client that inserts rows one after the other, and connects again when it must."""
-
-    def __init__(self) -> None:
-        self.host, self.acknowledged, self.gap, self.ended = cluster()["Endpoint"], [], 0.0, False
-        self.port, self.thread = cluster()["Port"], threading.Thread(target=self.run)
-
-    def run(self) -> None:
-        number, last = 0, time.monotonic()
-        while not self.ended:
-            try:
-                with pymysql.connect(
-                    host=self.host, port=self.port, database="app", autocommit=True, **LOGIN
-                ) as connection:
-                    while not self.ended:
-                        number += 1
-                        with connection.cursor() as cursor:
-                            cursor.execute("INSERT INTO numbers VALUES (%s)", (number,))
-                        self.acknowledged.append(number)
-                        self.gap, last = max(self.gap, time.monotonic() - last), time.monotonic()
-            except pymysql.err.MySQLError:
-                continue
-
-
-@pytest.fixture
-def load() -> Iterator[Load]:
-    ask(cluster()["Endpoint"], "CREATE TABLE app.numbers (number INT PRIMARY KEY)")
-    one = Load()
-    one.thread.start()
-    yield one
-    one.ended = True
-    one.thread.join()
-
-
-def test_a_failover_under_load(load: Load) -> None:
-    until(lambda: len(load.acknowledged) > 100)
-    to = next(one["DBInstanceIdentifier"] for one in cluster()["DBClusterMembers"] if not one["IsClusterWriter"])
-    RDS.failover_db_cluster(DBClusterIdentifier="shop", TargetDBInstanceIdentifier=to)
-    until(lambda: writer() == to and cluster()["Status"] == "available")
-    before = len(load.acknowledged)
-    until(lambda: len(load.acknowledged) > before + 100)
-    load.ended = True
-    load.thread.join()
-    rows = ask(load.host, "SELECT COUNT(*) FROM app.numbers")
-    assert rows >= len(load.acknowledged)
-    events = RDS.describe_events(SourceType="db-cluster", SourceIdentifier="shop", EventCategories=["failover"])[
-        "Events"
-    ]
-    messages = [event["Message"] for event in events]
-    assert len(messages) == 2
-    assert messages[0].startswith("Started")
-    assert messages[0].endswith(f"AZ failover to DB instance: {to}")
-    assert messages[1] == f"Completed customer initiated failover to DB instance: {to}"
-    print(f"{len(load.acknowledged)} rows acknowledged, {rows} there; longest gap {load.gap * 1000:.0f} ms")
+def test_a_failover_under_load() -> None:
+    fail_over_under_load(lambda to: RDS.failover_db_cluster(DBClusterIdentifier="shop", TargetDBInstanceIdentifier=to))
 
 
 def test_restarts_keep_the_rows() -> None:

@@ -168,7 +168,8 @@ pub(crate) fn disable_http(call: &mut Call<'_>) -> Result<Xml, Fault> {
 
 fn switch_http(call: &mut Call<'_>, on: bool) -> Result<Xml, Fault> {
     let cluster = call.fields.identifier("ResourceArn")?;
-    let cluster = call.cluster(cluster.rsplit(':').next().unwrap_or_default())?;
+    let cluster = call.cluster(cluster.rsplit(':').next().unwrap_or_default());
+    let cluster = cluster.map_err(|missing| Fault::new("ResourceNotFoundFault", missing.message))?;
     call.store.clusters.entry(cluster.name.clone()).or_default().said.set(HTTP, &on.to_string());
     let arn = call.arn("cluster", &cluster.name);
     Ok(Xml::default().text("ResourceArn", arn).text("HttpEndpointEnabled", on))

@@ -31,7 +31,8 @@ impl Fault {
             | "DBClusterParameterGroupNotFound"
             | "DBClusterSnapshotNotFoundFault"
             | "DBClusterBacktrackNotFoundFault"
-            | "GlobalClusterNotFoundFault" => 404,
+            | "GlobalClusterNotFoundFault"
+            | "ResourceNotFoundFault" => 404,
             "DatabaseNotFoundException" | "NotFoundException" | "TransactionNotFoundException" => 404,
             "DatabaseUnavailableException" => 504,
             "MissingAuthenticationToken" | "IncompleteSignature" | "DBClusterQuotaExceededFault" => 403,

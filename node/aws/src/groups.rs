@@ -197,6 +197,11 @@ fn shown_subnets(call: &Call<'_>, name: &str, group: &SubnetGroup) -> Xml {
 
 pub(crate) fn create_subnets(call: &mut Call<'_>) -> Result<Xml, Fault> {
     let name = call.fields.required("DBSubnetGroupName")?.to_ascii_lowercase();
+    let allowed = |letter: char| letter.is_ascii_alphanumeric() || "._ -".contains(letter);
+    if name.len() > 255 || !name.chars().all(allowed) {
+        let text = "DBSubnetGroupName must have at most 255 letters, digits, periods, underscores, spaces or hyphens.";
+        return Err(Fault::value(text));
+    }
     if name == "default" || call.store.subnet_groups.contains_key(&name) {
         return Err(Fault::new(
             "DBSubnetGroupAlreadyExists",

@@ -169,7 +169,9 @@ impl EngineTxn {
     pub(super) fn prepare_as(&mut self, name: &[u8]) -> Result<(), StoreError> {
         self.alive()?;
         self.before_lock()?;
-        let mut rows = EngineTxn::new(self.engine.clone(), self.volume.clone(), self.options.clone());
+        // That it is prepared is written down also for one that only reads.
+        let options = TxnOptions { read_only: false, ..self.options.clone() };
+        let mut rows = EngineTxn::new(self.engine.clone(), self.volume.clone(), options);
         rows.put(name_key(name), Bytes::new())?;
         let mut changes = Changes { prefix: changes_prefix(name), long: 0 };
         let mut say = |key: &Key, change: Bytes| {

@@ -56,6 +56,15 @@ fn what_is_prepared_is_locked_by_each_writer_until_it_is_committed_or_rolled_bac
 }
 
 #[test]
+fn a_transaction_that_only_reads_is_prepared_like_any() {
+    let shared = Shared::new();
+    let instance = shared.instance(Mode::SingleMaster, 0, CACHE);
+    let txn = instance.begin_with(|options| options.read_only = true);
+    assert_eq!(txn.prepare(b"x"), Ok(()));
+    assert_eq!(instance.store.end_prepared(b"x", true, options()), Ok(true));
+}
+
+#[test]
 fn a_transaction_whose_preparation_may_have_failed_is_kept_until_somebody_ends_it() {
     let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin();

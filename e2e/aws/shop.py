@@ -1,0 +1,93 @@
+"""The cluster that the tests of several clients make, as its application sees it."""
+
+import threading
+import time
+from collections.abc import Callable
+
+import boto3
+import pymysql
+from here import HERE
+
+RDS = boto3.client("rds", **HERE)
+LOGIN = {"user": "boss", "password": "secret-word", "connect_timeout": 5}
+ENGINE = "aurora-mysql"
+
+
+def cluster(name: str = "shop") -> dict:
+    return RDS.describe_db_clusters(DBClusterIdentifier=name)["DBClusters"][0]
+
+
+def ask(host: str, query: str, password: str = LOGIN["password"]) -> object:
+    login = LOGIN | {"password": password}
+    with (
+        pymysql.connect(host=host, port=cluster()["Port"], autocommit=True, **login) as connection,
+        connection.cursor() as cursor,
+    ):
+        cursor.execute(query)
+        row = cursor.fetchone()
+        return row[0] if row else None
+
+
+def until(condition) -> None:
+    end = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < end, condition
+        time.sleep(0.05)
+
+
+def writer(name: str = "shop") -> str | None:
+    members = cluster(name)["DBClusterMembers"]
+    return next((one["DBInstanceIdentifier"] for one in members if one["IsClusterWriter"]), None)
+
+
+class Load:
+    """One client that inserts rows one after the other, and connects again when it must."""
+
+    def __init__(self) -> None:
+        self.host, self.acknowledged, self.gap, self.ended = cluster()["Endpoint"], [], 0.0, False
+        self.port, self.thread = cluster()["Port"], threading.Thread(target=self.run)
+
+    def run(self) -> None:
+        number, last = 0, time.monotonic()
+        while not self.ended:
+            try:
+                with pymysql.connect(
+                    host=self.host, port=self.port, database="app", autocommit=True, **LOGIN
+                ) as connection:
+                    while not self.ended:
+                        number += 1
+                        with connection.cursor() as cursor:
+                            cursor.execute("INSERT INTO numbers VALUES (%s)", (number,))
+                        self.acknowledged.append(number)
+                        self.gap, last = max(self.gap, time.monotonic() - last), time.monotonic()
+            except pymysql.err.MySQLError:
+                continue
+
+
+def fail_over_under_load(order: Callable[[str], object]) -> None:
+    """Has a client order a failover to a reader: nothing is lost, and the events tell it in order."""
+    ask(cluster()["Endpoint"], "CREATE TABLE app.numbers (number INT PRIMARY KEY)")
+    load = Load()
+    load.thread.start()
+    try:
+        until(lambda: len(load.acknowledged) > 100)
+        to = next(one["DBInstanceIdentifier"] for one in cluster()["DBClusterMembers"] if not one["IsClusterWriter"])
+        order(to)
+        until(lambda: writer() == to and cluster()["Status"] == "available")
+        before = len(load.acknowledged)
+        until(lambda: len(load.acknowledged) > before + 100)
+    finally:
+        load.ended = True
+        load.thread.join()
+    acknowledged = ",".join(map(str, load.acknowledged))
+    rows = ask(load.host, f"SELECT COUNT(*) FROM app.numbers WHERE number IN ({acknowledged})")  # noqa: S608
+    assert rows == len(load.acknowledged)
+    events = RDS.describe_events(SourceType="db-cluster", SourceIdentifier="shop", EventCategories=["failover"])[
+        "Events"
+    ]
+    messages = [event["Message"] for event in events]
+    assert len(messages) == 2
+    assert messages[0].startswith("Started")
+    assert messages[0].endswith(f"AZ failover to DB instance: {to}")
+    assert messages[1] == f"Completed customer initiated failover to DB instance: {to}"
+    print(f"{len(load.acknowledged)} rows acknowledged, {rows} there; longest gap {load.gap * 1000:.0f} ms")
