@@ -128,8 +128,9 @@ proxy() { # hostname [number command...]: with a command, which it runs in, it i
   local mode=nftables
   # Before 1.31 kube-proxy's rules for nftables were an experiment.
   [[ $("$K/kube-proxy" --version) =~ v1\.(29|30)\. ]] && mode=iptables
+  # How many connections are tracked is the whole machine's affair: no network namespace may say it.
   bg "proxy${2:-}" "${@:3}" "$K/kube-proxy" --kubeconfig=proxy.conf --hostname-override="$1" --proxy-mode=$mode \
-    --cluster-cidr=$PODS --nodeport-addresses=$LOOPBACK
+    --cluster-cidr=$PODS --nodeport-addresses=$LOOPBACK --conntrack-max-per-core=0
 }
 
 node() {
