@@ -80,7 +80,7 @@ def fail_over_under_load(order: Callable[[str], object]) -> None:
         load.ended = True
         load.thread.join()
     acknowledged = ",".join(map(str, load.acknowledged))
-    rows = ask(load.host, f"SELECT COUNT(*) FROM app.numbers WHERE number IN ({acknowledged})")  # noqa: S608
+    rows = ask(load.host, f"SELECT COUNT(*) FROM app.numbers WHERE number IN ({acknowledged})")
     assert rows == len(load.acknowledged)
     events = RDS.describe_events(SourceType="db-cluster", SourceIdentifier="shop", EventCategories=["failover"])[
         "Events"

@@ -23,7 +23,9 @@ def rds(line: str) -> Any:
 
 def add(*instances: str) -> None:
     for name in instances:
-        rds(f"create-db-instance {SHOP} --db-instance-identifier {name} --engine {ENGINE} --db-instance-class db.r6g.large")
+        rds(
+            f"create-db-instance {SHOP} --db-instance-identifier {name} --engine {ENGINE} --db-instance-class db.r6g.large"
+        )
     # Its waiters look every 30 s, and cannot be told otherwise.
     until(lambda: all(one["DBInstanceStatus"] == "available" for one in RDS.describe_db_instances()["DBInstances"]))
     rds(f"wait db-instance-available --db-instance-identifier {instances[-1]}")
