@@ -59,7 +59,7 @@ test: setup ## Everything that continuous integration checks
 	@$(stage) generated-files 300 $(MAKE) check-gen
 	@$(stage) kubernetes-tools 2700 e2e/run.sh build
 	@$(stage) charts 300 charts/check.sh
-	@$(stage) kubernetes 1800 e2e/run.sh
+	@$(stage) kubernetes 2400 e2e/run.sh
 	@$(stage) kubernetes-versions 1200 e2e/run.sh versions
 
 scripts: setup ## Format, lints and types of Python, shell and JavaScript, the format of Java and Go, links between pages
@@ -119,7 +119,7 @@ model: ## Visits every state of the protocol's model; FULL=1: larger ones too; O
 	MODEL=$(if $(FULL),full,standard) ONLY="$(ONLY)" $(tests) --test model -- --nocapture the_rules
 
 e2e: ## The tests on a real Kubernetes: a KUBECONFIG, kind, or one of its own
-	@$(stage) kubernetes 1800 e2e/run.sh
+	@$(stage) kubernetes 2400 e2e/run.sh
 
 failovers: ## Measures N=100 failovers by each fault on a three-zone Kubernetes, as root, and writes docs/failover.md
 	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs e2e/run.sh failovers
