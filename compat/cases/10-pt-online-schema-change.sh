@@ -22,7 +22,7 @@ for i in $(seq 300); do
   echo "INSERT INTO account (name, balance) VALUES ('new$i', 1); UPDATE account SET balance = balance + 1 WHERE id = $((i * 5)); DO SLEEP(0.01);"
 done | sql t10 &
 writer=$!
-pt-online-schema-change --alter "ADD COLUMN email VARCHAR(50) NOT NULL DEFAULT '-' AFTER name, MODIFY balance BIGINT NOT NULL DEFAULT 0, ADD INDEX (email)" \
+pt-online-schema-change --no-version-check --alter "ADD COLUMN email VARCHAR(50) NOT NULL DEFAULT '-' AFTER name, MODIFY balance BIGINT NOT NULL DEFAULT 0, ADD INDEX (email)" \
   --alter-foreign-keys-method rebuild_constraints --chunk-size 200 --sleep 0.05 --no-check-replication-filters --recursion-method none \
   --execute "h=$HOST,P=$PORT,u=$DBUSER,p=$MYSQL_PWD,D=t10,t=account" >"$log" 2>&1
 echo "exit $?"
