@@ -1,7 +1,7 @@
 //! What definitions say of each other's tables and columns: foreign keys follow a new name, and what they, generated
 //! columns and checks need is not taken from them.
 
-use node_sql_definitions::catalog::{ForeignKey, IndexDef, TableDef, places};
+use node_sql_definitions::catalog::{ForeignKey, IndexDef, TableDef, check_length, places};
 use node_sql_definitions::catalog_rows::{all_tables_range, decode, scan_all, table_key};
 use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
 use node_sql_definitions::partitions::Partitioning;
@@ -249,11 +249,8 @@ impl Definer<'_> {
 
     /// Makes a table's own definition right after a change of it.
     pub(super) fn keep_own_references(&self, old: &TableDef, new: &mut TableDef) -> SqlResult<()> {
-        // A name that nobody has given follows the table's.
         for check in &mut new.checks {
-            if let Some(number) = check.name.strip_prefix(&format!("{}_chk_", old.name)) {
-                check.name = format!("{}_chk_{number}", new.name);
-            }
+            follow_table(&mut check.name, "chk", &old.name, &new.name)?;
         }
         let mut keys = new.foreign_keys.clone();
         let renamed = Renamed { old, new };
@@ -275,9 +272,7 @@ impl Definer<'_> {
             if let Some(index) = lost {
                 return Err(needed_index(index));
             }
-            if let Some(number) = name.strip_prefix(&format!("{}_ibfk_", old.name)) {
-                key.name = format!("{}_ibfk_{number}", new.name);
-            }
+            follow_table(&mut key.name, "ibfk", &old.name, &new.name)?;
         }
         renamed.refuse_moved()?;
         let stays = |column: &str| renamed.column(column).is_some_and(|now| now.eq_ignore_ascii_case(column));
@@ -394,6 +389,17 @@ impl Definer<'_> {
         }
         Ok(())
     }
+}
+
+/// A constraint's name that nobody has given follows its table's; 1059 if it is too long then.
+fn follow_table(name: &mut String, kind: &str, old: &str, new: &str) -> SqlResult<()> {
+    if old != new
+        && let Some(number) = name.strip_prefix(&format!("{old}_{kind}_"))
+    {
+        *name = format!("{new}_{kind}_{number}");
+        check_length(name)?;
+    }
+    Ok(())
 }
 
 /// The columns that partitions look at.
