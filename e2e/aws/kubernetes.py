@@ -17,7 +17,8 @@ HERE = {
     "aws_access_key_id": os.environ["AWS_ACCESS_KEY_ID"],
     "aws_secret_access_key": os.environ["AWS_SECRET_ACCESS_KEY"],
 }
-SOON = {"Delay": 1, "MaxAttempts": 90}
+# What is said to be available is used in the very same moment.
+SOON = {"Delay": 0.05, "MaxAttempts": 1_800}
 ENGINE = "aurora-mysql"
 RDS, DATA, SECRETS = (boto3.client(name, **HERE) for name in ("rds", "rds-data", "secretsmanager"))
 ARN = "arn:aws:rds:eu-west-1:000000000000:cluster:shop"

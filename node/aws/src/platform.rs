@@ -60,12 +60,16 @@ pub trait Platform: Send + Sync + 'static {
     /// Keeps what the cluster has now.
     fn take_snapshot(&self, cluster: &str, name: &str) -> Done;
     fn delete_snapshot(&self, name: &str) -> Done;
-    /// The snapshots that are complete.
-    fn snapshots(&self) -> Vec<String>;
-    /// All snapshots, where others make and remove them as well. `None`: only this API does.
-    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
-        None
-    }
+    fn snapshots(&self) -> Snapshots;
+}
+
+/// What is known of the snapshots.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Snapshots {
+    /// Of those that this API has ordered, these are complete.
+    Ordered(BTreeSet<String>),
+    /// All that there are: others make and remove them as well.
+    All(Vec<Snapshot>),
 }
 
 /// A snapshot that there is, or will be.

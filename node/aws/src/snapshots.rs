@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::call::Call;
 use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, serving};
 use crate::fault::Fault;
-use crate::platform::{AUTOMATED, Cluster, Origin};
+use crate::platform::{AUTOMATED, Cluster, Origin, Snapshots};
 use crate::store::Snapshot;
 use crate::xml::Xml;
 
@@ -14,8 +14,9 @@ type Complete = BTreeSet<String>;
 
 /// Learns what others have done, where they make and remove snapshots as well.
 fn look(call: &mut Call<'_>) -> Complete {
-    let Some(there) = call.platform.all_snapshots() else {
-        return call.platform.snapshots().into_iter().collect();
+    let there = match call.platform.snapshots() {
+        Snapshots::Ordered(complete) => return complete,
+        Snapshots::All(there) => there,
     };
     let known =
         |name: &String, of: &Snapshot| there.iter().any(|one| one.name == *name && one.cluster == of.cluster);

@@ -8,7 +8,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::http::Served;
 use crate::platform::{
-    Cluster, CustomEndpoint, Done, Instance, NewCluster, Parameters, Platform, Refused, Snapshot, State,
+    Cluster, CustomEndpoint, Done, Instance, NewCluster, Parameters, Platform, Refused, Snapshot, Snapshots,
+    State,
 };
 use crate::store::FileShelf;
 use crate::{Keys, Service};
@@ -143,11 +144,13 @@ impl Platform for Paper {
         self.snapshots.lock().expect("nobody panics").retain(|one| one != name);
         Ok(())
     }
-    fn snapshots(&self) -> Vec<String> {
-        self.snapshots.lock().expect("nobody panics").clone()
-    }
-    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
-        self.others.lock().expect("nobody panics").as_ref().map(|(snapshots, _)| snapshots.clone())
+    fn snapshots(&self) -> Snapshots {
+        match &*self.others.lock().expect("nobody panics") {
+            Some((snapshots, _)) => Snapshots::All(snapshots.clone()),
+            None => {
+                Snapshots::Ordered(self.snapshots.lock().expect("nobody panics").iter().cloned().collect())
+            }
+        }
     }
     fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
         self.others.lock().expect("nobody panics").as_ref().map(|(_, endpoints)| endpoints.clone())

@@ -1,12 +1,15 @@
 //! What the API of Amazon RDS wants done, as changes of `AuroraCluster` resources. The operator carries them out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
 use crds::cluster::{AuroraCluster, AuroraClusterSpec, Mode};
 use crds::moments::shown;
-use crds::names::{ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED, LABEL_INSTANCE};
+use crds::names::{
+    ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_PAUSED, ClusterName, LABEL_INSTANCE,
+};
 use crds::node_api::{MYSQL_PORT, NodeStatus};
 use crds::validate::{ValidatedCluster, validate_spec};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
@@ -16,7 +19,7 @@ use kube::core::NamespaceResourceScope;
 use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Resource, ResourceExt};
 use node_aws::platform::{
-    Cluster, CustomEndpoint, Done, NewCluster, Origin, Parameters, Platform, Refused, Snapshot, State,
+    Cluster, CustomEndpoint, Done, NewCluster, Origin, Parameters, Platform, Refused, Snapshots, State,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -54,6 +57,8 @@ struct Known {
     memory: Memory,
     /// What was seen last, for when the API server does not answer.
     last: Vec<Cluster>,
+    /// Of the pods, by the hosts of their Services.
+    addresses: BTreeMap<String, IpAddr>,
     /// Those whose resource is gone, and whose pods are not.
     ending: BTreeMap<String, Cluster>,
 }
@@ -105,6 +110,8 @@ impl Clusters {
             pods.items.iter().map(|pod| (pod.name_any(), pod_row(pod))).collect();
         let mut known = self.known.lock();
         known.memory.users = users;
+        let address = |pod: &PodSeen| Some((ClusterName::host(&pod.name, &self.namespace), pod.address?));
+        known.addresses = pods.values().filter_map(address).collect();
         let there = |name: &String| resources.iter().any(|resource| resource.name_any() == *name);
         let has_pods = |name: &String| pods.values().any(|pod| pod.labels.get(LABEL_INSTANCE) == Some(name));
         known.ending.retain(|name, _| has_pods(name) && !there(name));
@@ -294,10 +301,11 @@ impl Platform for Clusters {
         })
     }
 
+    /// Its pod itself: a machine may route a Service only a second after the operator has led it there.
     fn writer(&self, cluster: &str) -> Option<(String, u16)> {
         let cluster = self.clusters().into_iter().find(|one| one.name == cluster)?;
         let writer = cluster.instances.into_iter().find(|instance| instance.writer)?;
-        Some((cluster.endpoint.unwrap_or(writer.host), MYSQL_PORT))
+        Some((self.known.lock().addresses.get(&writer.host)?.to_string(), MYSQL_PORT))
     }
 
     fn create(&self, new: NewCluster) -> Done {
@@ -485,13 +493,12 @@ impl Platform for Clusters {
         self.forget_snapshot(name)
     }
 
-    fn snapshots(&self) -> Vec<String> {
-        let all = self.all_snapshots().unwrap_or_default().into_iter();
-        all.filter(|one| one.complete).map(|one| one.name).collect()
-    }
-
-    fn all_snapshots(&self) -> Option<Vec<Snapshot>> {
-        Some(self.snapshots_of_all().ok()?.into_iter().map(|(_, one)| one).collect())
+    fn snapshots(&self) -> Snapshots {
+        match self.snapshots_of_all() {
+            Ok(all) => Snapshots::All(all),
+            // None is forgotten while the API server does not answer.
+            Err(_) => Snapshots::Ordered(BTreeSet::new()),
+        }
     }
 }
 

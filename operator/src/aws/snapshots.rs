@@ -106,8 +106,8 @@ pub(super) fn may_go(all_clusters: &[AuroraCluster], cluster: &str) -> Done {
 }
 
 impl Clusters {
-    pub(super) fn snapshots_of_all(&self) -> Result<Vec<(String, Snapshot)>, String> {
-        Ok(self.resources()?.iter().flat_map(all).collect())
+    pub(super) fn snapshots_of_all(&self) -> Result<Vec<Snapshot>, String> {
+        Ok(self.resources()?.iter().flat_map(all).map(|(_, one)| one).collect())
     }
 
     /// The cluster of a snapshot, and its name there.
@@ -146,11 +146,8 @@ impl Clusters {
             if let Some(other) = awaited(now) {
                 return Err(format!("its snapshot {other} is still being made"));
             }
-            let mut patch = annotate(ANNOTATION_SNAPSHOT, name);
-            patch
-                .as_object_mut()
-                .expect("it is one")
-                .extend(history(now).as_object().cloned().expect("it is one"));
+            let mut patch = history(now);
+            patch["metadata"]["annotations"][ANNOTATION_SNAPSHOT] = name.into();
             Ok(patch)
         };
         self.change(cluster, ordered).map(drop)

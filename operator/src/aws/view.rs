@@ -18,8 +18,9 @@ use crate::controller::build::USER;
 /// What the resources do not say.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memory {
-    /// Pods of instances that have served: what is not ready of them starts again, not for the first time.
-    served: BTreeSet<String>,
+    /// Pods of instances that have been available, with the uids that they had: what is not ready of them starts again, not for
+    /// the first time.
+    served: BTreeMap<String, String>,
     backtracks: BTreeMap<String, Way>,
     /// Names of endpoints whose Services have been made.
     endpoints: BTreeSet<String>,
@@ -47,14 +48,18 @@ pub(super) fn clusters(
         resources.iter().filter_map(|resource| Some((resource, Members::of(resource)?))).collect();
     let there: BTreeSet<String> =
         known.iter().flat_map(|(_, members)| members.pods()).map(|(pod, _)| pod).collect();
-    memory.served.retain(|pod| there.contains(pod));
-    memory.served.extend(there.into_iter().filter(|pod| pods.get(pod).is_some_and(serves)));
+    memory.served.retain(|pod, _| there.contains(pod));
     memory.backtracks.retain(|name, _| resources.iter().any(|resource| resource.name_any() == *name));
     known.iter().map(|(resource, members)| cluster(resource, members, pods, namespace, memory)).collect()
 }
 
 fn serves(pod: &PodSeen) -> bool {
     pod.alive && pod.ready && !pod.deleting
+}
+
+/// Whether the operator has seen a writer, to which the endpoints lead.
+fn writes(status: &AuroraClusterStatus) -> bool {
+    status.instances.iter().any(|instance| instance.role == "writer" && instance.ready)
 }
 
 fn cluster(
@@ -65,7 +70,12 @@ fn cluster(
     memory: &mut Memory,
 ) -> Cluster {
     let (name, status) = (resource.name_any(), resource.status.clone().unwrap_or_default());
-    let has_served = members.pods().any(|(pod, _)| memory.served.contains(&pod));
+    // Whoever has waited for an instance goes on to write. One that is available stays so during a failover.
+    if writes(&status) {
+        let ready = members.pods().filter_map(|(pod, _)| pods.get(&pod)).filter(|pod| serves(pod));
+        memory.served.extend(ready.map(|pod| (pod.name.clone(), pod.uid.clone())));
+    }
+    let has_served = members.pods().any(|(pod, _)| memory.served.contains_key(&pod));
     let state = state(resource, &status, members, has_served);
     let own = ClusterName::new(&name).expect("members have seen to it");
     let single = resource.spec.mode == Mode::SingleMaster;
@@ -83,9 +93,10 @@ fn cluster(
     let instance = |(pod, member): (String, &Member)| {
         let seen = pods.get(&pod);
         let summary = status.instances.iter().find(|summary| summary.name == pod);
-        let state = match (state, seen.is_some_and(serves)) {
+        let served = memory.served.get(&pod);
+        let state = match (state, seen.is_some_and(|seen| serves(seen) && served == Some(&seen.uid))) {
             (State::Available | State::Starting | State::Creating, true) => State::Available,
-            (State::Available | State::Starting, false) if memory.served.contains(&pod) => State::Rebooting,
+            (State::Available | State::Starting, false) if served.is_some() => State::Rebooting,
             (State::Available | State::Starting, false) => State::Creating,
             (of_cluster, _) => of_cluster,
         };

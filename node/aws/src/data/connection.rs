@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
-use mysql::{Conn, Error, OptsBuilder};
+use mysql::{Conn, DriverError, Error, OptsBuilder};
 use serde_json::Value;
 
 use crate::fault::Fault;
@@ -61,6 +61,7 @@ pub(super) fn refused(error: &Error) -> Fault {
             let text = format!("{}; Error code: {}; SQLState: {}", error.message, error.code, error.state);
             Fault::new("DatabaseErrorException", text)
         }
+        Error::DriverError(DriverError::CouldNotConnect(_) | DriverError::ConnectTimeout) => no_writer(),
         Error::DriverError(error) => Fault::new("DatabaseErrorException", error.to_string()),
         _ => no_writer(),
     }
@@ -116,5 +117,21 @@ impl Patience {
                 Err(Fault::new("StatementTimeoutException", text))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_writer_that_does_not_listen_is_unavailable() {
+        let listened = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
+        let (host, port) = ("127.0.0.1".to_owned(), listened.expect("a port is free").port());
+        let login =
+            Login { cluster: "shop".into(), host, port, user: "boss".into(), password: "word".into() };
+        assert_eq!(login.connect(None).expect_err("it is closed").code, "DatabaseUnavailableException");
     }
 }

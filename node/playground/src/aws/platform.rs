@@ -9,7 +9,8 @@ use crds::moments::When;
 use crds::node_api::Role;
 use jiff::Timestamp;
 use node_aws::platform::{
-    Cluster, CustomEndpoint, Done, Instance, NewCluster, Origin, Parameters, Platform, Refused, State,
+    Cluster, CustomEndpoint, Done, Instance, NewCluster, Origin, Parameters, Platform, Refused, Snapshots,
+    State,
 };
 
 use super::clusters::Clusters;
@@ -234,9 +235,9 @@ impl Platform for Clusters {
         shelf.forget(name).map_err(text)
     }
 
-    fn snapshots(&self) -> Vec<String> {
+    fn snapshots(&self) -> Snapshots {
         let all = self.shelves().into_iter().filter_map(|shelf| shelf.all().ok()).flatten();
-        all.filter(|(_, seed)| seed.is_some()).map(|(name, _)| name).collect()
+        Snapshots::Ordered(all.filter(|(_, seed)| seed.is_some()).map(|(name, _)| name).collect())
     }
 }
 

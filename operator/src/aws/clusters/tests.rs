@@ -239,8 +239,8 @@ fn what_kubernetes_has_not_is_refused() {
 }
 
 fn names(clusters: &Clusters) -> Vec<(String, bool)> {
-    let all = clusters.all_snapshots().expect("the server answers").into_iter();
-    all.map(|one| (one.name, one.complete)).collect()
+    let Snapshots::All(all) = clusters.snapshots() else { panic!("the server answers") };
+    all.into_iter().map(|one| (one.name, one.complete)).collect()
 }
 
 #[test]
@@ -261,7 +261,8 @@ fn snapshots_are_the_operator_s_and_stay_for_whom_they_are_needed() {
         server.tell("shop", json!({ "snapshots": all, "snapshotMade": "monday" }));
     };
     there(&["scheduled-2026-12-24-03-00", "monday"]);
-    assert_eq!(clusters.snapshots(), ["rds:shop-2026-12-24-03-00", "monday"]);
+    let scheduled = ("rds:shop-2026-12-24-03-00".to_owned(), true);
+    assert_eq!(names(&clusters), [scheduled.clone(), ("monday".to_owned(), true)]);
     let origin = |name: &str| Some(Origin::Snapshot(name.to_owned()));
     clusters.create(NewCluster { from: origin("monday"), ..new("copy") }).expect("it is complete");
     let begins = server.object("auroraclusters", "copy").expect("it is there")["spec"]["bootstrap"].clone();
@@ -272,7 +273,7 @@ fn snapshots_are_the_operator_s_and_stay_for_whom_they_are_needed() {
     assert!(clusters.delete("shop").expect_err("it would go as well").contains("monday"));
     clusters.delete_snapshot("monday").expect("nobody needs it");
     assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_DELETE_SNAPSHOT], "monday");
-    assert_eq!(clusters.snapshots(), ["rds:shop-2026-12-24-03-00"]);
+    assert_eq!(names(&clusters), [scheduled]);
     clusters.delete("shop").expect("what the schedule has made goes with it");
 }
 

@@ -13,6 +13,7 @@ fn resource() -> AuroraCluster {
     let summary = |name: &str, role: &str, zone: &str| InstanceSummary {
         name: name.to_owned(),
         role: role.to_owned(),
+        ready: true,
         zone: Some(zone.to_owned()),
         ..InstanceSummary::default()
     };
@@ -80,6 +81,20 @@ fn what_has_served_starts_again_and_what_has_not_is_new() {
     assert_eq!(states(&look(&resource, &first_ready, &mut memory)), [Available, Available, Creating]);
     let deleting = pods(|pod| pod.deleting = true);
     assert_eq!(states(&look(&resource, &deleting, &mut memory)), [Available, Rebooting, Creating]);
+}
+
+#[test]
+fn an_instance_becomes_available_once_there_is_a_writer_and_stays_so_without_one() {
+    use State::{Available, Creating, Rebooting};
+    let (with_writer, mut without, mut memory) = (resource(), resource(), Memory::default());
+    let status = without.status.as_mut().expect("it has one");
+    status.instances[1].role = "reader".to_owned();
+    let mut seen = |resource, pods| states(&look(resource, &pods, &mut memory))[1..].to_vec();
+    assert_eq!(seen(&without, pods(|_| {})), [Creating, Creating]);
+    assert_eq!(seen(&with_writer, pods(|_| {})), [Available, Available]);
+    let restarted = || pods(|pod| pod.uid = if pod.name == "shop-1" { "2" } else { "1" }.to_owned());
+    assert_eq!(seen(&without, restarted()), [Available, Rebooting]);
+    assert_eq!(seen(&with_writer, restarted()), [Available, Available]);
 }
 
 #[test]
