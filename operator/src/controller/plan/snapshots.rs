@@ -68,7 +68,10 @@ pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
         copy: may_have_copy(want, seen, one).then(|| copy_name(want, &one.name, one.time)),
     };
     let mut steps: Vec<Step> = kept.iter().filter(leaves).map(forget).collect();
-    if seen.delete_snapshot.as_ref().is_some_and(|name| kept.iter().all(|one| one.name != *name)) {
+    // The annotation goes last: whoever finds a snapshot in the status without it takes it to be there.
+    let told = seen.status.snapshots.iter().map(|one| &one.name);
+    let mut there = kept.iter().map(|one| &one.name).chain(told);
+    if seen.delete_snapshot.as_ref().is_some_and(|name| there.all(|one| one != name)) {
         steps.push(Step::Take(ANNOTATION_DELETE_SNAPSHOT));
     }
     steps.extend(named(seen).into_iter().chain(make).map(|name| Step::Snapshot { archive, name }));
@@ -171,6 +174,10 @@ pub(crate) mod tests {
         gone.status = next(&want, &gone, &Done::default(), "");
         gone.archive = with(Some(&[])).archive;
         assert_eq!(done(&want, &gone), "", "its rows would be others");
+        gone.delete_snapshot = Some("monday".to_owned());
+        assert_eq!(done(&want, &gone), "", "the status has it still");
+        gone.status = next(&want, &gone, &Done::default(), "");
+        assert_eq!(done(&want, &gone), taken);
     }
 
     #[test]
