@@ -31,10 +31,10 @@ pass() {
   passed=$((passed + 1))
   say "ok    $*"
 }
-flunk() {
+flunk() { # NAME [OUTPUT]
   failed=$((failed + 1))
-  failures+="FAIL  $*"$'\n'
-  say "FAIL  $*"
+  failures="FAIL  $1"$'\n'${2:+$2$'\n'}$failures
+  say "FAIL  $1${2:+$'\n'$2}"
 }
 # The first lines, where causes stand, and the last ones.
 excerpt() { awk '{ line[NR] = $0 } END { for (i = 1; i <= NR; i++) if (i <= 20 || i > NR - 40) print line[i]; else if (i == 21) print "[…]" }'; }
@@ -45,14 +45,11 @@ expect() {
   if output=$("$@" 2>&1); then
     pass "$name${output:+: $(tail -n 1 <<<"$output" | cut -c 1-200)}"
   else
-    flunk "$name"
-    output=$(excerpt <<<"$output" | sed 's/^/        /')
-    echo "$output"
-    failures+=$output$'\n'
+    flunk "$name" "$(excerpt <<<"$output" | sed 's/^/        /')"
     return 1
   fi
 }
-finish() { # [skipped]: what failed once more, since logs are read from their end, and the closing line
+finish() { # [skipped]: what failed once more, the first one last, since logs are read from their end; the closing line
   printf '%s' "$failures"
   say "$passed passed, $failed failed${1:+, $1 skipped}" | cut -d ' ' -f 2-
   [ "$failed" = 0 ]
@@ -223,7 +220,7 @@ wait_until() {
   until "$@" >/dev/null 2>&1; do
     [ "$SECONDS" -lt "$end" ] || {
       echo "waited in vain: $what"
-      k get auroraclusters,pods -o wide
+      k get auroraclusters,pods -o wide | grep -v Completed
       return 1
     }
     sleep 0.1
@@ -624,6 +621,8 @@ expect "the rules of the resource definition cost a quarter of what they may, at
 for group in "${groups[@]}"; do
   say "--- $group"
   "$group"
+  # What a failure has left would make the next group fail as well.
+  [ -n "${E2E_KEEP:-}" ] || k delete auroraclusters --all --timeout=60s >/dev/null
   free_volumes
 done
 expect "the operator logged no error" no_errors
