@@ -73,6 +73,12 @@ fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
     };
     assert!(refused(&["restore", "tuesday"]).contains("there is no snapshot tuesday: the names are monday"));
     run(&mut client, "DROP TABLE journal");
+    // The snapshot knows nothing of these epochs.
+    for _ in 0..3 {
+        cluster.playground(&["kill", "it-0"]);
+        cluster.playground(&["start", "it-0"]);
+        cluster.wait_until_ready();
+    }
     let port = cluster.status()["cluster"]["port"].clone();
     println!("{}", cluster.playground(&["restore", "monday"]));
     assert_eq!(cluster.status()["cluster"]["port"], port);

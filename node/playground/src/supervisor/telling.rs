@@ -26,6 +26,10 @@ impl Supervisor {
         while self.tasks.try_join_next().is_some() {}
         while self.answers.try_join_next().is_some() {}
         let seen = seen(&self.setup.members);
+        if self.restoring && seen.is_empty() {
+            // The volume to come uses epochs again, and its first writer follows nobody.
+            (self.highest_epoch, self.led_to) = (0, None);
+        }
         self.highest_epoch = self.highest_epoch.max(routes::highest_claim(&seen));
         let mut routes = routes::choose(&seen, self.highest_epoch);
         if self.setup.endpoints.is_empty() {
