@@ -9,8 +9,6 @@ use node_seed::Seed;
 
 use crate::{ArchiveError, Base, ChunkError, Content, Entry, Known, Mark, Moment, Summary, vector};
 
-/// Marks come each second. A moment with none so long before it was not seen by the archive.
-const SILENCE_MS: u64 = 5_000;
 /// A seed that waits for its first mark.
 pub(crate) const NEW: &str = "new";
 
@@ -127,7 +125,7 @@ impl Archive {
                 newest = Some((mark, chunk, known, dir));
             }
         }
-        let near = |mark: &Mark| wanted.0 - mark.asked.0 <= SILENCE_MS;
+        let near = |mark: &Mark| !mark.asked.is_long_before(wanted);
         let Some((mark, chunk, known, dir)) = newest.filter(|(mark, ..)| near(mark)) else {
             return Err(absent()?);
         };

@@ -21,6 +21,7 @@ mod rules;
 mod tests;
 mod writer;
 
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -30,12 +31,30 @@ pub use recorder::Recorder;
 pub use rules::{Base, Known, Unneeded, Way};
 pub use writer::Writer;
 
+use jiff::Timestamp;
 use node_core::ids::{Epoch, Position, Seat, Seq, Vector};
 use node_seed::{About, SeedError};
 
 /// Milliseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(pub u64);
+
+impl fmt::Display for Moment {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = Timestamp::from_millisecond(i64::try_from(self.0).unwrap_or(i64::MAX));
+        write!(out, "{:.3}", time.unwrap_or_default())
+    }
+}
+
+/// What to tell somebody whose moment is not there: those before and after it that are.
+pub fn nearest(before: Option<Moment>, after: Option<Moment>) -> String {
+    match (before, after) {
+        (Some(last), Some(next)) => format!("the nearest moments are {last} and {next}"),
+        (Some(last), None) => format!("the last moment is {last}"),
+        (None, Some(first)) => format!("the first moment is {first}"),
+        (None, None) => "there is no moment at all".to_owned(),
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {

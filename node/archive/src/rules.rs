@@ -2,6 +2,8 @@
 //!
 //! - A chunk *follows* another one if that ends where it begins, or later. Where none follows there is a gap.
 //! - A moment is reached from a seed that *serves* it: one that the moment has, in the same unbroken row of chunks.
+//! - Where marks are more than [`SILENCE_MS`] apart the history is whole, but its moments are not known. The later mark is the first
+//!   one of its chunk.
 //! - A chunk goes with the last seed that needs it.
 
 use std::ops::Range;
@@ -10,10 +12,19 @@ use node_core::ids::Vector;
 
 use crate::{Moment, Summary};
 
+/// Marks come each second. A moment with none so long before it was not seen by the archive.
+const SILENCE_MS: u64 = 5_000;
 /// A new seed is worth its room once so much has been recorded since the last one.
 const SEED_BYTES: u64 = 256 << 20;
 /// There are no more than so many in a window, whatever is written.
 const SEEDS_MAX: u64 = 16;
+
+impl Moment {
+    /// Whether a mark of this moment says nothing about a later one.
+    pub(crate) fn is_long_before(self, later: Moment) -> bool {
+        later.0.saturating_sub(self.0) > SILENCE_MS
+    }
+}
 
 /// A seed as the rules see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,15 +91,23 @@ impl Known {
             while last + 1 < self.chunks.len() && self.follows(last + 1) {
                 last += 1;
             }
-            let end = self.chunks[begin..=last].iter().rev().find_map(|(_, chunk)| chunk.last.as_ref());
-            let serves = |seed: &&Base| self.first_for(seed, last).is_some();
-            if let Some(end) = end
-                && let Some(seed) = self.seeds.iter().find(serves)
-                && seed.since <= end.asked
-            {
-                spans.push((seed.since, end.asked));
+            if let Some(seed) = self.seeds.iter().find(|seed| self.first_for(seed, last).is_some()) {
+                let served = self.marked(begin..last + 1).into_iter().filter(|(_, end)| seed.since <= *end);
+                spans.extend(served.map(|(first, end)| (first.max(seed.since), end)));
             }
             last += 1;
+        }
+        spans
+    }
+    /// From when to when these chunks have marks without a silence.
+    fn marked(&self, chunks: Range<usize>) -> Vec<(Moment, Moment)> {
+        let mut spans: Vec<(Moment, Moment)> = Vec::new();
+        for (_, chunk) in &self.chunks[chunks] {
+            let Some((first, last)) = chunk.first.as_ref().zip(chunk.last.as_ref()) else { continue };
+            match spans.last_mut() {
+                Some((_, end)) if !end.is_long_before(first.asked) => *end = last.asked,
+                _ => spans.push((first.asked, last.asked)),
+            }
         }
         spans
     }

@@ -130,6 +130,30 @@ fn every_moment_since_the_seed_is_found_after_a_restart_too() {
 }
 
 #[test]
+fn moments_of_a_silence_are_not_offered_and_those_around_it_are_named() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (archive, mut writer) = begin(dir.path());
+    history(&archive, &mut writer, 3);
+    drop(writer);
+    let mut writer = Writer::open(&archive, 7).expect("again");
+    writer.take(vec![commit(4), commit(5)]).expect("written");
+    for moment in [60_000, 61_000, 66_000, 71_001] {
+        writer.mark(mark(moment, 5)).expect("written");
+    }
+    let spans =
+        [(1_000, 3_000), (60_000, 66_000), (71_001, 71_001)].map(|(from, to)| (Moment(from), Moment(to)));
+    assert_eq!(writer.spans(), spans);
+    assert_eq!(archive.spans().expect("read"), spans);
+    let Err(ArchiveError::Absent { before, after }) = archive.find(Moment(30_000)) else {
+        panic!("it is given")
+    };
+    let said = "the nearest moments are 1970-01-01T00:00:03.000Z and 1970-01-01T00:01:00.000Z";
+    assert_eq!(nearest(before, after), said);
+    assert_eq!(archive.find(Moment(60_500)).expect("the history is whole").mark.at, up_to(5));
+    assert!(!writer.look_for_seed(Moment(49_000), WINDOW_MS).expect("read"), "the first seed serves");
+}
+
+#[test]
 fn behind_a_gap_a_new_seed_is_wanted_and_moments_before_it_are_still_there() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (archive, mut writer) = begin(dir.path());

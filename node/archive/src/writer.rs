@@ -107,6 +107,10 @@ impl Writer {
     }
     fn write_marks(&mut self) -> Result<(), ArchiveError> {
         for mark in self.recorder.due() {
+            let before = self.chunk.as_ref().and_then(|(_, chunk)| chunk.summary().last.as_ref());
+            if before.is_some_and(|before| before.asked.is_long_before(mark.asked)) {
+                self.complete()?;
+            }
             let at = self.recorder.at().clone();
             self.write(&at, &Entry::Mark(mark.clone()))?;
             if self.pending.as_ref().is_some_and(|seed| mark.at.covers(seed)) {

@@ -12,6 +12,7 @@ use crate::layout::{Layout, LayoutError};
 use crate::manifest;
 use crate::process;
 use crate::snapshots;
+use crate::snapshots::Shelf;
 use crate::start::Taken;
 use crate::status::Report;
 
@@ -168,7 +169,7 @@ pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<(), Error> {
     }
     layout.remove(held)?;
     say(&format!("Down. Its data is removed from {}.", layout.root().display()));
-    if layout.snapshots_dir().exists() {
+    if Shelf::of(layout).all().is_ok_and(|all| !all.is_empty()) {
         say("Its snapshots stay: see `snapshots`.");
     }
     Ok(())

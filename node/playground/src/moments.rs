@@ -13,11 +13,6 @@ use crate::manifest;
 use crate::process;
 use crate::snapshots::{Shelf, SnapshotError};
 
-/// As `--to` takes it.
-pub(crate) fn shown(moment: Moment) -> String {
-    crds::moments::shown(moment.0)
-}
-
 /// What can be reached, in sentences for people; nothing if there is no archive.
 pub(crate) fn restorable(layout: &Layout) -> Result<Option<String>, Error> {
     let archive = Archive::of(&layout.archive_dir());
@@ -25,7 +20,7 @@ pub(crate) fn restorable(layout: &Layout) -> Result<Option<String>, Error> {
         return Ok(None);
     }
     let spans = archive.spans().map_err(Error::Archive)?;
-    let spans = spans.iter().map(|(begin, end)| format!("  from {} to {}", shown(*begin), shown(*end)));
+    let spans = spans.iter().map(|(begin, end)| format!("  from {begin} to {end}"));
     let spans: Vec<String> = spans.collect();
     Ok(Some(match spans.is_empty() {
         true => "No moment can be reached yet.".to_owned(),
@@ -50,7 +45,7 @@ pub(crate) fn find(layout: &Layout, when: When) -> Result<Moment, Error> {
 pub(crate) fn rebuild(layout: &Layout, when: When) -> Result<(String, Moment), Error> {
     let (archive, moment) = (layout.archive_dir(), find(layout, when)?);
     let shelf = Shelf::of(layout);
-    let (name, hidden) = shelf.begin(None, &shown(moment).replace(':', "."))?;
+    let (name, hidden) = shelf.begin(None, &moment.to_string().replace(':', "."))?;
     let mut rebuild = Command::new(process::own_program().map_err(system("find the program that runs"))?);
     rebuild.args(["--log", "warn", "rebuild", "--moment", &moment.0.to_string()]);
     rebuild.arg("--archive").arg(&archive).arg("--into").arg(shelf.dir().join(&hidden));
@@ -69,18 +64,11 @@ pub(crate) fn rebuild(layout: &Layout, when: When) -> Result<(String, Moment), E
 }
 
 fn absent(wanted: Moment, before: Option<Moment>, after: Option<Moment>) -> String {
-    let wanted = shown(wanted);
     match (before, after) {
         (None, None) => {
             "no moment can be reached: the manifest's spec.backtrackWindow, such as 24h, has the history kept from then on"
                 .to_owned()
         }
-        (Some(last), None) => format!("{wanted} cannot be reached: the last moment is {}", shown(last)),
-        (None, Some(first)) => format!("{wanted} cannot be reached: the first moment is {}", shown(first)),
-        (Some(last), Some(next)) => format!(
-            "{wanted} cannot be reached: the nearest moments are {} and {}",
-            shown(last),
-            shown(next)
-        ),
+        _ => format!("{wanted} cannot be reached: {}", node_archive::nearest(before, after)),
     }
 }

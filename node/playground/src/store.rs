@@ -14,7 +14,6 @@ use crate::Error;
 use crate::clusters;
 use crate::commands::{say, system};
 use crate::layout::Layout;
-use crate::moments::shown;
 use crate::process;
 
 /// Where what has come from the store is until the disks have it.
@@ -55,7 +54,7 @@ pub(crate) fn begin(args: &StoreArgs, layout: &Layout, cluster: &ValidatedCluste
     let into = layout.root().join(RECOVERED);
     let begun = recover(args, backup, cluster.name.as_str(), &into).and_then(|moment| {
         clusters::begin_from(&into, true, layout, cluster)?;
-        say(&format!("It begins with everything that there was at {}.", shown(moment)));
+        say(&format!("It begins with everything that there was at {moment}."));
         Ok(())
     });
     let _ = std::fs::remove_dir_all(&into);

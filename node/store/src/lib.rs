@@ -32,7 +32,6 @@ pub use copier::{Copier, StoreStatus};
 pub use fetch::fetch;
 pub use snapshots::fetch_snapshot;
 
-use jiff::Timestamp;
 use node_archive::{ArchiveError, Moment};
 use node_seed::SeedError;
 
@@ -70,7 +69,7 @@ pub enum StoreError {
     #[error("the store has no snapshot {name} of {cluster}: {}", if others.is_empty() { "there is none at all".to_owned() } else { format!("the names are {}", others.join(", ")) })]
     NoSnapshot { cluster: String, name: String, others: Vec<String> },
     /// With the moments around it that are there.
-    #[error("{} is not in the store: {}", shown(*wanted), around(*before, *after))]
+    #[error("{wanted} is not in the store: {}", node_archive::nearest(*before, *after))]
     Absent { wanted: Moment, before: Option<Moment>, after: Option<Moment> },
     #[error(
         "what is wanted of {cluster} is there twice, of two clusters of that name or of one that has lost its history: say which \
@@ -94,20 +93,6 @@ impl From<&object_store::Error> for Reason {
         }
         let words = bottom.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
         Reason(words.chars().take(CHARS_MAX).collect())
-    }
-}
-
-fn shown(moment: Moment) -> String {
-    let time = Timestamp::from_millisecond(i64::try_from(moment.0).unwrap_or(i64::MAX)).unwrap_or_default();
-    time.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
-}
-
-fn around(before: Option<Moment>, after: Option<Moment>) -> String {
-    match (before.map(shown), after.map(shown)) {
-        (Some(last), Some(next)) => format!("the nearest moments are {last} and {next}"),
-        (Some(last), None) => format!("the last moment is {last}"),
-        (None, Some(first)) => format!("the first moment is {first}"),
-        (None, None) => "there is none at all".to_owned(),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Back to any moment: what is there then is what had been acknowledged, whole transactions and nothing later.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,11 +12,13 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use node_archive::{Archive, Mark, Moment};
 
-use crate::harness::{Cluster, Manifest, name_of, poll, rounds, run, value};
+use crate::harness::{Cluster, Manifest, name_of, poll, run, value};
 
 const ACCOUNTS: usize = 20;
 const INITIAL: i64 = 1_000;
 const CLIENTS: u32 = 3;
+/// Of different marks. `make moments` has a hundred.
+const MOMENTS: usize = 3;
 const WINDOW: &str = "  backtrackWindow: 1h\n";
 /// Marks come each second; a machine that is busy takes longer.
 const MARKED: Duration = Duration::from_secs(60);
@@ -111,14 +114,12 @@ fn marked(cluster: &Cluster) -> Moment {
     poll(MARKED, reached).unwrap_or_else(|| panic!("{}", cluster.playground(&["status"])))
 }
 
-/// As `--to` takes it.
-fn text(moment: Moment) -> String {
-    let date = std::process::Command::new("date")
-        .args(["-u", "-d", &format!("@{}", moment.0 / 1_000), "+%Y-%m-%dT%H:%M:%S"])
-        .output()
-        .expect("date starts");
-    let seconds = String::from_utf8(date.stdout).expect("it prints text");
-    format!("{}.{:03}Z", seconds.trim(), moment.0 % 1_000)
+fn read(cluster: &Cluster) -> End {
+    let mut connection = cluster.connect("cluster");
+    End {
+        balances: connection.query("SELECT balance FROM accounts ORDER BY id").expect("it reads"),
+        transfers: connection.query("SELECT id, a, b, amount FROM transfers").expect("it reads"),
+    }
 }
 
 #[test]
@@ -149,29 +150,28 @@ fn every_moment_of_a_busy_cluster_is_exact_whatever_happened_around_it() {
         cluster.wait_until_ready();
         let end = marked(&cluster);
         let spans = archive(&cluster).spans().expect("it reads");
-        assert!(spans.iter().any(|(from, to)| *from <= begin && *to >= end), "no gap: {spans:?}");
+        assert!(spans.len() > 1 && spans[0].0 <= begin, "its absence is told: {spans:?}");
+        let seed = |moment| archive(&cluster).find(moment).expect("it is there").seed.about().made;
+        assert_eq!(seed(begin), seed(end), "there is no gap");
 
-        let mut moments = Vec::new();
-        let tries = rounds(3, 100);
+        let mut moments = BTreeMap::new();
         let mut chance = now();
-        while moments.len() < tries {
+        while moments.len() < MOMENTS {
             chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             let wanted = Moment(begin.0 + (chance >> 33) % (end.0 - begin.0));
             // While it was away there was nobody to say what is acknowledged.
             let Ok(found) = archive(&cluster).find(wanted) else { continue };
-            let clone = cluster.clone_with(&["--at", &text(wanted)]);
-            let mut connection = clone.connect("cluster");
-            let end = End {
-                balances: connection.query("SELECT balance FROM accounts ORDER BY id").expect("it reads"),
-                transfers: connection.query("SELECT id, a, b, amount FROM transfers").expect("it reads"),
-            };
-            moments.push((found.mark, end));
+            let cloned = || read(&cluster.clone_with(&["--at", &wanted.to_string()]));
+            moments.entry(found.mark.asked).or_insert_with(|| (wanted, found.mark.clone(), cloned()));
         }
         stop.store(true, Ordering::Relaxed);
         let done: Vec<Done> =
             clients.into_iter().flat_map(|client| client.join().expect("no panic")).collect();
-        for (mark, end) in &moments {
-            println!("{} transfers of {} at {}", judge(end, &done, mark), done.len(), mark.asked.0);
+        for (wanted, mark, cloned) in moments.values() {
+            let transfers = judge(cloned, &done, mark);
+            cluster.playground(&["backtrack", "--to", &wanted.to_string()]);
+            assert_eq!(judge(&read(&cluster), &done, mark), transfers, "in place as in a clone");
+            println!("{transfers} transfers of {} at {wanted}", done.len());
         }
     });
 }
@@ -188,15 +188,15 @@ fn a_dropped_table_comes_back_and_the_way_forwards_is_open() {
     let late = marked(&cluster);
     run(&mut client, "DROP TABLE kept");
     marked(&cluster);
-    println!("{}", cluster.playground(&["backtrack", "--to", &text(before)]));
+    println!("{}", cluster.playground(&["backtrack", "--to", &before.to_string()]));
     let mut client = cluster.connect("cluster");
     assert_eq!(value(&mut client, "SELECT COUNT(*) FROM kept"), 1);
     assert_eq!(value(&mut client, "SELECT LENGTH(body) FROM kept"), 1_000_000);
     run(&mut client, "INSERT INTO kept VALUES (3, 'another way')");
     let other = marked(&cluster);
-    println!("{}", cluster.playground(&["backtrack", "--to", &text(late)]));
+    println!("{}", cluster.playground(&["backtrack", "--to", &late.to_string()]));
     assert_eq!(value(&mut cluster.connect("cluster"), "SELECT SUM(id) FROM kept"), 3);
-    println!("{}", cluster.playground(&["backtrack", "--to", &text(other)]));
+    println!("{}", cluster.playground(&["backtrack", "--to", &other.to_string()]));
     assert_eq!(value(&mut cluster.connect("cluster"), "SELECT SUM(id) FROM kept"), 4);
     let told = cluster.playground(&["snapshots"]);
     assert!(told.contains("before-restore-3") && told.contains("Every moment can be reached"), "{told}");

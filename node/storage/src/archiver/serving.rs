@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
 use node_archive::{Archive, ArchiveError, Moment};
 use node_core::ids::{RunId, StorageId};
 use node_core::wire::{Membership, Peer, Reply, Request};
@@ -271,16 +270,7 @@ fn explain(error: &RebuildError, wanted: Moment) -> String {
 }
 
 fn absent(wanted: Moment, before: Option<Moment>, after: Option<Moment>) -> String {
-    let shown = |moment: Moment| {
-        let time = i64::try_from(moment.0).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
-        time.map_or_else(|| moment.0.to_string(), |time| time.to_string())
-    };
-    let near: Vec<String> = before.into_iter().chain(after).map(shown).collect();
-    let wanted = shown(wanted);
-    match near.is_empty() {
-        true => format!("{wanted} cannot be reached: no moment can yet"),
-        false => format!("{wanted} cannot be reached: the nearest that can are {}", near.join(" and ")),
-    }
+    format!("{wanted} cannot be reached: {}", node_archive::nearest(before, after))
 }
 
 #[cfg(test)]

@@ -10,6 +10,8 @@ use crate::controller::observe::Observed;
 
 /// The last moment is a second ago at all times. It is told this often: whoever hears of a change writes the next one.
 const TOLD_EVERY: SignedDuration = SignedDuration::from_secs(60);
+/// Each restart of the archive and each way back leaves one.
+const GAPS_NAMED: usize = 5;
 
 /// The condition; there only where somebody has asked for it.
 pub(super) fn condition(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
@@ -37,7 +39,9 @@ fn judge(seen: &Observed) -> (Reason, String) {
         }
         spans => {
             let gaps = spans.windows(2).map(|pair| format!("{} to {}", shown(pair[0].1), shown(pair[1].0)));
-            let gaps = gaps.collect::<Vec<_>>().join(", ");
+            let earlier = gaps.len().saturating_sub(GAPS_NAMED);
+            let count = (earlier > 0).then(|| format!("{earlier} earlier ones"));
+            let gaps = count.into_iter().chain(gaps.skip(earlier)).collect::<Vec<_>>().join(", ");
             (Reason::HistoryMissing, format!("what can be reached has gaps: {gaps}"))
         }
     }
@@ -124,6 +128,11 @@ mod tests {
             seen.archive = Some(archive);
             assert_eq!(told(&seen), wanted);
         }
+        let many: Vec<_> = (0..1_000).map(|span| (span * 60_000, span * 60_000 + 1_000)).collect();
+        seen.archive = Some(says(&many, None));
+        let begin =
+            "what can be reached has gaps: 994 earlier ones, 1970-01-01T16:34:01Z to 1970-01-01T16:35:00Z, ";
+        assert!(judge(&seen).1.starts_with(begin), "{:?}", judge(&seen));
     }
 
     #[test]
