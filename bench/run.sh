@@ -8,7 +8,8 @@
 #
 # single-tls and multi-tls have TLS between the nodes, single-archive and multi-archive a backtrackWindow. Without mariadb among
 # the subjects they are compared with `single` and `multi`; bench/options.sh tells smaller differences.
-# Every round starts each subject anew, so that a disk or a machine that is slow for a while is so for all of them.
+# Every round starts each subject anew, every other round in reverse order, so that a disk or a machine that is slow for a while
+# is so for all of them.
 # Every rate is the median of the rounds, in transactions a second (for point selects and single statements a
 # transaction is one statement), with that of the rounds' ratios to MariaDB alone behind it; the CPU time is that of all processes of
 # the subject, without sysbench. Also stated: how soon a playground is ready, and what its processes take at rest.
@@ -116,7 +117,9 @@ galera() { # SUBJECT STATEMENT: what each server is told first
 
 case ,$subjects in *,single* | *,multi*) build ;; esac
 for round in $(seq "$rounds"); do
-  for subject in ${subjects//,/ }; do
+  order=${subjects//,/$'\n'}
+  ((round % 2)) || order=$(tac <<<"$order")
+  for subject in $order; do
     case $subject in
       single) borealis single-master examples/single-master.yaml ;;
       multi) borealis multi-master examples/multi-master.yaml ;;
