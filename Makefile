@@ -162,8 +162,10 @@ bench-console: ## Measures what the console costs a cluster under full load, and
 bench-snapshots: ## Measures snapshots and clones of a cluster that is written to
 	@bench/snapshots.sh
 
-moments: ## Goes back to a hundred random moments of a busy cluster, and compares each with what was acknowledged by then
-	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture archive::
+moments: ## Clones and backtracks a busy cluster to N random moments (100, on Kubernetes 10), each judged by what was acknowledged: MODE as for faults, SEED=x
+	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \
+	  cargo build --quiet --workspace --bins --tests && \
+	  $(TARGET)/debug/e2e-check moments --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
 packages: ## Builds both programs for others: .tar.gz, .deb and checksums, into target/packages
 	cargo build --release --locked -p node -p operator --bins

@@ -66,9 +66,10 @@ back_without_leader() { # time
 
 random_moments() {
   "$target/e2e-check" moments --namespace "$namespace" --cluster shop --through "$outside" --count "${MOMENTS:-10}" \
-    ${MOMENT_SEED:+--seed "$MOMENT_SEED"}
+    ${MOMENT_SEED:+--seed "$MOMENT_SEED"} | tee >(cat >&3)
 }
-moments() { # other clusters begin from MOMENTS random ones of a cluster that is used and broken, from MOMENT_SEED
+moments() { # a cluster that is used and broken is cloned at MOMENTS random ones and goes back to them, from MOMENT_SEED
+  exec 3>&1 # A long run says how far it is.
   k apply -f - <<<"$(manifest shop '{instances: 2, backtrackWindow: 1h, storage: {nodes: 3, size: 1Gi}}')" >/dev/null
   expect "shop is Ready" becomes_ready shop || return
   open_and_reached shop

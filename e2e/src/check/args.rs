@@ -26,7 +26,7 @@ pub(crate) enum Target {
     Playground(PlaygroundArgs),
     /// A cluster on Kubernetes, through kubectl (pods are deleted; nothing is paused or cut off).
     Kubernetes(KubernetesArgs),
-    /// Random moments of a cluster on Kubernetes: others begin there, and what they have is judged.
+    /// Random moments of a busy cluster: others begin there, it goes back there itself, and what they have is judged.
     Moments(MomentsArgs),
     /// Judges lists' histories that an earlier check has written.
     History {
@@ -104,19 +104,19 @@ pub(crate) enum Mode {
 pub(crate) struct KubernetesArgs {
     #[command(flatten)]
     pub(crate) run: RunArgs,
+    /// The AuroraCluster, which must be Ready; its tables check_* are made anew.
+    #[arg(long)]
+    pub(crate) cluster: String,
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
 }
 
-/// Which cluster of a Kubernetes.
+/// Where a cluster of a Kubernetes is.
 #[derive(Args, Debug)]
 pub(crate) struct ClusterArgs {
     /// Namespace of the cluster.
     #[arg(short, long, default_value = "default")]
     pub(crate) namespace: String,
-    /// The AuroraCluster, which must be Ready, and for `moments` have a backtrackWindow; its tables check_* are made anew.
-    #[arg(long)]
-    pub(crate) cluster: String,
     /// How this machine reaches Services.
     #[arg(long, value_enum, default_value_t = Through::Nodeport)]
     pub(crate) through: Through,
@@ -124,8 +124,18 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct MomentsArgs {
+    /// An AuroraCluster that is Ready and has a backtrackWindow: all that is written to it meanwhile is undone. Without it a
+    /// playground is started.
+    #[arg(long)]
+    pub(crate) cluster: Option<String>,
     #[command(flatten)]
     pub(crate) at: ClusterArgs,
+    /// Mode of the playground.
+    #[arg(long, value_enum, default_value_t = Mode::SingleMaster, conflicts_with = "cluster")]
+    pub(crate) mode: Mode,
+    /// Leave the playground running and its directory in place if there is an anomaly.
+    #[arg(long, conflicts_with = "cluster")]
+    pub(crate) keep: bool,
     /// How many.
     #[arg(long, default_value_t = 10)]
     pub(crate) count: u32,

@@ -3,10 +3,11 @@
 pub(crate) mod kubernetes;
 pub(crate) mod playground;
 
+use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use super::faults::{Members, Strike};
+use super::faults::{Deed, FaultKind, Members, Strike};
 
 /// Pause between two looks at something that nobody announces.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
@@ -49,7 +50,7 @@ pub enum ClusterError {
     #[error("cannot write {path:?}")]
     Write {
         /// Where.
-        path: std::path::PathBuf,
+        path: PathBuf,
         /// Why not.
         #[source]
         source: std::io::Error,
@@ -95,6 +96,24 @@ pub(crate) trait Cluster: Sync {
     fn mend(&self, patience: Duration) -> Result<(), ClusterError>;
 }
 
+/// A cluster whose history is kept.
+pub(crate) trait Past: Cluster + Sized {
+    /// The worst that can happen to one of its storage nodes.
+    const STORAGE_FAULT: (FaultKind, Deed);
+
+    /// Another cluster with the rows that this one had at a time, once it serves.
+    fn copy(&self, number: u32, time: &str) -> Result<Self, ClusterError>;
+
+    /// Ends a copy.
+    fn remove(self) -> Result<(), ClusterError>;
+
+    /// Takes it to a time, in place, and returns once it serves.
+    fn go_back(&self, time: &str) -> Result<(), ClusterError>;
+
+    /// Has the archive away for as long as `meanwhile` takes.
+    fn without_archive(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError>;
+}
+
 /// Runs a program to its end; its output, which must be a success.
 pub(crate) fn run(command: &mut Command) -> Result<String, ClusterError> {
     let output = output(command)?;
@@ -103,6 +122,13 @@ pub(crate) fn run(command: &mut Command) -> Result<String, ClusterError> {
     }
     let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     Err(ClusterError::Command { command: line(command), said })
+}
+
+/// A program in the directory of this one.
+pub(crate) fn beside(program: &str) -> Result<PathBuf, ClusterError> {
+    let own = std::env::current_exe();
+    let own = own.map_err(|source| ClusterError::Program { program: program.to_owned(), source })?;
+    Ok(own.with_file_name(program))
 }
 
 fn output(command: &mut Command) -> Result<Output, ClusterError> {

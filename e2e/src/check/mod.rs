@@ -26,7 +26,8 @@ use history::lists::{self, History};
 pub use args::Arguments;
 pub use cluster::ClusterError;
 
-use args::{KubernetesArgs, Mode, PlaygroundArgs, RunArgs, Target};
+use args::{KubernetesArgs, Mode, MomentsArgs, PlaygroundArgs, RunArgs, Target};
+use cluster::beside;
 use cluster::kubernetes::Kubernetes;
 use cluster::playground::{Form, Playground};
 use faults::FaultKind;
@@ -85,7 +86,7 @@ pub fn main(arguments: &Arguments) -> ExitCode {
     let clean = match &arguments.target {
         Target::Playground(args) => playground(args),
         Target::Kubernetes(args) => kubernetes(args),
-        Target::Moments(args) => moments::run(args),
+        Target::Moments(args) => moments(args),
         Target::History { file } => history(file),
     };
     match clean {
@@ -113,7 +114,7 @@ fn say(text: &str) {
 fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
     let node = match &args.node {
         Some(node) => node.clone(),
-        None => sibling("borealis-node")?,
+        None => beside("borealis-node").map_err(CheckError::Cluster)?,
     };
     // Nobody loses a disk of a playground of their own without asking for it.
     let possible = FaultKind::value_variants().iter().copied();
@@ -129,6 +130,7 @@ fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
             storage_nodes: args.storage_nodes,
             cuttable: faults::needs_cuts(&kinds),
             cache_bytes: args.cache_bytes,
+            goes_back: false,
         }),
     };
     let playground = playground.map_err(CheckError::Cluster)?;
@@ -160,9 +162,32 @@ fn kubernetes(args: &KubernetesArgs) -> Result<bool, CheckError> {
     if let Some(kind) = kinds.iter().find(|kind| !POSSIBLE.contains(kind)) {
         return Err(CheckError::Fault { fault: kind.name(), why: "pods can only be deleted" });
     }
-    let cluster = Kubernetes::new(&args.at.namespace, &args.at.cluster, args.at.through)
-        .map_err(CheckError::Cluster)?;
+    let cluster =
+        Kubernetes::new(&args.at.namespace, &args.cluster, args.at.through).map_err(CheckError::Cluster)?;
     run::run(&cluster, &kinds, &args.run)
+}
+
+fn moments(args: &MomentsArgs) -> Result<bool, CheckError> {
+    let seed = args.seed.unwrap_or_else(run::random_seed);
+    if let Some(name) = &args.cluster {
+        let cluster = Kubernetes::new(&args.at.namespace, name, args.at.through);
+        return moments::run(&cluster.map_err(CheckError::Cluster)?, seed, args.count);
+    }
+    let playground = Playground::start(&Form {
+        node: beside("borealis-node").map_err(CheckError::Cluster)?,
+        single_master: args.mode == Mode::SingleMaster,
+        instances: 2,
+        storage_nodes: 3,
+        cuttable: false,
+        cache_bytes: None,
+        goes_back: true,
+    });
+    let playground = playground.and_then(Playground::recording).map_err(CheckError::Cluster)?;
+    let clean = moments::run(&playground, seed, args.count);
+    if args.keep && !matches!(clean, Ok(true)) {
+        say(&format!("left running: playground status --data-dir {}", playground.keep().display()));
+    }
+    clean
 }
 
 fn history(file: &Path) -> Result<bool, CheckError> {
@@ -182,10 +207,4 @@ fn chosen(args: &RunArgs, possible: &[FaultKind]) -> Vec<FaultKind> {
         (false, true) => possible.to_vec(),
         (false, false) => args.faults.clone(),
     }
-}
-
-/// A program in the directory of this one.
-fn sibling(name: &str) -> Result<PathBuf, CheckError> {
-    let own = std::env::current_exe().map_err(|source| CheckError::File { path: name.into(), source })?;
-    Ok(own.with_file_name(name))
 }

@@ -52,10 +52,6 @@ impl Kubernetes {
         Ok(kubernetes)
     }
 
-    pub(crate) fn name(&self) -> &str {
-        &self.cluster
-    }
-
     fn kubectl(&self, words: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
         command.args(["-n", &self.namespace]).args(words);

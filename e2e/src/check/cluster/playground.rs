@@ -1,5 +1,7 @@
 //! A playground, through its own commands.
 
+mod past;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -23,6 +25,8 @@ pub(crate) struct Form {
     /// Its network can be cut.
     pub(crate) cuttable: bool,
     pub(crate) cache_bytes: Option<u64>,
+    /// Its history is kept.
+    pub(crate) goes_back: bool,
 }
 
 /// A playground that this process has started, or found.
@@ -39,14 +43,14 @@ pub(crate) struct Playground {
 impl Playground {
     /// Starts a playground in a temporary directory.
     pub(crate) fn start(form: &Form) -> Result<Playground, ClusterError> {
-        let system = std::env::temp_dir();
-        let dir = tempfile::tempdir().map_err(|source| ClusterError::Write { path: system, source })?;
+        let dir = temporary()?;
         let file = dir.path().join("cluster.yaml");
         let mode = if form.single_master { "SingleMaster" } else { "MultiMaster" };
         let (instances, nodes) = (form.instances, form.storage_nodes);
+        let window = if form.goes_back { "  backtrackWindow: 24h\n" } else { "" };
         let manifest = format!(
             "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {{name: check}}\nspec:\n  \
-             mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n"
+             mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n{window}"
         );
         std::fs::write(&file, manifest)
             .map_err(|source| ClusterError::Write { path: file.clone(), source })?;
@@ -234,6 +238,10 @@ impl Drop for Playground {
             let _ = run(&mut self.command(&["down"]));
         }
     }
+}
+
+fn temporary() -> Result<tempfile::TempDir, ClusterError> {
+    tempfile::tempdir().map_err(|source| ClusterError::Write { path: std::env::temp_dir(), source })
 }
 
 fn members_of(state: &Value) -> Result<Members, ClusterError> {

@@ -1,20 +1,24 @@
-//! Clusters that begin from a moment of this one, and the archive that has it.
+//! The moments of a cluster on Kubernetes.
 
 use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 
-use super::super::super::faults::{Deed, FaultKind, Strike, Victims};
-use super::super::{Cluster, ClusterError, persist, run};
+use super::super::super::faults::{Deed, FaultKind};
+use super::super::{ClusterError, Past, beside, persist, run};
 use super::{Kubernetes, lacks};
 
 /// How long another cluster may take until it serves.
 const BEGINS: Duration = Duration::from_secs(180);
 
-impl Kubernetes {
-    /// Another cluster with the rows that this one had at a time, once it serves.
-    pub(crate) fn copy(&self, name: &str, time: &str) -> Result<Kubernetes, ClusterError> {
+impl Past for Kubernetes {
+    const STORAGE_FAULT: (FaultKind, Deed) = (FaultKind::KillStorage, Deed::Kill);
+
+    fn copy(&self, number: u32, time: &str) -> Result<Kubernetes, ClusterError> {
+        let name = &format!("{}-then-{number}", self.cluster);
         let spec = &self.resource()?["spec"];
         let manifest = json!({
             "apiVersion": "borealis.dev/v1alpha1",
@@ -38,26 +42,19 @@ impl Kubernetes {
         })
     }
 
-    /// Deletes it. Its volumes stay.
-    pub(crate) fn remove(&self) -> Result<(), ClusterError> {
+    /// Its volumes stay.
+    fn remove(self) -> Result<(), ClusterError> {
         run(&mut self.kubectl(&["delete", "auroracluster", &self.cluster, "--timeout=60s"])).map(drop)
     }
 
-    /// Kills a storage node, or the writer, and returns once it serves again.
-    pub(crate) fn strike(&self, kind: FaultKind) -> Result<(), ClusterError> {
-        let victims = match kind {
-            FaultKind::KillStorage => {
-                Victims::Named(self.members.storage.iter().take(1).map(|(name, _)| name.clone()).collect())
-            }
-            _ => Victims::Writer,
-        };
-        let strike = Strike { kind, deed: Deed::Kill, victims };
-        let met = self.begin(&strike)?;
-        self.end(&strike, &met)
+    fn go_back(&self, time: &str) -> Result<(), ClusterError> {
+        let mut plugin = Command::new(beside("borealis-operator")?);
+        plugin.arg0("kubectl-aurora").args(["-n", &self.namespace, "backtrack", &self.cluster, "--to", time]);
+        run(&mut plugin).map(drop)
     }
 
-    /// Has the archive away for as long as `meanwhile` takes: its machine takes no pod.
-    pub(crate) fn without_archive(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
+    /// Its machine takes no pod meanwhile.
+    fn without_archive(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError> {
         let archive = format!("{}-storage-log-0", self.cluster);
         let pod = self.json(&["get", "pod", &archive])?;
         let machine = pod["spec"]["nodeName"].as_str().ok_or_else(|| lacks("the archive's machine"))?;
