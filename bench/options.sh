@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # What a backtrackWindow and TLS between the nodes cost writes. One command, one page (bench/options.md, or --output):
 #
-#   bench/options.sh [--pairs 10] [--modes single,multi] [--subjects archive,tls] [--output bench/options.md]
+#   bench/options.sh [--pairs 30] [--modes single,multi] [--subjects archive,tls] [--output bench/options.md]
 #                    [--tests oltp_update_index,oltp_insert,oltp_write_only]
 #
 # The load is that of bench/run.sh. A few percent are less than what its rounds differ by, so here the cluster with the option and
@@ -10,7 +10,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-pairs=10 modes=single,multi subjects=archive,tls tests=oltp_update_index,oltp_insert,oltp_write_only output=bench/options.md
+pairs=30 modes=single,multi subjects=archive,tls tests=oltp_update_index,oltp_insert,oltp_write_only output=bench/options.md
 # shellcheck source=bench/lib.sh
 . bench/lib.sh
 options "pairs modes subjects tests output" "$@"
