@@ -123,7 +123,7 @@ async fn volumes_begin_from_a_moment_of_an_archive_elsewhere_and_go_back_to_othe
 
     let never = archive.beginning(Moment(first.0 - 3_600_000), "never");
     let refused = place(&never, &dir.path().join("never")).await.expect_err("it is too early");
-    assert!(refused.contains("cannot be reached: the nearest"), "{refused}");
+    assert!(refused.contains("cannot be reached: the first moment is"), "{refused}");
     archive.stop.cancel();
     archive.task.await.expect("no panic");
     stop(nodes).await;
