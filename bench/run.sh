@@ -7,7 +7,8 @@
 #                [--output bench/results.md]
 #
 # single-tls and multi-tls have TLS between the nodes, single-archive and multi-archive a backtrackWindow. Without mariadb among
-# the subjects they are compared with `single` and `multi`; bench/options.sh tells smaller differences.
+# the subjects they are compared with `single` and `multi`; from ten rounds on with a confidence interval, which takes some
+# dozen to be narrow. bench/options.sh tells small differences sooner.
 # Every round starts each subject anew, every other round in reverse order, so that a disk or a machine that is slow for a while
 # is so for all of them.
 # Every rate is the median of the rounds, in transactions a second (for point selects and single statements a
@@ -137,7 +138,7 @@ for round in $(seq "$rounds"); do
 done
 
 python3 - "$results" "$rest" "$threads_of" "$threads" "$seconds" "$rounds" "$rows" "$(machine)" "$(getconf CLK_TCK)" <<'P' | tee "$work/page"
-import collections, statistics, sys
+import collections, math, statistics, sys
 path, rest, threads_of, threads, seconds, rounds, rows, machine, hertz = sys.argv[1:]
 rates, times = collections.defaultdict(list), collections.defaultdict(list)
 subjects, tests = [], []
@@ -177,6 +178,14 @@ print("Client and servers share the machine.\n")
 print(machine + "\n")
 print("Transactions a second:\n")
 table(rates)
+options = [subject for subject in subjects if "-master-" in subject and peer(subject) in subjects]
+if options and int(rounds) >= 10:
+    print("\nAll tests together: the geometric mean of the ratios, with its 95 % confidence interval over the rounds.\n")
+    for subject in options:
+        by_test = ([math.log(one / other) for one, other in zip(rates[subject, test], rates[peer(subject), test])] for test in tests)
+        by_round = [statistics.mean(logs) for logs in zip(*by_test)]
+        mean, error = statistics.mean(by_round), 2 * statistics.stdev(by_round) / math.sqrt(len(by_round))
+        print(f"- {subject}: {math.exp(mean):.3f} ({math.exp(mean - error):.3f} to {math.exp(mean + error):.3f})")
 print("\nCPU time of all the subject's processes for a transaction, in microseconds:\n")
 table(times)
 
