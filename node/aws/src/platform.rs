@@ -70,6 +70,8 @@ pub enum Snapshots {
     Ordered(BTreeSet<String>),
     /// All that there are: others make and remove them as well.
     All(Vec<Snapshot>),
+    /// Whoever knows does not answer: none is forgotten, and none can be used.
+    Unknown,
 }
 
 /// A snapshot that there is, or will be.

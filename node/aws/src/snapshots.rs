@@ -16,6 +16,7 @@ type Complete = BTreeSet<String>;
 fn look(call: &mut Call<'_>) -> Complete {
     let there = match call.platform.snapshots() {
         Snapshots::Ordered(complete) => return complete,
+        Snapshots::Unknown => return Complete::new(),
         Snapshots::All(there) => there,
     };
     let known =

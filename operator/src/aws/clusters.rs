@@ -1,6 +1,6 @@
 //! What the API of Amazon RDS wants done, as changes of `AuroraCluster` resources. The operator carries them out.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -494,11 +494,7 @@ impl Platform for Clusters {
     }
 
     fn snapshots(&self) -> Snapshots {
-        match self.snapshots_of_all() {
-            Ok(all) => Snapshots::All(all),
-            // None is forgotten while the API server does not answer.
-            Err(_) => Snapshots::Ordered(BTreeSet::new()),
-        }
+        self.snapshots_of_all().map_or(Snapshots::Unknown, Snapshots::All)
     }
 }
 
