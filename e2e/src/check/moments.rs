@@ -5,16 +5,16 @@
 mod judge;
 
 use std::ops::Range;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use crds::moments::shown;
 use history::bank::{End, Transfer};
 use history::{Anomaly, Micros};
 
 use self::judge::{Interrupted, MARKED, SECOND};
 use super::clients::bank;
-use super::cluster::{ClusterError, Doors, Past, run as output};
+use super::cluster::{ClusterError, Doors, Past};
 use super::connect::Way;
 use super::faults::{Deed, FaultKind, Strike, Victims};
 use super::random::Random;
@@ -100,19 +100,20 @@ fn under_load<T>(
 
 /// Breaks things, and then has clusters begin from moments before, among and after that.
 fn visit(cluster: &impl Past, shared: &Shared, count: u32) -> Result<Vec<Visited>, CheckError> {
-    let begun = SystemTime::now() - Duration::from_micros(shared.now());
-    let time = |moment| shown(begun + Duration::from_micros(moment)).map_err(CheckError::Cluster);
+    let begun =
+        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as Micros - shared.now();
+    let time = |moment| shown((begun + moment) / 1_000);
     // Before it the tables may be missing.
     let first = shared.now() + MARKED;
     let away = strike(cluster, shared).map_err(CheckError::Cluster)?;
     let last = shared.now();
-    refuses(cluster, &time(away.start.midpoint(away.end))?).map_err(CheckError::Cluster)?;
+    refuses(cluster, &time(away.start.midpoint(away.end))).map_err(CheckError::Cluster)?;
     let mut random = Random::new(shared.seed, CLIENTS.into());
     // Each third one is of the time after the archive came back.
     let times = [first..away.start, away.end..last, first..away.start];
     let moments = times.iter().cycle().map(|time| random.between(time.start, time.end));
     let visit = |(number, moment)| {
-        let time = time(moment)?;
+        let time = time(moment);
         let copy = cluster.copy(number, &time).map_err(CheckError::Cluster)?;
         let there = end::read(&copy.doors().map_err(CheckError::Cluster)?)?.bank();
         copy.remove().map_err(CheckError::Cluster)?;
@@ -180,12 +181,4 @@ fn busy(shared: &Shared) -> Result<(), ClusterError> {
         shared.wait(PACE);
     }
     Ok(())
-}
-
-/// As a manifest has it.
-fn shown(time: SystemTime) -> Result<String, ClusterError> {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let moment = format!("@{}.{:03}", since.as_secs(), since.subsec_millis());
-    let text = output(Command::new("date").args(["-u", "-d", &moment, "+%Y-%m-%dT%H:%M:%S.%3NZ"]))?;
-    Ok(text.trim().to_owned())
 }
