@@ -13,6 +13,7 @@ use super::ast::{
 use super::binder::{Binder, NamedQuery};
 use super::columns::check_column_name;
 use super::ddl::is_among;
+use super::functions::is_native;
 use super::print::{Print, joined, string};
 use super::scope::{Scope, ScopeTable};
 
@@ -232,8 +233,9 @@ impl Printer<'_, '_> {
         let named = call.database.as_ref().filter(|database| !database.is_empty());
         let database = named.or(self.binder.ctx.session.database.as_ref());
         let of_grammar = matches!(call.name.as_str(), "json_value" | "member_of");
+        let is_mysqls = call.database.is_none() && (of_grammar || is_native(&call.name));
         let stored = database
-            .filter(|_| !of_grammar)
+            .filter(|_| !is_mysqls)
             .and_then(|database| self.binder.ctx.catalog.routine(database, &call.name, true).ok().flatten());
         if stored.is_some() || call.database.is_some() {
             let name = stored.as_ref().map_or(&call.name, |stored| &stored.routine.name);
