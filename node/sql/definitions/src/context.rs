@@ -338,7 +338,7 @@ impl SessionState {
         }
         if self.strict_change
             && level == Level::Warning
-            && matches!(error.code, 1260 | 1264 | 1292 | 1365 | 1411 | 1441 | 3020)
+            && matches!(error.code, 1260 | 1264 | 1292 | 1301 | 1365 | 1411 | 1441 | 3020)
         {
             self.error.get_or_insert_with(|| error.clone());
         }

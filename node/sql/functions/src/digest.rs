@@ -21,7 +21,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::raw::{Args, Outcome, Scalar, Stop};
 use super::signature::{Function, function};
-use super::text::{MAX_RESULT, unhex};
+use super::text::unhex;
 
 /// MySQL's, each with what evaluates it.
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -153,9 +153,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
             Stop::Null
         };
         let length = uncompressed_length(&bytes).ok_or_else(damaged)?;
-        if length as usize > MAX_RESULT {
+        if let Some(most) = args.exceeded(length as usize) {
             let text = format!(
-                "Uncompressed data size too large; the maximum size is {MAX_RESULT} (probably, length of uncompressed data was corrupted)"
+                "Uncompressed data size too large; the maximum size is {most} (probably, length of uncompressed data was corrupted)"
             );
             ctx.session.lock().warn(Level::Warning, 1256, text);
             return Err(Stop::Null);

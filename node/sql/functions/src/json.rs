@@ -10,6 +10,7 @@ use node_sql_values::json::{Json, Map, Number, TOO_DEEP, Wrong, sorted_members};
 use node_sql_values::types::Value;
 
 use super::digest::base64;
+use super::packet::too_large;
 use super::raw::{Aggregate, Args, MakeAggregate, Outcome, Scalar, Stop};
 use super::signature::{Function, function};
 
@@ -486,9 +487,6 @@ fn type_name(value: &Json) -> &'static str {
 /// Bytes that an aggregate has put into its document.
 struct Gathered(usize);
 
-/// Most of them: `max_allowed_packet`'s default.
-const MAX_GATHERED: usize = 64 << 20;
-
 impl Gathered {
     /// Counts the arguments of a row, and the memory of an item around them.
     fn add(&mut self, args: &Args<'_>, function: &str) -> SqlResult<()> {
@@ -497,11 +495,10 @@ impl Gathered {
             Cell::Null | Cell::Int(_) | Cell::Double(_) => 0,
         });
         self.0 += bytes.sum::<usize>() + size_of::<Json>();
-        if self.0 <= MAX_GATHERED {
-            return large::hold(self.0);
+        match args.exceeded(self.0) {
+            Some(most) => Err(too_large(function, most)),
+            None => large::hold(self.0),
         }
-        let what = format!("Result of {function}() was larger than max_allowed_packet ({MAX_GATHERED})");
-        Err(SqlError::warn_allowed_packet_overflowed(&what))
     }
 }
 

@@ -16,6 +16,7 @@ mod info;
 mod json;
 mod json_table;
 mod number;
+mod packet;
 mod pattern;
 mod raw;
 mod secret;

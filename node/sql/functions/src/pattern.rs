@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use fancy_regex::{Captures, CompileError, Error, ParseError, Regex, RegexBuilder};
 use node_sql_definitions::context::Context;
+use node_sql_definitions::large;
 use node_sql_values::error::SqlError;
 use node_sql_values::types::Value;
 
 use super::raw::{Args, Outcome, Scalar};
-use super::text::fits;
 
 /// All take `c` or `i` first, as the collation has it, then the text and the pattern, and a match type at last.
 pub(super) const HELPERS: &[(&str, Scalar)] = &[
@@ -290,7 +290,10 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
             put_new(&new, &groups, &mut out)?;
             copied = whole.end();
         }
-        fits(out.len())?;
+        if args.exceeded(out.len()).is_some() {
+            return Err(SqlError::regexp_buffer_overflow().into());
+        }
+        large::hold(out.len())?;
         let next = text[whole.end()..].chars().next().map_or(1, char::len_utf8);
         from = whole.end() + if whole.end() == whole.start() { next } else { 0 };
     }

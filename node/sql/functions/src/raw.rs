@@ -32,12 +32,15 @@ impl From<SqlError> for Stop {
 pub type Outcome<T = Value> = Result<T, Stop>;
 
 /// The arguments of a call, and what is called. `text`, `int` and their like end the function with NULL where there is none.
-pub struct Args<'a>(&'a [*mut ffi::sqlite3_value], &'static str);
+pub struct Args<'a>(&'a [*mut ffi::sqlite3_value], &'a Entry);
 
 impl<'a> Args<'a> {
     /// The name by which MySQL knows the function.
     pub(super) fn name(&self) -> &'static str {
-        self.1.trim_start_matches("my_")
+        self.1.name.trim_start_matches("my_")
+    }
+    pub(super) fn context(&self) -> &'a Context {
+        &self.1.ctx
     }
     pub fn len(&self) -> usize {
         self.0.len()
@@ -245,7 +248,7 @@ unsafe extern "C" fn call_scalar(
     };
     let Kind::Scalar(function) = entry.function.kind else { return };
     let gathered = Gathered::of(values);
-    let args = Args(gathered.as_deref().unwrap_or(values), entry.name);
+    let args = Args(gathered.as_deref().unwrap_or(values), entry);
     entry.set_result(context, caught(|| function(&args, &entry.ctx)));
 }
 
@@ -266,7 +269,7 @@ unsafe extern "C" fn take_row<const BACK: bool>(
     let (entry, args, slot) = unsafe {
         let entry = &*ffi::sqlite3_user_data(context).cast::<Entry>();
         let slot = ffi::sqlite3_aggregate_context(context, size_of::<*mut State>() as c_int);
-        (entry, Args(slice(values, count), entry.name), slot.cast::<*mut State>())
+        (entry, Args(slice(values, count), entry), slot.cast::<*mut State>())
     };
     let (Kind::Aggregate(make), false) = (entry.function.kind, slot.is_null()) else { return };
     // SAFETY: `slot` is valid and aligned (SQLite aligns to 8 bytes) and nobody else uses it now.

@@ -46,8 +46,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     function("hex(bytes) text", |args, _| {
         Ok(Value::Text(match args.get(0) {
-            Cell::Text(bytes) | Cell::Bytes(bytes) if bytes.len() > MAX_RESULT / 2 => return Err(Stop::Null),
-            Cell::Text(bytes) | Cell::Bytes(bytes) => hex_text(bytes),
+            Cell::Text(bytes) | Cell::Bytes(bytes) => {
+                // Its result may be twice as large as any other.
+                args.fits("hex", bytes.len())?;
+                large::hold(bytes.len() * 2)?;
+                hex_text(bytes)
+            }
             _ => format!("{:X}", args.int(0)?),
         }))
     })
@@ -86,9 +90,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     function("quote(text) like", quote).length(|it| Some(it.characters(0) * 2 + 2)),
     function("repeat(text, whole) like", |args, _| {
-        let (text, count) = (units(args, 0)?, count(args, 1)?);
-        fits(text.len().saturating_mul(count))?;
-        Ok(of_units(args, text.repeat(count)))
+        let (bytes, count) = (args.bytes(0)?, count(args, 1)?);
+        args.fits("repeat", bytes.len().saturating_mul(count))?;
+        Ok(if is_binary(args) {
+            Value::Bytes(bytes.repeat(count))
+        } else {
+            args.text(0)?.repeat(count).into()
+        })
     })
     .length(|it| Some(it.characters(0) * it.number(1)?)),
     function("replace(text, text, text) like, as first", replace).length(length_of_replaced),
@@ -108,7 +116,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("soundex(text) like", soundex).length(|it| Some(it.characters(0).max(4))),
     function("space(whole) letters", |args, _| {
         let count = count(args, 0)?;
-        fits(count)?;
+        args.fits("space", count)?;
         Ok(" ".repeat(count).into())
     })
     .length(|it| it.number(0)),
@@ -207,14 +215,6 @@ fn length_of_replaced(operands: &Operands<'_>) -> Option<u64> {
     Some(if from == 0 || to <= from { characters } else { (characters * to).div_ceil(from) })
 }
 
-/// Most bytes a function makes: `max_allowed_packet`'s default.
-pub(super) const MAX_RESULT: usize = 64 << 20;
-
-/// Whether a function may make so many: it gives NULL if not, and an error if there is no memory for them.
-pub(super) fn fits(bytes: usize) -> Outcome<()> {
-    if bytes <= MAX_RESULT { Ok(large::hold(bytes)?) } else { Err(Stop::Null) }
-}
-
 /// Binary strings need not be text.
 pub(super) fn text_or_bytes(bytes: Vec<u8>) -> Value {
     String::from_utf8(bytes).map_or_else(|error| Value::Bytes(error.into_bytes()), Value::Text)
@@ -301,7 +301,10 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
     if from.is_empty() {
         return Ok(of_units(args, text));
     }
-    fits(text.matches(&*from).count().saturating_mul(to.len()))?;
+    let (all, old, new) = (args.bytes(0)?.len(), args.bytes(1)?.len(), args.bytes(2)?.len());
+    if new > old {
+        args.fits("replace", text.matches(&*from).count().saturating_mul(new - old).saturating_add(all))?;
+    }
     Ok(of_units(args, text.replace(&*from, &to)))
 }
 
@@ -353,7 +356,7 @@ fn of_units(args: &Args<'_>, text: String) -> Value {
 fn padded(args: &Args<'_>, join: fn(String, &str) -> String) -> Outcome {
     let (text, length, pad) = (units(args, 0)?, args.int(1)?, units(args, 2)?);
     let length = usize::try_from(length).map_err(|_| Stop::Null)?;
-    fits(length)?;
+    args.fits(args.name(), length)?;
     let have = text.chars().count();
     let text = if length <= have {
         text.chars().take(length).collect()
@@ -502,7 +505,7 @@ fn insert(args: &Args<'_>, _: &Context) -> Outcome {
 
 fn cast_binary(args: &Args<'_>, ctx: &Context) -> Outcome {
     let (mut bytes, length) = (args.bytes(0)?.into_owned(), count(args, 1)?);
-    fits(length)?;
+    args.fits("cast_as_binary", length)?;
     if bytes.len() > length {
         warn_of_cut(ctx, &format!("BINARY({length})"), &String::from_utf8_lossy(&bytes));
     }

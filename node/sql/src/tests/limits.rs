@@ -67,6 +67,16 @@ fn an_aggregate_gathers_no_more_than_a_packet() {
 }
 
 #[test]
+fn functions_make_larger_results_once_packets_are_larger() {
+    let server = Server::new();
+    server.client().run("SET GLOBAL max_allowed_packet = 70000000");
+    let lengths = "SELECT LENGTH(SPACE(70000000)), LENGTH(SPACE(70000001)), \
+        LENGTH(UNCOMPRESS(COMPRESS(SPACE(68000000)))), JSON_LENGTH(JSON_ARRAYAGG(SPACE(68000000)))";
+    assert_eq!(server.client().rows(lengths), "70000000,NULL,68000000,1");
+    assert_eq!(server.client().error("SELECT REGEXP_REPLACE(REPEAT('a', 1024), 'a', SPACE(100000))").0, 3684);
+}
+
+#[test]
 fn the_limit_of_transactions_is_a_global_variable_with_bounds() {
     let server = Server::new();
     let mut client = server.client();

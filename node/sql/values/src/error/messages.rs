@@ -249,6 +249,7 @@ messages! {
     3666 wrong_json_table_value(what, name) "{what} '{name}'"
     3667 tf_must_have_alias() "Every table function must have an alias"
     3669 jt_value_out_of_range(name) "Value is out of range for JSON_TABLE's column '{name}'"
+    3684 regexp_buffer_overflow() "The result string is larger than the result buffer."
     3685 regexp_illegal_argument() "Illegal argument to a regular expression."
     3686 regexp_index_outofbounds_error() "Index out of bounds in regular expression search."
     3688 regexp_rule_syntax(value) "Syntax error in regular expression on line 1, character {value}."
