@@ -9,6 +9,8 @@ use crate::txn::Write;
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// The longest value, in bytes: the store counts them in 32 bits, and what a version is called comes on top.
 pub const VALUE_BYTES_MAX: usize = u32::MAX as usize - 64;
+/// The longest value that a statement writes, in bytes: it is read back in one message.
+pub const ROW_BYTES_MAX: usize = 255 << 20;
 
 /// Whether the store takes the key.
 pub fn takes_key(key: &[u8]) -> bool {

@@ -316,6 +316,9 @@ impl Engine {
         match error.sqlite_error_code() {
             Some(ErrorCode::OperationInterrupted) => return SqlError::interrupted(),
             Some(ErrorCode::DiskFull) => return SqlError::temporary_files_full(),
+            Some(ErrorCode::TooBig) => {
+                return SqlError::new(1301, "A value or row is larger than 1000000000 bytes");
+            }
             _ => {}
         }
         let text = error.to_string();

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use node_core::storable::ROW_BYTES_MAX;
 use node_core::wire::{
     DecodeError, Reply, Request, WIRE_OLDEST, WIRE_VERSION, Wire, Writer, decode_frame, refusal,
 };
@@ -85,6 +86,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 const _: () = assert!(BULK_BYTES_HIGH < OUTBOX_BYTES_MAX, "bulk data must wait before the outbox is full");
 const _: () = assert!(OUTBOX_BYTES_MAX < FRAME_BYTES_MAX, "a full outbox must fit into one frame");
+const _: () = assert!(ROW_BYTES_MAX < FRAME_BYTES_MAX, "a row must fit into one message");
 
 #[derive(Debug, thiserror::Error)]
 pub enum CarrierError {

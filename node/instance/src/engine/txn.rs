@@ -11,7 +11,7 @@ use node_core::held::{self, Held};
 use node_core::ids::{Height, Key, KeyMap, Position, TxnId, Vector, Ver};
 use node_core::locks::{LockMode, Owner, Span};
 use node_core::quorum::Mode;
-use node_core::storable::{KEY_BYTES_MAX, takes_key};
+use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, takes_key};
 use node_core::txn::Write;
 use node_core::wire::RowVersion;
 use node_sql::store::{
@@ -356,6 +356,9 @@ impl EngineTxn {
         if !takes_key(&key) {
             // Nothing can be there that would have to go.
             return value.map_or(Ok(()), |_| Err(StoreError::KeyTooLong { limit: KEY_BYTES_MAX }));
+        }
+        if value.as_ref().is_some_and(|value| value.len() > ROW_BYTES_MAX) {
+            return Err(StoreError::RowTooLarge { limit: ROW_BYTES_MAX });
         }
         self.hold_for_write(&key, mode)?;
         self.refuse_beyond_limit(cost(&key, &value))?;

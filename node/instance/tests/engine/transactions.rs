@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use node_core::ids::Key;
 use node_core::quorum::Mode;
-use node_core::storable::KEY_BYTES_MAX;
+use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX};
 use node_sql::store::{
     Freshness, Isolation, KeyRange, LockWait, ReadMode, Store, StoreError, StoreTxn, TransactionLimit,
 };
@@ -134,6 +134,18 @@ fn a_key_that_the_volume_does_not_take_fails_the_statement_and_nothing_else() {
         let mut txn = instance.begin();
         assert!(txn.get(&longest, ReadMode::Present).expect("it may read").is_some());
     }
+}
+
+#[test]
+fn a_row_that_could_not_be_read_back_fails_the_statement_and_nothing_else() {
+    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let mut txn = instance.begin();
+    txn.put(key(1), Bytes::from_static(b"x")).expect("it may write");
+    let refused = Err(StoreError::RowTooLarge { limit: ROW_BYTES_MAX });
+    assert_eq!(txn.put(key(1), vec![0; ROW_BYTES_MAX + 1].into()), refused);
+    txn.commit().expect("all else is as it was");
+    let kept = instance.begin().get(&key(1), ReadMode::Present).expect("it may read");
+    assert_eq!(kept.as_deref(), Some(&b"x"[..]));
 }
 
 #[test]

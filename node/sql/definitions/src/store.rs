@@ -51,6 +51,12 @@ pub enum StoreError {
         /// The limit in bytes.
         limit: usize,
     },
+    /// A row is larger than can be read back: 1118. Only the statement is undone.
+    #[error("a row is larger than {limit} bytes")]
+    RowTooLarge {
+        /// The limit in bytes.
+        limit: usize,
+    },
     /// What all open transactions have changed and locked is more than the instance has memory for: 3170. Only the
     /// statement is undone.
     #[error("open transactions take more than {limit} bytes of memory")]
@@ -310,7 +316,8 @@ pub trait StoreTxn: Send {
     ///
     /// # Errors
     ///
-    /// Also [`StoreError::ReadOnly`], [`StoreError::KeyTooLong`], [`StoreError::TooLarge`], [`StoreError::NoMemory`].
+    /// Also [`StoreError::ReadOnly`], [`StoreError::KeyTooLong`], [`StoreError::RowTooLarge`], [`StoreError::TooLarge`],
+    /// [`StoreError::NoMemory`].
     fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError>;
     /// Writes an index entry whose key holds that of its row, and which leads to it; as [`StoreTxn::put`]. Where there has
     /// never been such a row, there has been no such entry, and nothing need be read.
@@ -371,6 +378,10 @@ impl From<StoreError> for SqlError {
             StoreError::KeyTooLong { limit } => {
                 Self::new(1071, format!("Specified key was too long; max key length is {limit} bytes"))
             }
+            StoreError::RowTooLarge { limit } => Self::new(
+                1118,
+                format!("Row size too large. The maximum row size, counting BLOBs, is {limit}"),
+            ),
             StoreError::NoMemory { limit } => Self::new(
                 3170,
                 format!(
