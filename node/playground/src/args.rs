@@ -104,6 +104,8 @@ pub(crate) enum Command {
         /// The snapshot, as `snapshots` names it.
         #[arg(value_name = "NAME")]
         name: String,
+        #[command(flatten)]
+        going: GoingBack,
     },
     /// Ends all processes and removes the data, but for snapshots.
     Down {
@@ -134,6 +136,15 @@ pub(crate) struct BacktrackArgs {
     /// The moment itself, such as 2026-12-24T08:30:00Z.
     #[arg(long, value_name = "TIME", conflicts_with = "ago")]
     pub(crate) to: Option<When>,
+    #[command(flatten)]
+    pub(crate) going: GoingBack,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct GoingBack {
+    /// Goes back even if the present state cannot be kept, as when too many storage nodes are down or have lost their disks.
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 #[derive(Args, Debug)]

@@ -134,25 +134,27 @@ pub(crate) fn backtrack(layout: &Layout, args: &BacktrackArgs) -> Result<(), Err
     // Nothing is read in vain.
     order(layout, &Order::Status)?;
     let when = args.to.or(args.ago).expect("the command line asks for one");
-    if let Answer::Done(text) = go_back(layout, when)? {
+    if let Answer::Done(text) = go_back(layout, when, args.going.force)? {
         say(&text);
     }
     Ok(())
 }
 
 /// Takes a running cluster to another moment.
-pub(crate) fn go_back(layout: &Layout, when: When) -> Result<Answer, Error> {
-    let (name, _) = moments::rebuild(layout, when)?;
-    let answered = order(layout, &Order::Restore(name.clone()));
+pub(crate) fn go_back(layout: &Layout, when: When, force: bool) -> Result<Answer, Error> {
+    let (name, moment) = moments::rebuild(layout, when)?;
+    let answered = order(layout, &Order::Restore { name: name.clone(), called: moment.to_string(), force });
     Shelf::of(layout).forget(&name)?;
     answered
 }
 
 /// Takes the running cluster back.
-pub(crate) fn restore(layout: &Layout, name: &str) -> Result<(), Error> {
+pub(crate) fn restore(layout: &Layout, name: &str, force: bool) -> Result<(), Error> {
     // Here, where it keeps nobody else waiting.
     Shelf::of(layout).find(name)?.verify().map_err(SnapshotError::from)?;
-    if let Answer::Done(text) = order(layout, &Order::Restore(name.to_owned()))? {
+    if let Answer::Done(text) =
+        order(layout, &Order::Restore { name: name.to_owned(), called: name.to_owned(), force })?
+    {
         say(&text);
     }
     Ok(())

@@ -11,8 +11,7 @@ use crate::control::{self, Answer, ControlError, Order, Verb};
 use crate::layout::{Layout, LayoutError};
 use crate::manifest;
 use crate::process;
-use crate::snapshots;
-use crate::snapshots::Shelf;
+use crate::snapshots::{self, Shelf};
 use crate::start::Taken;
 use crate::status::Report;
 
@@ -179,7 +178,7 @@ pub(crate) fn order(layout: &Layout, order: &Order) -> Result<Answer, Error> {
     let record = layout.record()?.ok_or_else(|| LayoutError::Absent { path: layout.root().to_path_buf() })?;
     let patience = match order {
         Order::Down | Order::Process(Verb::Stop, _) => PATIENCE_END,
-        Order::Snapshot { .. } | Order::Restore(_) => PATIENCE_RESTORE,
+        Order::Snapshot { .. } | Order::Restore { .. } => PATIENCE_RESTORE,
         _ => PATIENCE,
     };
     match control::ask(&record.control, order, patience)? {

@@ -70,7 +70,13 @@ pub(crate) enum Order {
         hidden: bool,
     },
     /// Back to the snapshot of that name.
-    Restore(String),
+    Restore {
+        name: String,
+        /// What the answer says that the cluster is back at.
+        called: String,
+        /// Also if what the cluster has now cannot be kept.
+        force: bool,
+    },
     /// From now on the history is kept for so long.
     KeepMoments(String),
     /// End everything.

@@ -148,7 +148,7 @@ pub fn run(args: &PlaygroundArgs, check: Check) -> Result<(), Error> {
         Command::Snapshots(args) => clusters::snapshots(&layout, args),
         Command::Clone(args) => clusters::clone(&layout, args),
         Command::Backtrack(args) => clusters::backtrack(&layout, args),
-        Command::Restore { name } => clusters::restore(&layout, name),
+        Command::Restore { name, going } => clusters::restore(&layout, name, going.force),
         Command::Down { keep_data } => match aws::down(&layout, *keep_data)? {
             true => Ok(()),
             false => commands::down(&layout, *keep_data),

@@ -10,18 +10,15 @@ use history::ledger::Entry;
 use history::{Micros, Outcome};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
-use node_archive::{Archive, Mark, Moment};
+use node_archive::{Mark, Moment};
 
-use crate::harness::{Cluster, Manifest, name_of, poll, run, value};
+use crate::harness::{Cluster, Manifest, WINDOW, name_of, run, value};
 
 const ACCOUNTS: usize = 20;
 const INITIAL: i64 = 1_000;
 const CLIENTS: u32 = 3;
 /// Of different marks. `make moments` has a hundred.
 const MOMENTS: usize = 3;
-const WINDOW: &str = "  backtrackWindow: 1h\n";
-/// Marks come each second; a machine that is busy takes longer.
-const MARKED: Duration = Duration::from_secs(60);
 
 fn now() -> Micros {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_micros() as u64
@@ -100,20 +97,6 @@ fn judge(end: &End, done: &[Done], mark: &Mark) -> usize {
     end.transfers.len()
 }
 
-fn archive(cluster: &Cluster) -> Archive {
-    Archive::of(&cluster.data().join("archive"))
-}
-
-/// Waits until a moment can be reached that has everything up to this call.
-fn marked(cluster: &Cluster) -> Moment {
-    let since = Moment(now() / 1_000);
-    let reached = || {
-        let spans = archive(cluster).spans().expect("it reads");
-        spans.last().map(|(_, end)| *end).filter(|end| *end > since)
-    };
-    poll(MARKED, reached).unwrap_or_else(|| panic!("{}", cluster.playground(&["status"])))
-}
-
 fn read(cluster: &Cluster) -> End {
     let mut connection = cluster.connect("cluster");
     End {
@@ -126,7 +109,7 @@ fn read(cluster: &Cluster) -> End {
 fn every_moment_of_a_busy_cluster_is_exact_whatever_happened_around_it() {
     let cluster = Cluster::up(&Manifest { instances: 2, more: WINDOW, ..Manifest::small() }, &[]);
     create_bank(&mut cluster.connect("cluster"));
-    let begin = marked(&cluster);
+    let begin = cluster.marked();
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let clients: Vec<_> = (1..=CLIENTS)
@@ -135,9 +118,9 @@ fn every_moment_of_a_busy_cluster_is_exact_whatever_happened_around_it() {
                 scope.spawn(move || transfer(address, client, stop))
             })
             .collect();
-        marked(&cluster);
+        cluster.marked();
         cluster.playground(&["kill", "it-storage-0"]);
-        marked(&cluster);
+        cluster.marked();
         let writer = cluster.writer();
         cluster.playground(&["kill", &writer]);
         cluster.wait_for_another_writer(&writer);
@@ -148,10 +131,10 @@ fn every_moment_of_a_busy_cluster_is_exact_whatever_happened_around_it() {
         thread::park_timeout(Duration::from_secs(7));
         cluster.playground(&["start", "it-archive"]);
         cluster.wait_until_ready();
-        let end = marked(&cluster);
-        let spans = archive(&cluster).spans().expect("it reads");
+        let end = cluster.marked();
+        let spans = cluster.archive().spans().expect("it reads");
         assert!(spans.len() > 1 && spans[0].0 <= begin, "its absence is told: {spans:?}");
-        let seed = |moment| archive(&cluster).find(moment).expect("it is there").seed.about().made;
+        let seed = |moment| cluster.archive().find(moment).expect("it is there").seed.about().made;
         assert_eq!(seed(begin), seed(end), "there is no gap");
 
         let mut moments = BTreeMap::new();
@@ -160,7 +143,7 @@ fn every_moment_of_a_busy_cluster_is_exact_whatever_happened_around_it() {
             chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             let wanted = Moment(begin.0 + (chance >> 33) % (end.0 - begin.0));
             // While it was away there was nobody to say what is acknowledged.
-            let Ok(found) = archive(&cluster).find(wanted) else { continue };
+            let Ok(found) = cluster.archive().find(wanted) else { continue };
             let cloned = || read(&cluster.clone_with(&["--at", &wanted.to_string()]));
             moments.entry(found.mark.asked).or_insert_with(|| (wanted, found.mark.clone(), cloned()));
         }
@@ -183,17 +166,18 @@ fn a_dropped_table_comes_back_and_the_way_forwards_is_open() {
     run(&mut client, "CREATE TABLE kept (id INT PRIMARY KEY, body LONGTEXT)");
     // More than a message holds.
     run(&mut client, "INSERT INTO kept VALUES (1, REPEAT('large', 200000))");
-    let before = marked(&cluster);
+    let before = cluster.marked();
     run(&mut client, "INSERT INTO kept VALUES (2, 'late')");
-    let late = marked(&cluster);
+    let late = cluster.marked();
     run(&mut client, "DROP TABLE kept");
-    marked(&cluster);
-    println!("{}", cluster.playground(&["backtrack", "--to", &before.to_string()]));
+    cluster.marked();
+    let said = cluster.playground(&["backtrack", "--to", &before.to_string()]);
+    assert!(said.starts_with(&format!("The cluster is back at {before}, after")), "{said}");
     let mut client = cluster.connect("cluster");
     assert_eq!(value(&mut client, "SELECT COUNT(*) FROM kept"), 1);
     assert_eq!(value(&mut client, "SELECT LENGTH(body) FROM kept"), 1_000_000);
     run(&mut client, "INSERT INTO kept VALUES (3, 'another way')");
-    let other = marked(&cluster);
+    let other = cluster.marked();
     println!("{}", cluster.playground(&["backtrack", "--to", &late.to_string()]));
     assert_eq!(value(&mut cluster.connect("cluster"), "SELECT SUM(id) FROM kept"), 3);
     println!("{}", cluster.playground(&["backtrack", "--to", &other.to_string()]));

@@ -1,12 +1,12 @@
-//! Rows as large and as odd as MySQL allows: each that is accepted is there after a flush, a restart and the loss of a disk,
-//! and every index leads to it, on every instance. `EXTREMES=1000000` tries so many.
+//! Rows as large and as odd as MySQL allows: each that is accepted is there after a flush, a restart, the loss of a disk
+//! and a backtrack, and every index leads to it, on every instance. `EXTREMES=1000000` tries so many.
 
 use std::time::Duration;
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, DEADLINE, Manifest, code, members, name_of, run, value};
+use crate::harness::{Cluster, DEADLINE, Manifest, WINDOW, code, members, name_of, run, value};
 
 /// Numbers that only look like chance.
 struct Dice(u64);
@@ -196,7 +196,10 @@ fn found(client: &mut Conn) -> i64 {
 #[test]
 fn rows_at_the_limits_of_mysql_are_never_lost_and_every_index_leads_to_them() {
     let rows = std::env::var("EXTREMES").ok().and_then(|rows| rows.parse().ok()).unwrap_or(10_000);
-    let cluster = Cluster::up(&Manifest { instances: 2, storage: 3, ..Manifest::single_master() }, &[]);
+    let cluster =
+        Cluster::up(&Manifest { instances: 2, storage: 3, more: WINDOW, ..Manifest::single_master() }, &[]);
+    // All rows come behind the archive's seed.
+    cluster.marked();
     make_tables(&mut cluster.connect("cluster"));
     let clients = (rows / 2500).clamp(4, 16);
     // More than some hundreds of the largest would only fill the disk.
@@ -221,6 +224,7 @@ fn rows_at_the_limits_of_mysql_are_never_lost_and_every_index_leads_to_them() {
         }
     };
     check("as written");
+    let written = cluster.marked();
     cluster.playground(&["down", "--keep-data"]);
     cluster.up_again();
     check("after a restart");
@@ -233,4 +237,7 @@ fn rows_at_the_limits_of_mysql_are_never_lost_and_every_index_leads_to_them() {
         cluster.playground(&["start", storage]);
         cluster.wait_until_ready();
     }
+    run(&mut cluster.connect("cluster"), "DROP DATABASE app");
+    cluster.playground(&["backtrack", "--to", &written.to_string()]);
+    check("as the archive has them");
 }

@@ -6,15 +6,20 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Condvar, Mutex, Once};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
+use node_archive::{Archive, Moment};
 use serde_json::Value;
 use tempfile::TempDir;
 
 /// How long a condition may take, unless a test says otherwise.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+/// For a manifest's spec: the history is kept.
+pub(crate) const WINDOW: &str = "  backtrackWindow: 1h\n";
+/// Marks come each second; a machine that is busy takes longer.
+const MARKED: Duration = Duration::from_secs(60);
 /// Time between two looks at a condition that nobody announces.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 /// Clusters that run at a time: each is nine processes, and the smallest supported machine has two cores.
@@ -174,6 +179,20 @@ impl Cluster {
 
     pub(crate) fn data(&self) -> PathBuf {
         self.dir.path().join("data")
+    }
+
+    /// Waits until a moment can be reached that has everything up to this call.
+    pub(crate) fn marked(&self) -> Moment {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
+        let reached = || {
+            let spans = self.archive().spans().expect("it reads");
+            spans.last().map(|(_, end)| *end).filter(|end| u128::from(end.0) > since.as_millis())
+        };
+        poll(MARKED, reached).unwrap_or_else(|| panic!("{}", self.playground(&["status"])))
+    }
+
+    pub(crate) fn archive(&self) -> Archive {
+        Archive::of(&self.data().join("archive"))
     }
 
     fn manifest(&self) -> String {

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, DEADLINE, members, poll, port_of, run, value};
+use crate::harness::{Cluster, DEADLINE, WINDOW, members, poll, port_of, run, value};
 
 const RELEASES: [&str; 2] = ["f42e9e9", "07946d1"];
 /// Builds of which there is a snapshot.
@@ -74,6 +74,15 @@ fn volumes_of_every_release_are_answered_rightly_at_once_on_every_instance() {
 }
 
 #[test]
+fn a_released_view_which_is_kept_as_it_was_typed_names_its_tables() {
+    let cluster = cluster_of("07946d1");
+    let used =
+        "SELECT TABLE_NAME FROM information_schema.VIEW_TABLE_USAGE WHERE VIEW_NAME = 'of_two' ORDER BY 1";
+    let used: Vec<String> = cluster.connect("cluster").query(used).expect("the catalog can be read");
+    assert_eq!(used, ["child", "parent"]);
+}
+
+#[test]
 fn a_cluster_that_begins_from_a_snapshot_of_an_earlier_build_answers_as_that() {
     for build in SNAPSHOTS {
         let snapshot = file(&format!("{build}.snapshot.xz"));
@@ -88,6 +97,21 @@ fn a_clone_of_a_released_volume_answers_as_that() {
     let release = RELEASES[0];
     let clone = cluster_of(release).clone_with(&[]);
     is_answered_rightly(&clone, release, &clone.writer());
+}
+
+#[test]
+fn a_released_volume_goes_back_to_its_first_moment_and_answers_as_then() {
+    for release in RELEASES {
+        let cluster =
+            Cluster::on_files(&(text_of("stored.yaml") + WINDOW), &file(&format!("{release}.tar.xz")));
+        cluster.marked();
+        run(&mut cluster.connect("cluster"), "DROP DATABASE kept");
+        // Its tables may not have been stored anew by then.
+        let (first, _) = cluster.archive().spans().expect("it reads")[0];
+        cluster.playground(&["backtrack", "--to", &first.to_string()]);
+        is_answered_rightly(&cluster, release, &cluster.writer());
+        is_answered_rightly(&cluster, release, &cluster.replica());
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::harness::{Cluster, Manifest, run, value};
+use crate::harness::{Cluster, Manifest, members, run, value};
 use crate::load::{Load, Seen, create_table};
 
 const ROWS: &str = "SELECT COUNT(*) FROM journal";
@@ -94,6 +94,35 @@ fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
     cluster.playground(&["start", "it-storage-0"]);
     cluster.wait_until_ready();
     assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1);
+}
+
+#[test]
+fn the_way_back_mends_a_cluster_however_it_was_broken() {
+    let cluster = Cluster::up(&Manifest { storage: 3, ..Manifest::small() }, &["--cuttable"]);
+    create_table(&mut cluster.connect("cluster"));
+    run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (1, 'kept')");
+    cluster.playground(&["snapshot", "monday"]);
+    let breaks: [(&[[&str; 2]], bool); 4] = [
+        (&[["cut", "it-storage-0"], ["cut", "it-0"]], true),
+        (&[["pause", "it-storage-1"], ["kill", "it-0"]], true),
+        (&[["kill", "it-storage-0"], ["kill", "it-storage-2"]], false),
+        (&[["kill", "it-storage-0"], ["lose-disk", "it-storage-1"], ["lose-disk", "it-storage-0"]], false),
+    ];
+    for (orders, can_be_kept) in breaks {
+        run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (2, 'late')");
+        orders.iter().for_each(|order| drop(cluster.playground(order)));
+        if !can_be_kept {
+            let storage =
+                || members(&cluster.status(), "storage").map(|one| one["pid"].clone()).collect::<Vec<_>>();
+            let (before, refused) = (storage(), cluster.try_playground(&["restore", "monday"]));
+            let said = String::from_utf8_lossy(&refused.stderr);
+            assert!(!refused.status.success() && said.contains("--force"), "{orders:?}: {said}");
+            assert_eq!(storage(), before, "{orders:?}: storage nodes are left as they are");
+        }
+        let said = cluster.playground(&["restore", "monday", "--force"]);
+        assert_eq!(said.contains("undoes that"), can_be_kept, "{orders:?}: {said}");
+        assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1, "{orders:?}");
+    }
 }
 
 #[test]

@@ -178,8 +178,9 @@ impl Worker {
                     }
                 }),
                 Job::Backtrack(to) => {
-                    let done =
-                        go_back(&self.layout, When::At(to)).map(drop).map_err(|error| error.to_string());
+                    let done = go_back(&self.layout, When::At(to), false)
+                        .map(drop)
+                        .map_err(|error| error.to_string());
                     let mut known = lock(&self.known);
                     (known.state, known.backtrack_failed) = (State::Available, done.is_err());
                     done

@@ -67,7 +67,7 @@ impl Supervisor {
                 Ok(format!("{healed} directions healed, {} still cut", network.cuts().len()))
             }),
             Order::Snapshot { name, hidden } => return self.snapshot(name, hidden, asker),
-            Order::Restore(name) => return self.restore(name, asker),
+            Order::Restore { name, called, force } => return self.restore(name, called, force, asker),
             Order::KeepMoments(window) => self.keep_moments(window),
             Order::Down => {
                 self.ending = true;

@@ -2,7 +2,7 @@
 //! work.
 //!
 //! To go back, instances end, the state is kept, storage nodes end, and other disks take the place of theirs at once. Ports,
-//! endpoints, password and console stay.
+//! endpoints, password and console stay; what was stopped, paused or cut off works again.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crds::names::Component;
 use crds::node_api::SeedRequest;
 use node_seed::Seed;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::http::ask_for_body;
 use super::{Event, Supervisor};
@@ -61,25 +61,27 @@ impl Supervisor {
         });
     }
 
-    pub(super) fn restore(&mut self, name: String, asker: Asker) {
+    pub(super) fn restore(&mut self, name: String, called: String, force: bool, asker: Asker) {
         self.restoring = true;
-        let (source, events) = (self.source(), self.events.clone());
-        let names = |part| {
-            let members = self.setup.members.iter().filter(move |member| member.part == part);
-            members.map(|member| member.name.clone()).collect()
+        let members = &self.setup.members;
+        let names =
+            |part| members.iter().filter(|one| one.part == part).map(|one| one.name.clone()).collect();
+        let archive = self.recording.iter().filter(|one| one.runs()).map(|one| one.name().to_owned());
+        let way = WayBack {
+            source: self.source(),
+            instances: names(Component::Instance),
+            storage: names(Component::Storage),
+            archive: archive.collect(),
+            running: members
+                .iter()
+                .filter(|one| one.running().is_some())
+                .map(|one| one.name.clone())
+                .collect(),
+            patience: Duration::from_secs(self.setup.args.wait),
+            events: self.events.clone(),
         };
-        let archive =
-            self.recording.iter().filter(|one| one.runs()).map(|one| one.name().to_owned()).collect();
-        let members =
-            Members { instances: names(Component::Instance), storage: names(Component::Storage), archive };
         self.answers.spawn(async move {
-            let obey = |order| {
-                let (reply, answer) = oneshot::channel();
-                let _ = events.send(Event::Needed { order, asker: Asker::Console(reply) });
-                async { answer.await.unwrap_or_else(|_| Answer::Refused("the playground has ended".into())) }
-            };
-            let restored = restore(&source, &name, &members, obey).await;
-            let _ = events.send(Event::Restored);
+            let restored = way.restore(&name, &called, force).await;
             asker.answer(restored.map_or_else(Answer::Refused, Answer::Done)).await;
         });
     }
@@ -122,55 +124,85 @@ fn full_text(error: &dyn std::error::Error) -> String {
     }
 }
 
-/// The members, by what they are.
-struct Members {
+/// What it takes to go back to a snapshot.
+struct WayBack {
+    source: Source,
     instances: Vec<String>,
     storage: Vec<String>,
     /// What records the history, if it runs.
     archive: Vec<String>,
+    /// Instances and storage nodes that ran at first.
+    running: Vec<String>,
+    /// How long the cluster may take to be ready again.
+    patience: Duration,
+    events: mpsc::UnboundedSender<Event>,
 }
 
-/// Takes the cluster back to a snapshot. `obey` has the supervisor do something. What to tell whoever asked.
-async fn restore<Answered: Future<Output = Answer>>(
-    source: &Source,
-    name: &str,
-    members: &Members,
-    obey: impl Fn(Order) -> Answered,
-) -> Result<String, String> {
-    let began = Instant::now();
-    let shelf = Shelf::of(&source.layout);
-    let seed = shelf.find(name).map_err(|error| full_text(&error))?;
-    let all = |verb: Verb, names: &[String]| {
-        let orders: Vec<_> = names.iter().map(|name| obey(Order::Process(verb, name.clone()))).collect();
-        async {
-            for order in orders {
-                order.await;
+impl WayBack {
+    /// What to tell whoever asked.
+    async fn restore(&self, name: &str, called: &str, force: bool) -> Result<String, String> {
+        let began = Instant::now();
+        let replaced = self.replace(name, force).await;
+        match replaced {
+            Ok(_) => {
+                self.obey(Order::Heal { name: None, other: None }).await;
+                self.all(Verb::Start, &self.storage).await;
+                self.all(Verb::Start, &self.instances).await;
             }
+            Err(_) => self.all(Verb::Start, &self.running).await,
         }
-    };
-    all(Verb::Stop, &members.instances).await;
-    // Nobody writes any more: it is all there.
-    let before = make(source, None, "before-restore").await;
-    // It gets the last moments, which can be reached as well.
-    all(Verb::Stop, &members.archive).await;
-    let replaced = match &before {
-        Ok(_) => {
-            all(Verb::Stop, &members.storage).await;
-            let (layout, names) = (source.layout.clone(), members.storage.clone());
-            let replaced = tokio::task::spawn_blocking(move || layout.replace_disks(&seed, &names));
-            replaced
-                .await
-                .map_err(|error| error.to_string())
-                .and_then(|done| done.map_err(|error| full_text(&error)))
+        self.all(Verb::Start, &self.archive).await;
+        // A cluster that does not come up may need orders.
+        let _ = self.events.send(Event::Restored);
+        let undoing = match replaced.map_err(|why| format!("the cluster is as it was: {why}"))? {
+            Some(before) => format!("`restore {before}` undoes that."),
+            None => "What it had before could not be kept.".to_owned(),
+        };
+        if tokio::time::timeout(self.patience, self.obey(Order::Ready)).await.is_err() {
+            let seconds = self.patience.as_secs();
+            return Err(format!(
+                "the cluster is back at {called}, but not ready after {seconds} s: see `status`. {undoing}"
+            ));
         }
-        Err(why) => Err(why.clone()),
-    };
-    all(Verb::Start, &members.storage).await;
-    all(Verb::Start, &members.instances).await;
-    all(Verb::Start, &members.archive).await;
-    obey(Order::Ready).await;
-    let before = before.and_then(|before| replaced.map(|()| before));
-    let before = before.map_err(|why| format!("the cluster is as it was: {why}"))?;
-    let seconds = began.elapsed().as_secs_f64();
-    Ok(format!("The cluster is back at {name}, after {seconds:.1} s. `restore {before}` undoes that."))
+        Ok(format!(
+            "The cluster is back at {called}, after {:.1} s. {undoing}",
+            began.elapsed().as_secs_f64()
+        ))
+    }
+
+    /// Ends all processes and gives the storage nodes other disks. The snapshot that has what was on theirs.
+    async fn replace(&self, name: &str, force: bool) -> Result<Option<String>, String> {
+        let seed = Shelf::of(&self.source.layout).find(name).map_err(|error| full_text(&error))?;
+        self.all(Verb::Stop, &self.instances).await;
+        // Nobody writes any more: it is all there.
+        let before = match make(&self.source, None, "before-restore").await {
+            Err(why) if !force => {
+                return Err(format!(
+                    "what it has now cannot be kept ({why}). --force goes back without that"
+                ));
+            }
+            before => before.ok(),
+        };
+        // It gets the last moments, which can be reached as well.
+        self.all(Verb::Stop, &self.archive).await;
+        self.all(Verb::Stop, &self.storage).await;
+        let (layout, names) = (self.source.layout.clone(), self.storage.clone());
+        let replaced = tokio::task::spawn_blocking(move || layout.replace_disks(&seed, &names)).await;
+        replaced.map_err(|error| error.to_string())?.map_err(|error| full_text(&error))?;
+        Ok(before)
+    }
+
+    /// Has the supervisor do something at once; the answer comes when that is done, or never will be.
+    fn obey(&self, order: Order) -> impl Future<Output = ()> + use<> {
+        let (reply, answer) = oneshot::channel();
+        let _ = self.events.send(Event::Needed { order, asker: Asker::Console(reply) });
+        async { drop(answer.await) }
+    }
+
+    async fn all(&self, verb: Verb, names: &[String]) {
+        let orders: Vec<_> = names.iter().map(|name| self.obey(Order::Process(verb, name.clone()))).collect();
+        for order in orders {
+            order.await;
+        }
+    }
 }
