@@ -232,8 +232,7 @@ impl Printer<'_, '_> {
         // A quoted name is said to be of a database without one.
         let named = call.database.as_ref().filter(|database| !database.is_empty());
         let database = named.or(self.binder.ctx.session.database.as_ref());
-        let of_grammar = matches!(call.name.as_str(), "json_value" | "member_of");
-        let is_mysqls = call.database.is_none() && (of_grammar || is_native(&call.name));
+        let is_mysqls = call.database.is_none() && is_native(&call.name);
         let stored = database
             .filter(|_| !is_mysqls)
             .and_then(|database| self.binder.ctx.catalog.routine(database, &call.name, true).ok().flatten());
