@@ -70,7 +70,8 @@ pub(super) fn usage(
     let mut rows = Vec::new();
     for table in tables_asked(catalog, asked, true)?.iter().filter(|table| table.id != 0) {
         let Some(view) = &table.view else { continue };
-        let Mentions { tables, functions } = mentions(view, &table.database)?;
+        // One that cannot be read hides no others.
+        let Mentions { tables, functions } = mentions(view, &table.database).unwrap_or_default();
         for (database, name) in if of_functions { functions } else { tables } {
             let there = match of_functions {
                 true => catalog.routine(&database, &name, true)?.map(|found| found.routine.name.clone()),

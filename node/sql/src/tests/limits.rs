@@ -77,6 +77,18 @@ fn functions_make_larger_results_once_packets_are_larger() {
 }
 
 #[test]
+fn a_view_of_a_long_sum_is_read_and_names_its_table() {
+    let server = Server::new();
+    let mut client = server.client();
+    client.run("CREATE TABLE t (id INT PRIMARY KEY)");
+    client.run("INSERT INTO t VALUES (1)");
+    client.run(&format!("CREATE VIEW v AS SELECT {} AS s FROM t", ["id"; 3000].join(" + ")));
+    assert_eq!(client.rows("SELECT s FROM v"), "3000");
+    let used = "SELECT TABLE_NAME FROM information_schema.VIEW_TABLE_USAGE WHERE VIEW_NAME = 'v'";
+    assert_eq!(client.rows(used), "t");
+}
+
+#[test]
 fn the_limit_of_transactions_is_a_global_variable_with_bounds() {
     let server = Server::new();
     let mut client = server.client();

@@ -14,6 +14,8 @@ use super::binder::{Binder, NamedQuery};
 use super::columns::check_column_name;
 use super::ddl::is_among;
 use super::functions::is_native;
+use super::lexer::LexMode;
+use super::parser;
 use super::print::{Print, joined, string};
 use super::scope::{Scope, ScopeTable};
 
@@ -29,7 +31,11 @@ pub(crate) fn canonical_view(
         return None;
     }
     let names = columns.iter().map(|column| column.name.clone()).collect();
-    Printer { binder, scopes: Vec::new(), aliases: Vec::new(), items: 0 }.query(query, Names::Given(names))
+    let mode = LexMode::of(binder.ctx.session.variables.sql_mode());
+    let text = Printer { binder, scopes: Vec::new(), aliases: Vec::new(), items: 0 }
+        .query(query, Names::Given(names))?;
+    // Each operator gets parentheses: those of a long chain are more than can be read again.
+    parser::parse(&text, mode).is_ok().then_some(text)
 }
 
 /// A column of a view that has its name only for what is written there gets another, if that is no name or another column's.
