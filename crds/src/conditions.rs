@@ -174,6 +174,8 @@ pub enum EventReason {
     Hibernated,
     /// Kubernetes does not refuse to delete the resource, though it shall.
     Unprotected,
+    /// A manifest names a backtrack that an earlier manifest has already requested.
+    BacktrackIgnored,
 }
 
 macro_rules! display_as_variant {

@@ -46,6 +46,9 @@ pub struct AuroraClusterStatus {
     /// A way back that was asked for by annotation and has not come to its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_backtrack: Option<RequestedBacktrack>,
+    /// For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub handled_annotations: BTreeMap<String, Vec<String>>,
     /// The first moment to which the cluster can go back, or from which another one can begin (backtrackWindow).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earliest_restorable_time: Option<String>,

@@ -2161,6 +2161,13 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              handledAnnotations:
+                additionalProperties:
+                  items:
+                    type: string
+                  type: array
+                description: For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
+                type: object
               instanceCount:
                 default: 0
                 description: 'Instances that exist: for the scale subresource.'

@@ -34,6 +34,7 @@ use tracing::warn;
 use crate::children::ClusterRef;
 use crate::context::Context;
 use crate::controller::build::{read, secret_of};
+use crate::requests::fresh_value;
 
 mod view;
 
@@ -226,7 +227,9 @@ async fn act(
         Action::Start { name } => Ok(format!("Kubernetes starts {name} by itself")),
         Action::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
-            let annotations = json!({ ANNOTATION_FAILOVER_TO: to.unwrap_or_default() });
+            let resource = clusters.get(&at.name).await.map_err(|error| error.to_string())?;
+            let value = fresh_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
+            let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {
                 Ok(_) => Ok("asked the writer to hand over".to_owned()),

@@ -16,6 +16,7 @@ mod node_client;
 mod nodes;
 mod protection;
 mod publisher;
+mod requests;
 mod watches;
 mod zones;
 

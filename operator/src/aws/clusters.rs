@@ -34,6 +34,7 @@ use crate::children::{GuardedCluster, PodSeen, pod_row, pod_selector, selector_o
 use crate::controller::build::{self, Credentials, Owner, read, secret_of};
 use crate::controller::in_one;
 use crate::node_client::StatusStream;
+use crate::requests::fresh_value;
 
 /// How often a change is tried that others are quicker than: the operator writes the status all the time.
 const TRIES: u32 = 30;
@@ -73,6 +74,11 @@ fn said(error: kube::Error) -> String {
 
 pub(super) fn annotate(name: &str, value: impl Into<Value>) -> Value {
     json!({ "metadata": { "annotations": { name: value.into() } } })
+}
+
+/// A patch that makes a one-shot request, even if a manifest has made the same one before.
+pub(super) fn request(now: &AuroraCluster, annotation: &str, target: &str) -> Value {
+    annotate(annotation, fresh_value(now, annotation, target))
 }
 
 impl Clusters {
@@ -391,7 +397,7 @@ impl Platform for Clusters {
                 return Err("there is no other instance".to_owned());
             }
             let to = to.map(|to| members.pod(to)).transpose()?;
-            Ok(annotate(ANNOTATION_FAILOVER_TO, to.unwrap_or_default()))
+            Ok(request(now, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
         };
         self.change(cluster, asked).map(drop)
     }
@@ -403,7 +409,7 @@ impl Platform for Clusters {
             match earliest {
                 Some(earliest) if earliest <= to => {
                     let to = shown(u64::try_from(to.as_millisecond()).unwrap_or_default());
-                    Ok(annotate(ANNOTATION_BACKTRACK_TO, to))
+                    Ok(request(now, ANNOTATION_BACKTRACK_TO, &to))
                 }
                 Some(earliest) => Err(format!("the earliest moment that can be reached is {earliest}")),
                 None => Err("no moment can be reached yet".to_owned()),

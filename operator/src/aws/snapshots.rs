@@ -12,7 +12,8 @@ use kube::ResourceExt;
 use node_aws::platform::{AUTOMATED, Done, Snapshot};
 use serde_json::{Value, json};
 
-use super::clusters::{Clusters, annotate, members};
+use super::clusters::{Clusters, annotate, members, request};
+use crate::requests::pending;
 
 /// The history of which snapshots are made, where nobody has asked for one. Amazon's is of a day at least.
 const HISTORY: &str = "24h";
@@ -30,7 +31,7 @@ fn identifier(cluster: &str, name: &str) -> String {
 }
 
 fn asked<'a>(of: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
-    of.annotations().get(annotation).map(String::as_str).filter(|name| !name.is_empty())
+    pending(of, annotation).filter(|name| !name.is_empty())
 }
 
 fn made(of: &AuroraCluster) -> Option<&str> {
@@ -159,6 +160,6 @@ impl Clusters {
         needed(&self.resources()?, &cluster, Some(&name))?;
         // There is one annotation for all.
         self.until(&cluster, |now| asked(now, ANNOTATION_DELETE_SNAPSHOT).is_none())?;
-        self.change(&cluster, |_| Ok(annotate(ANNOTATION_DELETE_SNAPSHOT, name.as_str()))).map(drop)
+        self.change(&cluster, |now| Ok(request(now, ANNOTATION_DELETE_SNAPSHOT, &name))).map(drop)
     }
 }

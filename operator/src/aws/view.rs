@@ -14,6 +14,7 @@ use node_aws::platform::{Cluster, Instance, State};
 use super::members::{Member, Members};
 use crate::children::PodSeen;
 use crate::controller::build::USER;
+use crate::requests::pending;
 
 /// What the resources do not say.
 #[derive(Clone, Debug, Default)]
@@ -196,7 +197,7 @@ fn state(
 }
 
 fn asks_for_backtrack(resource: &AuroraCluster) -> bool {
-    resource.annotations().contains_key(ANNOTATION_BACKTRACK_TO)
+    pending(resource, ANNOTATION_BACKTRACK_TO).is_some()
 }
 
 fn follow(before: Option<Way>, resource: &AuroraCluster, status: &AuroraClusterStatus) -> Option<Way> {

@@ -67,6 +67,13 @@ pub(crate) struct Done {
 }
 
 impl Done {
+    /// The request in this annotation is still pending, so nothing has been done about it.
+    fn not_acknowledged(&mut self, annotation: &str) {
+        if annotation == ANNOTATION_FAILOVER_TO {
+            self.requested_failover = None;
+        }
+    }
+
     /// What came of something that was asked for a snapshot's sake. False: it is under way.
     fn hear(&mut self, done: Result<bool, OrderError>) {
         match done {
@@ -115,17 +122,18 @@ pub(crate) async fn apply(
                 delete(context, at, &child).await?;
                 done.applied.remove(&child);
             }
-            Step::TakeFailoverRequest => {
-                let annotations = json!({ ANNOTATION_FAILOVER_TO: null });
-                let taken = json!({ "metadata": { "annotations": annotations } });
-                if !change(context, at, &mut version, taken).await? {
-                    done.requested_failover = None;
-                    break;
-                }
-            }
             Step::Take(annotation) => {
                 let taken = json!({ "metadata": { "annotations": { annotation: null } } });
                 if !change(context, at, &mut version, taken).await? {
+                    done.not_acknowledged(annotation);
+                    break;
+                }
+            }
+            Step::Record { annotation, values } => {
+                let recorded = record(context, at, &mut version, annotation, &values).await;
+                if !matches!(recorded, Ok(true)) {
+                    done.refused = done.refused.or(recorded.err());
+                    done.not_acknowledged(annotation);
                     break;
                 }
             }
@@ -330,6 +338,31 @@ async fn change(
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
         Err(error) => Err(failed("change the resource", &at.name)(error)),
+    }
+}
+
+/// Records the handled values of an annotation, like [`change`] only in that version of the resource.
+///
+/// This is a merge patch, so the field does not belong to the server-side apply of the status: neither a pass with an
+/// outdated resource nor an older operator can remove it.
+async fn record(
+    context: &Context,
+    at: &ClusterRef,
+    version: &mut Option<String>,
+    annotation: &str,
+    values: &[String],
+) -> Result<bool, ApplyError> {
+    let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
+    let status = json!({ "handledAnnotations": { annotation: values } });
+    let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": version }, "status": status }));
+    // An older resource definition would drop the field silently, and the request would run again and again.
+    match clusters.patch_status(&at.name, &PatchParams::default().validation_strict(), &patch).await {
+        Ok(changed) => {
+            *version = changed.metadata.resource_version;
+            Ok(true)
+        }
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
+        Err(error) => Err(failed("record in the status", annotation)(error)),
     }
 }
 

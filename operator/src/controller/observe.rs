@@ -31,6 +31,7 @@ use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, o
 use crate::context::{Applied, Context, Known, SecretKnown};
 use crate::nodes::NodeSeen;
 use crate::protection::Protection;
+use crate::requests::{ManifestAnnotations, pending};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ObserveError {
@@ -74,7 +75,9 @@ pub(crate) struct Observed {
     /// The resource's version that all this is about.
     pub(crate) version: Option<String>,
     pub(crate) status: AuroraClusterStatus,
-    /// The annotation that asks for a failover.
+    /// The one-shot annotations that come from a manifest.
+    pub(crate) manifest: ManifestAnnotations,
+    /// The target of a failover request that has not been handled.
     pub(crate) failover_to: Option<String>,
     /// The cluster from a moment of which this one begins, until it has.
     pub(crate) origin: Option<Origin>,
@@ -82,7 +85,7 @@ pub(crate) struct Observed {
     pub(crate) given: Option<Given>,
     /// Its own VolumeSnapshots, if there are to be any.
     pub(crate) copies: Option<Copies>,
-    /// The annotation that asks for a way back.
+    /// The target of a backtrack request that has not been handled.
     pub(crate) backtrack_to: Option<String>,
     /// The annotation that names a snapshot which is to be made.
     pub(crate) snapshot: Option<String>,
@@ -313,13 +316,14 @@ pub(crate) async fn observe(
         generation: cluster.metadata.generation.unwrap_or_default(),
         version: cluster.metadata.resource_version.clone(),
         status: cluster.status.clone().unwrap_or_default(),
-        failover_to: cluster.annotations().get(ANNOTATION_FAILOVER_TO).cloned(),
+        manifest: ManifestAnnotations::of(cluster),
+        failover_to: pending(cluster, ANNOTATION_FAILOVER_TO).map(str::to_owned),
         origin: None,
         given: None,
         copies: None,
-        backtrack_to: cluster.annotations().get(ANNOTATION_BACKTRACK_TO).cloned(),
+        backtrack_to: pending(cluster, ANNOTATION_BACKTRACK_TO).map(str::to_owned),
         snapshot: cluster.annotations().get(ANNOTATION_SNAPSHOT).cloned(),
-        delete_snapshot: cluster.annotations().get(ANNOTATION_DELETE_SNAPSHOT).cloned(),
+        delete_snapshot: pending(cluster, ANNOTATION_DELETE_SNAPSHOT).map(str::to_owned),
         paused: cluster.annotations().get(ANNOTATION_PAUSED).is_some_and(|text| text != "false"),
         instances,
         storage: storage_nodes,

@@ -13,6 +13,7 @@ mod endpoints;
 mod failover;
 pub(crate) mod image;
 pub(crate) mod peers;
+mod requests;
 pub(crate) mod rollout;
 mod secret;
 pub(crate) mod settings;
@@ -49,11 +50,11 @@ pub(crate) enum Step {
     Create(Object),
     /// Deletes what is no longer asked for.
     Delete(ChildRef),
-    /// Takes the annotation that asks for a failover away. Whatever follows is about it, and is left out if the
-    /// resource has changed since it was seen: the change is looked at next.
-    TakeFailoverRequest,
     /// Takes an annotation away that has been heeded. Whatever follows is left out if the resource has changed since it was seen.
     Take(&'static str),
+    /// Records in the status which values of an annotation have been handled. Later steps are skipped if the resource has
+    /// changed since it was observed.
+    Record { annotation: &'static str, values: Vec<String> },
     /// Has the archive make a moment.
     Prepare { archive: IpAddr, moment: u64 },
     /// Has the archive keep a snapshot by name.
@@ -127,6 +128,7 @@ pub(crate) fn plan(want: &ValidatedCluster, seen: &Observed, objects: Vec<Object
     let (replacements, requested_failover, rollout) = rollout::steps(want, seen, requested_failover);
     steps.extend(replacements);
     steps.extend(snapshots::steps(want, seen));
+    steps.extend(requests::steps(seen));
     Plan { steps, requested_failover, requested_backtrack, rollout }
 }
 

@@ -113,6 +113,7 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
         last_failover: last_failover(old, writer, seen.now),
         requested_failover: done.requested_failover.clone(),
         requested_backtrack: done.requested_backtrack.clone(),
+        handled_annotations: old.handled_annotations.clone(),
         earliest_restorable_time,
         latest_restorable_time,
         backup: backup::summary(want, seen),
@@ -514,6 +515,8 @@ pub(crate) async fn patch(
 ) -> Result<(), kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &namespace);
+    // Only `Step::Record` writes this field.
+    let status = AuroraClusterStatus { handled_annotations: BTreeMap::new(), ..status.clone() };
     let body = json!({ "apiVersion": API_VERSION, "kind": KIND, "status": status });
     let parameters = PatchParams::apply(FIELD_MANAGER).force();
     match clusters.patch_status(&cluster.name_any(), &parameters, &Patch::Apply(body)).await {

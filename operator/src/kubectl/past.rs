@@ -9,10 +9,12 @@ use crds::cluster::{API_VERSION, AuroraCluster, AuroraClusterSpec, KIND};
 use crds::moments::{When, shown};
 use crds::names::ANNOTATION_BACKTRACK_TO;
 use crds::status::AuroraClusterStatus;
+use kube::ResourceExt;
 use serde_json::json;
 
 use super::client::{Failure, Kubectl, name_of, say, start};
 use super::status::{answers, pause};
+use crate::requests::fresh_value;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -22,14 +24,14 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Takes a cluster to a time or a snapshot, and tells how it gets there.
 pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitCode, Failure> {
     let (begun, told) = (Instant::now(), answers(kubectl, name, &["BacktrackRefused"])?);
-    let request = format!("{ANNOTATION_BACKTRACK_TO}={to}");
+    let value = fresh_value(&kubectl.cluster(Some(name), None)?, ANNOTATION_BACKTRACK_TO, to);
+    let request = format!("{ANNOTATION_BACKTRACK_TO}={value}");
     kubectl.ask(&["annotate", "--overwrite", "auroraclusters.borealis.dev", name, &request])?;
     say(&format!("{name}: back to {to}. It goes on if this program is ended."));
     let (mut last, mut seen) = (String::new(), false);
     loop {
         let cluster: AuroraCluster = kubectl.read(&["get", "auroraclusters.borealis.dev", name])?;
-        let asked =
-            cluster.metadata.annotations.iter().flatten().any(|(key, _)| key == ANNOTATION_BACKTRACK_TO);
+        let asked = cluster.annotations().get(ANNOTATION_BACKTRACK_TO) == Some(&value);
         let status = cluster.status.unwrap_or_default();
         if let Some(request) = &status.requested_backtrack {
             let stage = format!("{:?}", request.stage);

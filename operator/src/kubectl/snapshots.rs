@@ -9,6 +9,7 @@ use crds::status::{AuroraClusterStatus, SnapshotSummary};
 
 use super::client::{Failure, Kubectl, say};
 use super::status::{pause, table};
+use crate::requests::fresh_value;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -92,7 +93,8 @@ pub(super) fn delete(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<Exi
     if find(&status(kubectl, cluster)?, name).is_none() {
         return Err(Failure::State(format!("{cluster} has no snapshot {name}")));
     }
-    annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={name}"))?;
+    let value = fresh_value(&read(kubectl, cluster)?, ANNOTATION_DELETE_SNAPSHOT, name);
+    annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;
     wait(kubectl, cluster, |status| find(status, name).is_none().then_some(()))?;
     say(&format!("{name} is deleted"));
     Ok(ExitCode::SUCCESS)

@@ -11,6 +11,7 @@ use crds::realism::{RealismSpec, slowest_failover};
 use serde_json::Value;
 
 use super::client::{Failure, Kubectl, items, name_of, say};
+use crate::requests::fresh_value;
 
 /// How long a new writer is waited for: longer than the operator does.
 const FAILOVER: Duration = Duration::from_secs(20);
@@ -124,7 +125,8 @@ pub(super) fn fail_over(
         let (instance, cluster) = (to.to_owned(), name.to_owned());
         return Err(Failure::NoInstance { instance, cluster, there: there.join(", ") });
     }
-    let request = format!("{ANNOTATION_FAILOVER_TO}={}", to.unwrap_or_default());
+    let value = fresh_value(&cluster, ANNOTATION_FAILOVER_TO, to.unwrap_or_default());
+    let request = format!("{ANNOTATION_FAILOVER_TO}={value}");
     let told = answers(kubectl, name, &REFUSALS)?;
     let resource = ["auroraclusters.borealis.dev", name];
     kubectl.ask(&["annotate", "--overwrite", resource[0], resource[1], &request])?;

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "3376a4355de8aa38")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "4dc47d0bd446fcf8")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "3376a4355de8aa38"
+    borealis.dev/fingerprint: "4dc47d0bd446fcf8"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -2165,6 +2165,13 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              handledAnnotations:
+                additionalProperties:
+                  items:
+                    type: string
+                  type: array
+                description: For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
+                type: object
               instanceCount:
                 default: 0
                 description: 'Instances that exist: for the scale subresource.'

@@ -9,7 +9,7 @@
 //! Beginning   they start again, each from the moment; then the instances do
 //! ```
 
-use crds::conditions::EventReason;
+use crds::conditions::{EventReason, Phase};
 use crds::names::ANNOTATION_BACKTRACK_TO;
 use crds::status::{BacktrackStage, RequestedBacktrack};
 use crds::validate::ValidatedCluster;
@@ -17,6 +17,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
 use super::Step;
+use super::requests::acknowledge;
 use super::snapshots::kept;
 use crate::controller::build::beginning::Beginning;
 use crate::controller::observe::Observed;
@@ -27,23 +28,20 @@ const LAST_MOMENT: SignedDuration = SignedDuration::from_secs(20);
 
 /// What to do next, and how far it is then.
 pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> (Vec<Step>, Option<RequestedBacktrack>) {
+    let handled = || acknowledge(seen, ANNOTATION_BACKTRACK_TO);
     match (&seen.backtrack_to, &seen.status.requested_backtrack) {
         (None, None) => (vec![], None),
         (Some(to), None) => match begin(want, seen, to) {
-            // Once it is in the status, the annotation goes.
+            // Once it is in the status, the annotation is acknowledged.
             Ok(request) => (vec![], Some(request)),
-            Err(why) => (vec![take(), refuse(why)], None),
+            Err(why) => (vec![handled(), refuse(why)], None),
         },
         (asked, Some(request)) => {
-            let taken = asked.as_ref().filter(|to| **to == request.to).map(|_| take());
+            let taken = asked.as_ref().filter(|to| **to == request.to).map(|_| handled());
             let (steps, next) = go_on(seen, request);
             (taken.into_iter().chain(steps).collect(), next)
         }
     }
-}
-
-fn take() -> Step {
-    Step::Take(ANNOTATION_BACKTRACK_TO)
 }
 
 pub(crate) fn refuse(why: String) -> Step {
@@ -55,6 +53,11 @@ fn begin(want: &ValidatedCluster, seen: &Observed, to: &str) -> Result<Requested
     want.window().ok_or("there is no backtrackWindow: the history is not kept")?;
     if want.hibernated {
         return Err("the cluster is hibernated".to_owned());
+    }
+    // A resource that is created again from its manifest has lost the record of what was handled, but still has its volumes.
+    let starts = seen.status.phase.is_empty() || seen.status.phase == Phase::Creating.to_string();
+    if starts && seen.manifest.present.contains_key(ANNOTATION_BACKTRACK_TO) {
+        return Err(format!("the manifest requests a backtrack to {to} while the cluster is still starting"));
     }
     let snapshot = kept(seen).unwrap_or_default().iter().find(|snapshot| snapshot.name == to);
     let moment = match snapshot {
@@ -134,6 +137,10 @@ mod tests {
     use crate::nodes::NodeSeen;
 
     const TO: &str = "2023-11-14T22:00:00Z";
+
+    fn take() -> Step {
+        Step::Take(ANNOTATION_BACKTRACK_TO)
+    }
 
     /// As the next pass sees it.
     fn pass(seen: &mut Observed) -> (Vec<Step>, Option<BacktrackStage>) {

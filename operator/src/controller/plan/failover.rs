@@ -3,6 +3,7 @@
 
 use crds::cluster::Mode;
 use crds::conditions::EventReason;
+use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::slowest_failover;
 use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
@@ -10,6 +11,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
 use super::Step;
+use super::requests::acknowledge;
 use crate::controller::observe::Observed;
 use crate::controller::status::Note;
 
@@ -26,13 +28,12 @@ pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> (Vec<Step>, Opt
 }
 
 fn begin(want: &ValidatedCluster, seen: &Observed, to: &str) -> (Vec<Step>, Option<RequestedFailover>) {
+    let handled = acknowledge(seen, ANNOTATION_FAILOVER_TO);
     match hand_over(want, seen, to) {
-        Ok((steps, request)) => {
-            ([Step::TakeFailoverRequest].into_iter().chain(steps).collect(), Some(request))
-        }
+        Ok((steps, request)) => ([handled].into_iter().chain(steps).collect(), Some(request)),
         Err(why) => {
             let note = Note { kind: EventType::Warning, reason: EventReason::FailoverRefused, text: why };
-            (vec![Step::TakeFailoverRequest, Step::Tell(note)], None)
+            (vec![handled, Step::Tell(note)], None)
         }
     }
 }

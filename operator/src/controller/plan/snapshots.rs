@@ -1,12 +1,13 @@
 //! Which snapshots are to be made and which go: by name, as somebody has asked for, and by the schedule. What there is says the
 //! archive. What was asked for by name is made once: one that is gone by now is not made again of other rows.
 
-use crds::names::ANNOTATION_DELETE_SNAPSHOT;
+use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::node_api::SnapshotStatus;
 use crds::snapshots::{Due, is_name, scheduled_at};
 use crds::validate::ValidatedCluster;
 
 use super::Step;
+use super::requests::{acknowledge, is_handled};
 use crate::controller::build::{self, Object};
 use crate::controller::observe::Observed;
 use crate::controller::storage_copies::{CopySeen, name as copy_name};
@@ -33,7 +34,9 @@ pub(crate) fn asked(seen: &Observed) -> Option<Result<&str, String>> {
 pub(crate) fn made(seen: &Observed) -> Option<&str> {
     let there = |name: &str| kept(seen).is_some_and(|kept| kept.iter().any(|one| one.name == name));
     let before = seen.status.snapshot_made.as_deref();
-    asked(seen)?.ok().filter(|name| before == Some(name) || there(name))
+    asked(seen)?
+        .ok()
+        .filter(|name| before == Some(name) || there(name) || is_handled(seen, ANNOTATION_SNAPSHOT))
 }
 
 /// The name that was asked for, until it has been made.
@@ -72,7 +75,11 @@ pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
     let told = seen.status.snapshots.iter().map(|one| &one.name);
     let mut there = kept.iter().map(|one| &one.name).chain(told);
     if seen.delete_snapshot.as_ref().is_some_and(|name| there.all(|one| one != name)) {
-        steps.push(Step::Take(ANNOTATION_DELETE_SNAPSHOT));
+        steps.push(acknowledge(seen, ANNOTATION_DELETE_SNAPSHOT));
+    }
+    let in_manifest = seen.manifest.present.contains_key(ANNOTATION_SNAPSHOT);
+    if in_manifest && made(seen).is_some() && !is_handled(seen, ANNOTATION_SNAPSHOT) {
+        steps.push(acknowledge(seen, ANNOTATION_SNAPSHOT));
     }
     steps.extend(named(seen).into_iter().chain(make).map(|name| Step::Snapshot { archive, name }));
     steps.extend(next_copy(want, seen, leaves).map(Step::Copy));

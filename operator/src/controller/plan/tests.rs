@@ -54,6 +54,7 @@ pub(crate) fn seen(roles: &str) -> Observed {
         generation: 1,
         version: None,
         status: AuroraClusterStatus::default(),
+        manifest: Default::default(),
         failover_to: None,
         origin: None,
         given: None,
@@ -151,7 +152,7 @@ fn summary(steps: &[Step]) -> Vec<String> {
         Step::Create(object) => format!("create {}", object.child.name),
         Step::Delete(child) => format!("delete {}", child.name),
         Step::Resign { writer, epoch, others, to } => format!("resign {writer} {epoch} {to:?} {others:?}"),
-        Step::TakeFailoverRequest => "take".to_owned(),
+        Step::Record { annotation, .. } => format!("record {annotation}"),
         Step::Configure { instance, .. } => format!("configure {instance}"),
         Step::Specify(spec) => format!("specify {spec}"),
         Step::Replace { pod, .. } => format!("replace {pod}"),
@@ -339,7 +340,7 @@ fn a_failover_that_was_asked_for_is_passed_on_to_the_writer() {
     let plan = plan(&specified(), &seen, vec![]);
     let said = summary(&plan.steps);
     assert!(said.ends_with(&[
-        "take".to_owned(),
+        "take borealis.dev/failover-to".to_owned(),
         "tell FailoverRequested".to_owned(),
         "resign 10.0.0.1 1 Some(\"shop-2\") [10.0.0.2, 10.0.0.3]".to_owned(),
     ]));
@@ -358,7 +359,10 @@ fn failovers_that_make_no_sense_are_refused() {
         seen.failover_to = Some(to.to_owned());
         let plan = plan(&specified(), &seen, vec![]);
         let said = summary(&plan.steps);
-        assert!(said.ends_with(&["take".into(), "tell FailoverRefused".into()]), "{roles} {to}: {said:?}");
+        assert!(
+            said.ends_with(&["take borealis.dev/failover-to".into(), "tell FailoverRefused".into()]),
+            "{roles} {to}: {said:?}"
+        );
         assert!(plan.requested_failover.is_none());
     }
 }

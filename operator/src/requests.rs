@@ -1,0 +1,197 @@
+//! One-shot requests: the annotations that ask for a failover, a backtrack, a snapshot or its deletion.
+//!
+//! An annotation that a command has set (`kubectl annotate`, the plugin, the console, the RDS API) is removed once it is
+//! handled, so the same command works again. An annotation that comes from a manifest would come back with the next apply.
+//! It stays on the resource, and its value is recorded in `status.handledAnnotations` and ignored from then on.
+
+use std::collections::BTreeMap;
+
+use crds::cluster::AuroraCluster;
+use crds::names::{
+    ANNOTATION_BACKTRACK_TO, ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_FAILOVER_TO, ANNOTATION_SNAPSHOT,
+};
+use crds::status::AuroraClusterStatus;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
+use kube::ResourceExt;
+use serde_json::Value;
+
+const ONE_SHOT: [&str; 4] =
+    [ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_SNAPSHOT, ANNOTATION_DELETE_SNAPSHOT];
+/// Starts a suffix that distinguishes two requests with the same target, as in `before-v2#2`.
+const SUFFIX: char = '#';
+/// Longer values are recorded truncated. No valid target is this long.
+const RECORDED_CHARS_MAX: usize = 128;
+
+/// Client-side apply stores the whole manifest in this annotation.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The field manager of this annotation is Helm, whichever program embeds it.
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+/// Field managers that write whole manifests without server-side apply.
+const MANIFEST_MANAGERS: [&str; 6] =
+    ["kubectl-client-side-apply", "kubectl-create", "kubectl-replace", "helm", "argocd-controller", "kapp"];
+/// Field managers that change single fields.
+const COMMAND_MANAGERS: [&str; 3] = ["kubectl-annotate", "kubectl-patch", "kubectl-edit"];
+
+/// The one-shot annotations that a resource's manifest contains, with their values.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ManifestAnnotations {
+    /// Those that are on the resource.
+    pub(crate) present: BTreeMap<&'static str, String>,
+    /// Those that the last client-side apply contained and that have been removed since.
+    pub(crate) removed: BTreeMap<&'static str, String>,
+}
+
+impl ManifestAnnotations {
+    pub(crate) fn of(cluster: &AuroraCluster) -> ManifestAnnotations {
+        let mut all = ManifestAnnotations::default();
+        for annotation in ONE_SHOT {
+            match cluster.annotations().get(annotation) {
+                Some(value) if is_from_manifest(cluster, annotation, value) => {
+                    all.present.insert(annotation, recorded_form(value));
+                }
+                Some(_) => {}
+                None => {
+                    let value = last_applied(cluster, annotation);
+                    all.removed.extend(value.map(|value| (annotation, recorded_form(&value))));
+                }
+            }
+        }
+        all
+    }
+}
+
+/// The target of the annotation's request, unless there is none or it has been handled.
+pub(crate) fn pending<'a>(cluster: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
+    let value = cluster.annotations().get(annotation)?;
+    let done = is_recorded(cluster, annotation, value) && is_from_manifest(cluster, annotation, value);
+    (!done).then(|| value.split_once(SUFFIX).map_or(value.as_str(), |(target, _)| target))
+}
+
+/// The value with which a command requests `target`. It has a suffix only if a manifest has used the plain value, which
+/// would be ignored.
+pub(crate) fn fresh_value(cluster: &AuroraCluster, annotation: &str, target: &str) -> String {
+    let is_used = |value: &String| {
+        is_recorded(cluster, annotation, value) || last_applied(cluster, annotation).as_ref() == Some(value)
+    };
+    let suffixed = (2..1_000).map(|number| format!("{target}{SUFFIX}{number}"));
+    let mut values = std::iter::once(target.to_owned()).chain(suffixed);
+    values.find(|value| !is_used(value)).unwrap_or_else(|| target.to_owned())
+}
+
+/// The values from manifests that have been handled, oldest first.
+pub(crate) fn handled<'a>(status: &'a AuroraClusterStatus, annotation: &str) -> &'a [String] {
+    status.handled_annotations.get(annotation).map_or(&[], Vec::as_slice)
+}
+
+fn recorded_form(value: &str) -> String {
+    value.chars().take(RECORDED_CHARS_MAX).collect()
+}
+
+fn is_recorded(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
+    cluster.status.as_ref().is_some_and(|status| handled(status, annotation).contains(&recorded_form(value)))
+}
+
+fn last_applied(cluster: &AuroraCluster, annotation: &str) -> Option<String> {
+    let manifest: Value = serde_json::from_str(cluster.annotations().get(LAST_APPLIED)?).ok()?;
+    manifest["metadata"]["annotations"][annotation].as_str().map(str::to_owned)
+}
+
+fn manages(entry: &ManagedFieldsEntry, annotation: &str) -> bool {
+    let field = format!("f:{annotation}");
+    entry
+        .fields_v1
+        .as_ref()
+        .is_some_and(|fields| fields.0["f:metadata"]["f:annotations"].get(field).is_some())
+}
+
+fn is_from_manifest(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
+    let owners: Vec<_> = cluster.managed_fields().iter().filter(|entry| manages(entry, annotation)).collect();
+    let is_among = |entry: &ManagedFieldsEntry, names: &[&str]| {
+        entry.manager.as_deref().is_some_and(|manager| names.contains(&manager))
+    };
+    let writes_manifests = |entry: &&ManagedFieldsEntry| {
+        entry.operation.as_deref() == Some("Apply")
+            || is_among(entry, &MANIFEST_MANAGERS)
+            || (manages(entry, HELM_RELEASE) && !is_among(entry, &COMMAND_MANAGERS))
+    };
+    if owners.iter().any(writes_manifests) {
+        return true;
+    }
+    if owners.iter().any(|entry| is_among(entry, &COMMAND_MANAGERS)) {
+        return false;
+    }
+    // Clearing `managedFields` must not turn a handled request into a new one.
+    last_applied(cluster, annotation).as_deref() == Some(value)
+        || (owners.is_empty() && is_recorded(cluster, annotation, value))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The ways in which a manifest is applied: field manager, operation, and another annotation that comes with it.
+    pub(crate) const MANIFESTS: [(&str, &str, Option<&str>); 6] = [
+        ("kubectl-client-side-apply", "Update", Some(LAST_APPLIED)),
+        ("kubectl", "Apply", None),
+        ("kubectl-replace", "Update", None),
+        ("kustomize-controller", "Apply", None),
+        ("helm-controller", "Update", Some(HELM_RELEASE)),
+        ("OpenAPI-Generator", "Update", Some(LAST_APPLIED)),
+    ];
+    pub(crate) const ANNOTATE: (&str, &str, Option<&str>) = ("kubectl-annotate", "Update", None);
+
+    /// Sets an annotation as the API server does: writing an unchanged value does not change its field manager.
+    pub(crate) fn write(
+        cluster: &mut AuroraCluster,
+        (manager, operation, also): (&str, &str, Option<&str>),
+        annotation: &str,
+        value: &str,
+    ) {
+        let mut fields = json!({ format!("f:{annotation}"): {} });
+        if let Some(also) = also {
+            let manifest = json!({ "metadata": { "annotations": { annotation: value } } });
+            cluster.annotations_mut().insert(also.to_owned(), manifest.to_string());
+            fields[format!("f:{also}")] = json!({});
+        }
+        let old = cluster.annotations_mut().insert(annotation.to_owned(), value.to_owned());
+        if old.as_deref() != Some(value) {
+            let fields = json!({ "f:metadata": { "f:annotations": fields } });
+            let entry = json!({ "manager": manager, "operation": operation, "fieldsV1": fields });
+            *cluster.managed_fields_mut() = vec![serde_json::from_value(entry).expect("a valid entry")];
+        }
+    }
+
+    fn after_backtracks(values: &[&str]) -> AuroraCluster {
+        let mut cluster = AuroraCluster::new("shop", Default::default());
+        let values = values.iter().map(|value| (*value).to_owned()).collect();
+        let handled_annotations = [(ANNOTATION_BACKTRACK_TO.to_owned(), values)].into();
+        cluster.status = Some(AuroraClusterStatus { handled_annotations, ..Default::default() });
+        cluster
+    }
+
+    #[test]
+    fn a_recorded_value_is_ignored_unless_a_command_has_set_it() {
+        let commands = [ANNOTATE, ("kubectl-patch", "Update", None), ("OpenAPI-Generator", "Update", None)];
+        for (writers, expected) in [(&MANIFESTS[..], None), (&commands[..], Some("monday"))] {
+            for writer in writers {
+                let mut cluster = after_backtracks(&["monday"]);
+                write(&mut cluster, *writer, ANNOTATION_BACKTRACK_TO, "monday");
+                assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), expected, "{writer:?}");
+                cluster.managed_fields_mut().clear();
+                assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), None, "{writer:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_command_gets_a_suffix_only_for_a_value_that_a_manifest_has_used() {
+        let mut cluster = after_backtracks(&["monday", "monday#2"]);
+        assert_eq!(fresh_value(&cluster, ANNOTATION_BACKTRACK_TO, "tuesday"), "tuesday");
+        let value = fresh_value(&cluster, ANNOTATION_BACKTRACK_TO, "monday");
+        assert_eq!(value, "monday#3");
+        write(&mut cluster, ANNOTATE, ANNOTATION_BACKTRACK_TO, &value);
+        assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), Some("monday"));
+    }
+}
