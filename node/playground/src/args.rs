@@ -229,6 +229,9 @@ pub(crate) struct UpArgs {
     /// This process is the background half of `up --detach`.
     #[arg(long, hide = true)]
     pub(crate) supervise: bool,
+    /// The manifest as the foreground half has read it.
+    #[arg(long, hide = true, value_name = "FILE", requires = "supervise")]
+    pub(crate) accepted_manifest: Option<PathBuf>,
 }
 
 impl UpArgs {

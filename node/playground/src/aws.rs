@@ -178,7 +178,7 @@ async fn until_told(own: &Layout, ready: &str) -> std::io::Result<Option<UnixStr
 fn detach(args: &UpArgs, own: &Layout) -> Result<(), Error> {
     let patience = Duration::from_secs(args.wait);
     let started = Instant::now();
-    let mut process = start_in_background(own)?;
+    let mut process = start_in_background(own, &[])?;
     while started.elapsed() < patience {
         match control::ask(&own.control_socket(), &Order::Ready, patience) {
             Ok(Answer::Done(text)) => {

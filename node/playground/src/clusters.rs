@@ -12,13 +12,10 @@ use crate::Error;
 use crate::args::{BacktrackArgs, CloneArgs, SnapshotsArgs};
 use crate::commands::{order, say, system};
 use crate::control::{Answer, Order};
-use crate::layout::{Layout, LayoutError};
+use crate::layout::{Layout, LayoutError, UNPACKED};
 use crate::moments;
 use crate::process;
 use crate::snapshots::{self, Shelf, SnapshotError, size};
-
-/// Where the disks of a cluster that begins from one file find it until they have it.
-const UNPACKED: &str = "unpacked";
 
 /// Makes a snapshot, and a file of it if one is named; without a name only that.
 pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Path>) -> Result<(), Error> {
@@ -160,13 +157,16 @@ pub(crate) fn restore(layout: &Layout, name: &str, force: bool) -> Result<(), Er
     Ok(())
 }
 
-/// Gives every disk of a new cluster the snapshot: a directory, or a file.
+/// Gives every disk of a new cluster the snapshot: a directory, or a file. It replaces what an interrupted attempt has left.
 pub(crate) fn begin_from(
     path: &Path,
     trusted: bool,
     layout: &Layout,
     cluster: &ValidatedCluster,
 ) -> Result<(), Error> {
+    if layout.has_volume()? {
+        return Err(LayoutError::Used { path: layout.root().to_path_buf() }.into());
+    }
     let unpacked: PathBuf = layout.root().join(UNPACKED);
     let place = || -> Result<(), SnapshotError> {
         let seed = match path.is_dir() {
@@ -176,16 +176,10 @@ pub(crate) fn begin_from(
         if path.is_dir() && !trusted {
             seed.verify()?;
         }
-        for id in 0..cluster.storage_nodes {
-            seed.place(&layout.storage_dir(&cluster.name.storage_node(id)).join("seed"))?;
-        }
-        Ok(())
+        let names: Vec<String> = (0..cluster.storage_nodes).map(|id| cluster.name.storage_node(id)).collect();
+        layout.replace_disks(&seed, &names)
     };
     let placed = place();
     let _ = std::fs::remove_dir_all(&unpacked);
-    if placed.is_err() {
-        // Nothing has run there.
-        let _ = std::fs::remove_dir_all(layout.root().join("storage"));
-    }
     Ok(placed?)
 }

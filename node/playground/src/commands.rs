@@ -1,7 +1,8 @@
 //! What each command line does.
 
+use std::ffi::OsStr;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -37,17 +38,26 @@ pub(crate) fn up(args: &UpArgs, layout: Layout) -> Result<(), Error> {
     if args.supervise {
         process::leave_the_terminal();
     }
-    let (manifest, origin) = match (&args.file, &args.seed) {
+    // The file may be a pipe, which can be read only once.
+    let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
+    let (manifest, origin) = match (file, &args.seed) {
         (None, Some(seed)) => manifest::of_snapshot(seed, &snapshots::look(seed)?)?,
-        (file, _) => manifest::read(file.as_deref(), layout.record()?.as_ref())?,
+        (file, _) => manifest::read(file.map(PathBuf::as_path), layout.record()?.as_ref())?,
     };
+    if args.accepted_manifest.is_some() {
+        // `down` removes the file if this fails.
+        let _ = std::fs::remove_file(layout.accepted_manifest());
+    }
     let wanted = manifest::accept(manifest, origin)?;
     let last = layout.record()?.and_then(|last| last.user);
     let user = args.user.clone().or(last).unwrap_or_else(|| USER.to_owned());
     let name = wanted.cluster.name.clone();
+    let text = serde_json::to_string(&wanted.manifest).expect("plain data becomes JSON");
     let taken = Taken::take(args, &layout, wanted)?;
     if args.detach && !args.supervise {
         // Refusals have come from here, before anything runs in the background.
+        let accepted = layout.accepted_manifest();
+        std::fs::write(&accepted, text).map_err(LayoutError::io("write", &accepted))?;
         drop(taken);
         return detach(args, name.as_str(), &layout);
     }
@@ -63,7 +73,9 @@ pub(crate) fn up(args: &UpArgs, layout: Layout) -> Result<(), Error> {
 fn detach(args: &UpArgs, cluster: &str, layout: &Layout) -> Result<(), Error> {
     let started = std::time::Instant::now();
     let patience = Duration::from_secs(args.wait);
-    let mut supervisor = start_in_background(layout)?;
+    let accepted = layout.accepted_manifest();
+    let mut supervisor =
+        start_in_background(layout, &["--accepted-manifest".as_ref(), accepted.as_os_str()])?;
     let socket = layout.control_socket();
     loop {
         match control::ask(&socket, &Order::Ready, patience.saturating_sub(started.elapsed()).max(LOOK_AGAIN))
@@ -88,12 +100,12 @@ fn detach(args: &UpArgs, cluster: &str, layout: &Layout) -> Result<(), Error> {
     }
 }
 
-pub(crate) fn start_in_background(layout: &Layout) -> Result<Child, Error> {
+pub(crate) fn start_in_background(layout: &Layout, more: &[&OsStr]) -> Result<Child, Error> {
     let failed = || system("start the background process");
     let log = layout.open_log(SUPERVISOR)?;
     let mut command = Command::new(process::own_program().map_err(failed())?);
     // The same command line again, with what it says about logs.
-    command.args(std::env::args_os().skip(1)).arg("--supervise");
+    command.args(std::env::args_os().skip(1)).arg("--supervise").args(more);
     command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed())?).stderr(log);
     command.spawn().map_err(failed())
 }

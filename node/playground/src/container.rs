@@ -158,6 +158,7 @@ fn start(
         cuttable: false,
         wait: START_SECONDS,
         supervise: true,
+        accepted_manifest: None,
     };
     let cluster = wanted.cluster.name.as_str().to_owned();
     let taken = Taken::take(&up, &layout, wanted)?;

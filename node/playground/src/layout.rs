@@ -43,6 +43,8 @@ const AWS: &str = "aws";
 const CLUSTERS: &str = "clusters";
 /// The directory of clones that the console has made.
 const CLONES: &str = "clones";
+/// Where a snapshot file is unpacked until the disks have it.
+pub(crate) const UNPACKED: &str = "unpacked";
 /// Longest path of a Unix socket that every system takes, in bytes.
 const SOCKET_PATH_MAX: usize = 100;
 /// Length of a generated password, in characters: 24 of 62 kinds are 142 bits.
@@ -177,6 +179,10 @@ impl Layout {
     pub(crate) fn pid_file(&self, name: &str) -> PathBuf {
         self.root.join("run").join(format!("{name}.pid"))
     }
+    /// Where `up --detach` leaves the manifest for its background process.
+    pub(crate) fn accepted_manifest(&self) -> PathBuf {
+        self.root.join("manifest.accepted")
+    }
     fn record_file(&self) -> PathBuf {
         self.root.join("playground.json")
     }
@@ -196,13 +202,13 @@ impl Layout {
         if used && !self.record_file().exists() && !self.lock_file().exists() {
             return Err(LayoutError::Foreign { path: self.root.clone() });
         }
-        for dir in
-            [self.root.clone(), self.root.join("storage"), self.root.join("logs"), self.root.join("run")]
-        {
-            let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-            created.map_err(LayoutError::io("create", &dir))?;
-        }
+        let create = |dir: &Path| {
+            DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(LayoutError::io("create", dir))
+        };
+        create(&self.root)?;
+        // The lock file comes first: after an interruption it identifies the directory as a playground's.
         let held = self.hold()?;
+        ["storage", "logs", "run"].into_iter().try_for_each(|dir| create(&self.root.join(dir)))?;
         self.finish_replacing()?;
         Ok(held)
     }
@@ -210,10 +216,42 @@ impl Layout {
     /// Gives every storage node another disk, which begins from the seed. All do or none does, whenever this process dies.
     pub(crate) fn replace_disks(&self, seed: &Seed, names: &[String]) -> Result<(), SnapshotError> {
         let (disks, new, old) = self.disks();
-        absent_is_fine(fs::remove_dir_all(&new)).map_err(LayoutError::io("remove", &new))?;
-        names.iter().try_for_each(|name| seed.place(&new.join(name).join("seed")))?;
+        self.finish_replacing()?;
+        let place = |name: &String| -> Result<(), SnapshotError> {
+            seed.place(&new.join(name).join("seed"))?;
+            Ok(sync_dir(&new.join(name))?)
+        };
+        if let Err(error) = names.iter().try_for_each(place) {
+            // The next start removes whatever cannot be removed now.
+            let _ = fs::remove_dir_all(&new);
+            return Err(error);
+        }
+        sync_dir(&new)?;
         fs::rename(&disks, &old).map_err(LayoutError::io("rename", &disks))?;
         Ok(self.finish_replacing()?)
+    }
+
+    /// Whether a storage node has ever run on one of the disks.
+    pub(crate) fn has_volume(&self) -> Result<bool, LayoutError> {
+        let (disks, ..) = self.disks();
+        let entries = fs::read_dir(&disks).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries.map_err(LayoutError::io("read", &disks))?;
+        let used = |disk: &fs::DirEntry| {
+            ["volume.json", "log", "rows"].iter().any(|name| disk.path().join(name).exists())
+        };
+        Ok(entries.iter().any(used))
+    }
+
+    /// Removes the seeds that an interrupted `clone` or `up --seed` has left, so that a new cluster does not begin with them.
+    pub(crate) fn discard_seeds(&self) -> Result<(), LayoutError> {
+        let (disks, ..) = self.disks();
+        for disk in fs::read_dir(&disks).map_err(LayoutError::io("read", &disks))?.flatten() {
+            let seed = disk.path().join("seed");
+            if seed.is_dir() {
+                fs::remove_dir_all(&seed).map_err(LayoutError::io("remove", &seed))?;
+            }
+        }
+        Ok(())
     }
 
     /// The disks, those that take their place, and those that were there.
@@ -228,6 +266,7 @@ impl Layout {
             // `prepare` has made an empty one.
             absent_is_fine(fs::remove_dir(&disks)).map_err(LayoutError::io("remove", &disks))?;
             fs::rename(&new, &disks).map_err(LayoutError::io("rename", &new))?;
+            sync_dir(&self.root)?;
         }
         for rest in [old, new] {
             absent_is_fine(fs::remove_dir_all(&rest)).map_err(LayoutError::io("remove", &rest))?;
@@ -291,36 +330,43 @@ impl Layout {
 
     /// The database user's password: the one kept here, or a new random one.
     pub(crate) fn password(&self) -> Result<String, LayoutError> {
-        let path = self.password_file();
-        match fs::read_to_string(&path) {
-            Ok(password) if !password.trim().is_empty() => return Ok(password.trim().to_owned()),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(LayoutError::io("read", &path)(error));
-            }
-            _ => {}
+        if let Some(password) = self.stored_password()? {
+            return Ok(password);
         }
         let password = random_password()?;
         self.write_password(&password)?;
         Ok(password)
     }
 
-    pub(crate) fn write_password(&self, password: &str) -> Result<(), LayoutError> {
+    /// The content of the password file, as instances read it; `None` if the file is missing or blank.
+    pub(crate) fn stored_password(&self) -> Result<Option<String>, LayoutError> {
         let path = self.password_file();
+        match fs::read_to_string(&path) {
+            Ok(text) if text.trim().is_empty() => Ok(None),
+            Ok(text) => Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(LayoutError::io("read", &path)(error)),
+        }
+    }
+
+    /// Replaces the file atomically, because running instances read it every second.
+    pub(crate) fn write_password(&self, password: &str) -> Result<(), LayoutError> {
+        let (path, temporary) = (self.password_file(), self.root.join("password.new"));
         OpenOptions::new()
             .create(true)
             .truncate(true)
             .write(true)
             .mode(0o600)
-            .open(&path)
+            .open(&temporary)
             .and_then(|mut file| file.write_all(format!("{password}\n").as_bytes()))
+            .and_then(|()| fs::rename(&temporary, &path))
             .map_err(LayoutError::io("write", &path))
     }
 
     /// Uses another playground's password.
     pub(crate) fn take_password(&self, of: &Layout) -> Result<(), LayoutError> {
-        // With its mode: the owner's only.
-        let path = of.password_file();
-        fs::copy(&path, self.password_file()).map(drop).map_err(LayoutError::io("copy", &path))
+        // A source that was removed has snapshots but no password: then a new one is generated.
+        of.stored_password()?.map_or(Ok(()), |password| self.write_password(&password))
     }
 
     /// Makes certificates for the cluster's endpoints, unless there are some `valid` ones.
@@ -376,11 +422,18 @@ impl Layout {
     /// Removes everything a playground made here but its snapshots, and the directory if nothing else is in it.
     pub(crate) fn remove(&self, _held: Held) -> Result<(), LayoutError> {
         let _ = fs::remove_file(self.control_socket());
-        for dir in ["storage", "storage.new", "storage.old", "archive", "logs", "run", "tls"] {
+        for dir in ["storage", "storage.new", "storage.old", UNPACKED, "archive", "logs", "run", "tls"] {
             let path = self.root.join(dir);
             absent_is_fine(fs::remove_dir_all(&path)).map_err(LayoutError::io("remove", &path))?;
         }
-        for file in ["password", "playground.json", "playground.json.new", "lock"] {
+        for file in [
+            "password",
+            "password.new",
+            "manifest.accepted",
+            "playground.json",
+            "playground.json.new",
+            "lock",
+        ] {
             let path = self.root.join(file);
             absent_is_fine(fs::remove_file(&path)).map_err(LayoutError::io("remove", &path))?;
         }
@@ -404,6 +457,11 @@ fn write_certificates(dir: &Path, texts: [String; 3]) -> Result<(), LayoutError>
         written.map_err(LayoutError::io("write", &path))?;
     }
     Ok(())
+}
+
+/// Makes a directory's entries durable.
+pub(crate) fn sync_dir(dir: &Path) -> Result<(), LayoutError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(LayoutError::io("write", dir))
 }
 
 fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {

@@ -88,6 +88,8 @@ impl Taken {
                 Some(seed) => clusters::begin_from(seed, args.trusted, layout, &wanted.cluster)?,
                 None => store::begin(&args.store, layout, &wanted.cluster)?,
             }
+        } else if !begins && last.is_none() && !layout.has_volume()? {
+            layout.discard_seeds()?;
         }
         Ok(Taken { wanted, last, held, block, chosen, console, seeded, archive_port })
     }

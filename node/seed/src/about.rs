@@ -3,11 +3,12 @@
 //! Two things are the same in all formats for ever, so that newer is told from damaged: the text is
 //! `{"seed":…,"xxh3":"…"}` and a newline, with the checksum of what stands between, and that is an object with a `format`.
 
+use std::io::Write;
 use std::path::{Component, Path};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::files::{checksum, failed, sync_all};
+use crate::files::{checksum, create, failed, sync_all};
 use crate::{ABOUT, SeedError};
 
 /// The newest format, which this build writes.
@@ -79,7 +80,7 @@ impl About {
     /// Puts it into the directory whose files it names, which is a seed once this returns.
     pub(crate) fn write(&self, dir: &Path) -> Result<(), SeedError> {
         let path = dir.join(ABOUT);
-        std::fs::write(&path, self.text()).map_err(failed("write", &path))?;
+        create(&path)?.write_all(&self.text()).map_err(failed("write", &path))?;
         sync_all([path, dir.to_owned()])
     }
     /// Reads it; `path` is for errors.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,12 +29,51 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
     }
 }
 
-/// True if both names are one file now; false if it is a copy.
-pub(crate) fn link_or_copy(from: &Path, to: &Path) -> Result<bool, SeedError> {
-    match fs::hard_link(from, to) {
-        Ok(()) => Ok(true),
-        // The reason would only be in the way: it shows again with the copy, or does not matter.
-        Err(_) => fs::copy(from, to).map(|_| false).map_err(failed("copy", to)),
+/// Creates an empty file. An existing name is unlinked, never truncated: it may be a hard link to a live table.
+pub(crate) fn create(path: &Path) -> Result<File, SeedError> {
+    unlink(path)?;
+    File::create_new(path).map_err(failed("write", path))
+}
+
+/// Removes a name if it exists.
+pub(crate) fn unlink(path: &Path) -> Result<(), SeedError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("replace", path)(error)),
+        _ => Ok(()),
+    }
+}
+
+/// Whether both paths exist and name the same file or directory.
+pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
+    let identity = |path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    identity(one).is_some_and(|one| Some(one) == identity(other))
+}
+
+/// Makes `to` a hard link to `from` (true) or, where the file system cannot, a verified copy (false).
+pub(crate) fn link_or_copy(from: &Path, to: &Path, checksum: u128) -> Result<bool, SeedError> {
+    if is_same(from, to) {
+        return Ok(true);
+    }
+    unlink(to)?;
+    // If the cause of a failed link matters, the copy fails with it too.
+    fs::hard_link(from, to).map(|()| true).or_else(|_| copy(from, to, checksum).map(|()| false))
+}
+
+/// Copies a file and compares its checksum on the way.
+pub(crate) fn copy(from: &Path, to: &Path, checksum: u128) -> Result<(), SeedError> {
+    let mut source = File::open(from).map_err(failed("read", from))?;
+    let mut target = create(to)?;
+    let sum = digest(&mut source, |piece| target.write_all(piece)).map_err(failed("copy to", to))?;
+    compare(from, sum, checksum)
+}
+
+/// Reports the file as damaged unless the checksums are equal.
+pub(crate) fn compare(path: &Path, actual: u128, expected: u128) -> Result<(), SeedError> {
+    match actual == expected {
+        true => Ok(()),
+        false => {
+            Err(SeedError::Damaged { path: path.to_owned(), reason: "its checksum is wrong".to_owned() })
+        }
     }
 }
 
@@ -84,10 +124,7 @@ pub(crate) fn verify(dir: &Path, files: &[Part]) -> Result<(), SeedError> {
     let verify_one = |part: &Part| {
         let path = dir.join(&part.path);
         let sum = File::open(&path).and_then(|mut file| digest(&mut file, |_| Ok(())));
-        match sum.map_err(failed("read", &path))? == part.checksum {
-            true => Ok(()),
-            false => Err(SeedError::Damaged { path, reason: "its checksum is wrong".to_owned() }),
-        }
+        compare(&path, sum.map_err(failed("read", &path))?, part.checksum)
     };
     std::thread::scope(|scope| {
         for _ in 0..READERS {

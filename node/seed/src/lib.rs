@@ -9,7 +9,9 @@
 //! from it; where the file system cannot do that they are copied. All others are copied always. As one file ([`Seed::pack`])
 //! a seed is `seed.json` and its files one after the other.
 //!
-//! Invariant: a build reads every format up to its own. What is newer or damaged is refused, and nothing has been changed.
+//! Invariants:
+//! - A build reads every format up to its own. What is newer or damaged is refused, and nothing has been changed.
+//! - No existing file is opened for writing, because it may be a hard link into another cluster.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -20,7 +22,7 @@ mod pack;
 #[cfg(test)]
 mod tests;
 
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 pub use about::{About, FORMAT, Part};
@@ -89,17 +91,23 @@ impl Seed {
     }
     /// Puts the seed into another directory, which is made. There it is one once this returns.
     pub fn place(&self, into: &Path) -> Result<(), SeedError> {
+        if files::is_same(&self.dir, into) {
+            return Ok(());
+        }
+        // If this is interrupted, the directory must not pass for the seed that it held before.
+        files::unlink(&into.join(ABOUT))?;
         self.lay(into)?;
         self.about.write(into)
     }
-    /// Puts its files into another directory, where somebody goes on with them.
+    /// Puts its files into another directory, where somebody goes on with them. Files of an earlier attempt are replaced, and
+    /// every file that is copied is verified.
     pub fn lay(&self, into: &Path) -> Result<(), SeedError> {
         let mut synced = files::directories(into, &self.about.files)?;
         for part in &self.about.files {
             let (from, to) = (self.dir.join(&part.path), into.join(&part.path));
-            let linked = part.shared && link_or_copy(&from, &to)?;
+            let linked = part.shared && link_or_copy(&from, &to, part.checksum)?;
             if !part.shared {
-                std::fs::copy(&from, &to).map_err(failed("copy", &to))?;
+                files::copy(&from, &to, part.checksum)?;
             }
             if !linked {
                 synced.push(to);
@@ -113,7 +121,7 @@ impl Seed {
     pub fn describe(&mut self, manifest: String) -> Result<(), SeedError> {
         self.about.manifest = Some(manifest);
         let (path, new) = (self.dir.join(ABOUT), self.dir.join("seed.json.new"));
-        std::fs::write(&new, self.about.text()).map_err(failed("write", &new))?;
+        files::create(&new)?.write_all(&self.about.text()).map_err(failed("write", &new))?;
         sync_all([new.clone()])?;
         std::fs::rename(&new, &path).map_err(failed("write", &path))?;
         sync_all([self.dir.clone()])

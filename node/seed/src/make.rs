@@ -1,10 +1,10 @@
 //! How a seed is made.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use crate::files::{checksum, failed, link_or_copy, sync_all};
+use crate::files::{checksum, create, failed, link_or_copy, sync_all};
 use crate::{About, Part, Seed, SeedError};
 
 /// A seed in the making. The directory is there, and empty.
@@ -31,7 +31,7 @@ impl Maker {
     /// Shares a file that nobody will ever write to again. Its checksum is known.
     pub fn share(&mut self, from: &Path, path: String, checksum: u128) -> Result<(), SeedError> {
         let place = self.place(&path)?;
-        if !link_or_copy(from, &place)? {
+        if !link_or_copy(from, &place, checksum)? {
             self.new.push(place.clone());
         }
         let bytes = fs::metadata(&place).map_err(failed("read", &place))?.len();
@@ -41,7 +41,7 @@ impl Maker {
     /// Adds a small file with this content.
     pub fn write(&mut self, path: String, content: &[u8]) -> Result<(), SeedError> {
         let place = self.place(&path)?;
-        File::create(&place).and_then(|mut file| file.write_all(content)).map_err(failed("write", &place))?;
+        create(&place)?.write_all(content).map_err(failed("write", &place))?;
         self.new.push(place);
         self.files.push(Part {
             path,

@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use crate::files::{self, digest, failed, sync_all};
-use crate::{About, Seed, SeedError};
+use crate::{ABOUT, About, Seed, SeedError};
 
 const NAME: &str = "borealis snapshot ";
 const HEAD_BYTES: usize = NAME.len() + 12 + 1;
@@ -23,9 +23,7 @@ impl Seed {
             let from = self.dir.join(&part.path);
             let mut file = File::open(&from).map_err(failed("read", &from))?;
             let sum = digest(&mut file, |piece| to.write_all(piece)).map_err(failed("write", path))?;
-            if sum != part.checksum {
-                return Err(SeedError::Damaged { path: from, reason: "its checksum is wrong".to_owned() });
-            }
+            files::compare(&from, sum, part.checksum)?;
         }
         to.flush().map_err(failed("write", path))
     }
@@ -53,9 +51,10 @@ impl Seed {
         let damaged = |reason: &str| SeedError::Damaged { path: path.to_owned(), reason: reason.to_owned() };
         let about = Seed::about_in(path, from)?;
         let mut synced = files::directories(into, &about.files)?;
+        files::unlink(&into.join(ABOUT))?;
         for part in &about.files {
             let place = into.join(&part.path);
-            let mut file = File::create(&place).map_err(failed("write", &place))?;
+            let mut file = files::create(&place)?;
             let mut bytes = 0;
             let sum = digest(&mut from.by_ref().take(part.bytes), |piece| {
                 bytes += piece.len() as u64;
@@ -63,7 +62,7 @@ impl Seed {
             });
             let sum = sum.map_err(failed("write", &place))?;
             if bytes != part.bytes {
-                return Err(damaged("its end is missing"));
+                return Err(damaged(&format!("its end is missing, from {} on", part.path)));
             }
             if sum != part.checksum {
                 return Err(damaged(&format!("the checksum of {} is wrong", part.path)));

@@ -100,3 +100,40 @@ fn newer_and_damaged_ones_are_refused_each_in_its_words() {
     let error = Seed::open(made.dir()).expect("its size is right").verify().expect_err("damaged");
     assert!(message(&error).contains("checksum"), "{error}");
 }
+
+#[test]
+fn a_retry_in_the_same_directory_never_writes_to_the_source() {
+    let (dir, other_dir) = (tempfile::tempdir().expect("temp dir"), tempfile::tempdir().expect("temp dir"));
+    let (first, into) = (seed(dir.path()), dir.path().join("clone"));
+    // A second seed has other content under the same names.
+    let table = other_dir.path().join("table");
+    fs::write(&table, "other rows").expect("written");
+    let mut maker = Maker::new(&other_dir.path().join("seed"));
+    maker.share(&table, "rows/tables/1".to_owned(), files::checksum(b"other rows")).expect("shared");
+    let second = maker.finish(about()).expect("made");
+    let file = dir.path().join("second.snapshot");
+    second.pack(&file, &mut fs::File::create(&file).expect("made")).expect("packed");
+
+    let retries: [&dyn Fn() -> Result<(), SeedError>; 4] =
+        [&|| first.place(&into), &|| second.place(&into), &|| Seed::unpack(&file, &into).map(drop), &|| {
+            first.place(first.dir())
+        }];
+    for retry in retries {
+        first.place(&into).expect("the first attempt");
+        retry().expect("the retry");
+        for place in [first.dir(), second.dir(), &into] {
+            Seed::open(place).and_then(|seed| seed.verify()).expect("it is intact");
+        }
+    }
+}
+
+#[test]
+fn a_damaged_file_is_named_when_it_is_copied() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let (made, into) = (seed(dir.path()), dir.path().join("clone"));
+    made.place(&into).expect("placed");
+    fs::write(made.dir().join("rows/current"), "2").expect("written");
+    let error = message(&made.place(&into).expect_err("refused"));
+    assert!(error.contains("seed/rows/current") && error.contains("checksum"), "{error}");
+    assert!(matches!(Seed::open(&into), Err(SeedError::Absent(_))));
+}

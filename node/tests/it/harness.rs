@@ -167,6 +167,11 @@ impl Cluster {
         cluster
     }
 
+    /// A directory and a manifest for a small cluster beside this one, which the test starts itself.
+    pub(crate) fn stopped_beside(&self) -> Cluster {
+        Cluster::new(&Manifest::small().yaml(), 0)
+    }
+
     /// A clone of this small cluster, which counts for both.
     pub(crate) fn clone_with(&self, more: &[&str]) -> Cluster {
         let dir = tempfile::tempdir().expect("a temporary directory");

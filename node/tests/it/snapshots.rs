@@ -1,8 +1,13 @@
 //! Snapshots, clones and the way back.
 
+use std::io::Write;
+use std::process::Stdio;
 use std::time::Instant;
 
-use crate::harness::{Cluster, Manifest, members, run, value};
+use mysql::prelude::Queryable;
+use node_seed::Seed;
+
+use crate::harness::{Cluster, Manifest, borealis_node, code, members, run, value};
 use crate::load::{Load, Seen, create_table};
 
 const ROWS: &str = "SELECT COUNT(*) FROM journal";
@@ -85,7 +90,7 @@ fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
     assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1);
     run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (3, 'another way')");
     cluster.playground(&["restore", "before-restore-1"]);
-    let gone = mysql::prelude::Queryable::query_drop(&mut cluster.connect("cluster"), ROWS);
+    let gone = cluster.connect("cluster").query_drop(ROWS);
     assert!(gone.expect_err("it was dropped").to_string().contains("1146"));
     // What is in use elsewhere can be removed.
     cluster.playground(&["restore", "monday"]);
@@ -153,4 +158,38 @@ fn a_file_begins_a_cluster_of_another_shape_and_a_damaged_one_begins_none() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains("damaged"), "{said}");
     assert!(!none.join("storage/it-storage-0").exists());
+}
+
+#[test]
+fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let mut client = cluster.connect("cluster");
+    create_table(&mut client);
+    run(&mut client, "INSERT INTO journal VALUES (1, 'kept')");
+    cluster.playground(&["snapshot", "ready"]);
+    let snapshot = Seed::open(&cluster.data().join("snapshots/ready")).expect("it was made");
+    let clone = cluster.stopped_beside();
+    // This is what a clone leaves that is interrupted before its first start.
+    let interrupt = || {
+        for disk in ["storage/it-storage-0", "storage.new/it-storage-1"] {
+            snapshot.place(&clone.data().join(disk).join("seed")).expect("placed");
+        }
+        std::fs::write(clone.data().join("lock"), "").expect("written");
+    };
+    interrupt();
+    // The manifest comes through a pipe, which can be read only once.
+    let mut retry = borealis_node();
+    retry.args(["playground", "clone", "--snapshot", "ready", "--port", "0", "-f", "/dev/stdin"]);
+    retry.arg("--data-dir").arg(cluster.data()).arg("--to").arg(clone.data());
+    let mut retry = retry.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("it starts");
+    retry.stdin.take().expect("a pipe").write_all(Manifest::small().yaml().as_bytes()).expect("it reads");
+    assert!(retry.wait().expect("it ends").success());
+    assert_eq!(value(&mut clone.connect("cluster"), ROWS), 1);
+    snapshot.verify().expect("the source's files are intact");
+
+    // A new, empty cluster in that directory does not inherit the leftovers.
+    clone.playground(&["down"]);
+    interrupt();
+    clone.up_again();
+    assert_eq!(code(&clone.connect("cluster").query_drop(ROWS)), Some(1146));
 }
