@@ -177,7 +177,7 @@ pub(crate) struct UpArgs {
     pub(crate) seed: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) store: StoreArgs,
-    /// That snapshot was made a moment ago.
+    /// That snapshot was verified a moment ago.
     #[arg(long, hide = true, requires = "seed")]
     pub(crate) trusted: bool,
     /// Where endpoints, instances and the console listen, such as 0.0.0.0 for clients on other machines. Without it they

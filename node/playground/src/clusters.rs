@@ -28,8 +28,9 @@ pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Pa
     let seed = Seed::open(&shelf.dir().join(&name)).map_err(SnapshotError::from)?;
     let Some(path) = output else {
         say(&format!(
-            "{name} is a snapshot of {}. See `snapshots`, `clone`, `restore`.",
-            size(seed.about().bytes())
+            "{name} is a snapshot of {}. Go back to it with {}.",
+            size(seed.about().bytes()),
+            layout.hint(&format!("restore {name}"))
         ));
         return Ok(());
     };
@@ -110,8 +111,8 @@ pub(crate) fn clone(layout: &Layout, args: &CloneArgs) -> Result<(), Error> {
     up.args(["playground", "up", "--detach", "--data-dir"]).arg(to.root()).arg("--seed").arg(seed.dir());
     up.args(args.file.iter().flat_map(|file| ["--file".as_ref(), file.as_os_str()]));
     up.args(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
-    // What a moment ago was a disk in use need not be read to be believed.
-    up.args(hidden.iter().map(|_| "--trusted"));
+    // The supervisor has just verified a snapshot of the present.
+    up.args((args.snapshot.is_none() && args.at.is_none()).then_some("--trusted"));
     let ended = up.status().map_err(system("start the clone"));
     if let Some(name) = &hidden {
         shelf.forget(name)?;
@@ -140,21 +141,23 @@ pub(crate) fn backtrack(layout: &Layout, args: &BacktrackArgs) -> Result<(), Err
 /// Takes a running cluster to another moment.
 pub(crate) fn go_back(layout: &Layout, when: When, force: bool) -> Result<Answer, Error> {
     let (name, moment) = moments::rebuild(layout, when)?;
-    let answered = order(layout, &Order::Restore { name: name.clone(), called: moment.to_string(), force });
+    let answered = verify_and_restore(layout, &name, moment.to_string(), force);
     Shelf::of(layout).forget(&name)?;
     answered
 }
 
 /// Takes the running cluster back.
 pub(crate) fn restore(layout: &Layout, name: &str, force: bool) -> Result<(), Error> {
-    // Here, where it keeps nobody else waiting.
-    Shelf::of(layout).find(name)?.verify().map_err(SnapshotError::from)?;
-    if let Answer::Done(text) =
-        order(layout, &Order::Restore { name: name.to_owned(), called: name.to_owned(), force })?
-    {
+    if let Answer::Done(text) = verify_and_restore(layout, name, name.to_owned(), force)? {
         say(&text);
     }
     Ok(())
+}
+
+/// Reads the whole snapshot before anything stops, and outside the supervisor, which refuses other orders during a restore.
+fn verify_and_restore(layout: &Layout, name: &str, called: String, force: bool) -> Result<Answer, Error> {
+    Shelf::of(layout).find(name)?.verify().map_err(SnapshotError::from)?;
+    order(layout, &Order::Restore { name: name.to_owned(), called, force })
 }
 
 /// Gives every disk of a new cluster the snapshot: a directory, or a file. It replaces what an interrupted attempt has left.

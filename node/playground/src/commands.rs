@@ -20,8 +20,6 @@ use crate::status::Report;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long `stop` and `down` may take: the processes' own time to end in order, and some more.
 const PATIENCE_END: Duration = Duration::from_secs(60);
-/// How long a snapshot or the way back to one may take.
-const PATIENCE_RESTORE: Duration = Duration::from_secs(300);
 /// Pause between two looks at whether the background process listens yet.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// Name of the background process's log.
@@ -190,7 +188,7 @@ pub(crate) fn order(layout: &Layout, order: &Order) -> Result<Answer, Error> {
     let record = layout.record()?.ok_or_else(|| LayoutError::Absent { path: layout.root().to_path_buf() })?;
     let patience = match order {
         Order::Down | Order::Process(Verb::Stop, _) => PATIENCE_END,
-        Order::Snapshot { .. } | Order::Restore { .. } => PATIENCE_RESTORE,
+        Order::Snapshot { .. } | Order::Restore { .. } => control::SNAPSHOT_TIMEOUT,
         _ => PATIENCE,
     };
     match control::ask(&record.control, order, patience)? {

@@ -16,6 +16,8 @@ use crate::status::Report;
 
 /// Longest order, in bytes.
 const ORDER_BYTES_MAX: u64 = 256 << 10;
+/// How long a snapshot or a restore may take. Both read all rows once.
+pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

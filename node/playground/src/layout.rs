@@ -35,6 +35,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::roster::Named;
 use crate::snapshots::SnapshotError;
+use crate::status::for_shell;
 
 /// The directory of snapshots.
 const SNAPSHOTS: &str = "snapshots";
@@ -90,6 +91,11 @@ impl LayoutError {
     }
 }
 
+/// A command to suggest to the user. It always names the directory: without it the command would act on the default one.
+pub(crate) fn hint(data_dir: &Path, words: &str) -> String {
+    format!("`borealis-node playground {words} --data-dir {}`", for_shell(&data_dir.to_string_lossy()))
+}
+
 /// What is kept about a playground between runs, and found by commands during one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -140,6 +146,10 @@ impl Layout {
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
+    }
+    /// A command for this directory, to suggest to the user.
+    pub(crate) fn hint(&self, words: &str) -> String {
+        hint(&self.root, words)
     }
     /// Of what serves AWS's clients: laid out like a cluster's, without the cluster.
     pub(crate) fn aws(&self) -> Layout {

@@ -101,7 +101,7 @@ impl Error {
             | Error::Layout(LayoutError::Foreign { .. } | LayoutError::Used { .. } | LayoutError::NoHome)
             | Error::Snapshot(
                 SnapshotError::Name(_)
-                | SnapshotError::Taken(_)
+                | SnapshotError::Taken { .. }
                 | SnapshotError::Unknown { .. }
                 | SnapshotError::FileTaken(_),
             )

@@ -15,8 +15,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crds::snapshots::is_name;
 use node_seed::{About, Seed, SeedError};
 
-use crate::layout::{Layout, LayoutError};
+use crate::layout::{Layout, LayoutError, hint, sync_dir};
 use crate::status::table;
+
+/// What the names of the snapshots begin with that undo a restore.
+const UNDO_PREFIX: &str = "before-restore-";
+/// How many of them are kept.
+pub(crate) const UNDO_KEPT: usize = 10;
+/// An empty file that marks such a snapshot. Those that users or earlier releases made lack it and are never removed.
+const UNDO_MARK: &str = "automatic";
+/// How many names an error lists.
+const NAMES_LISTED: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -26,10 +35,11 @@ pub enum SnapshotError {
     )]
     Name(String),
     #[error(
-        "there is a snapshot {0} already: choose another name, or remove it with `snapshots {0} --delete`"
+        "there is a snapshot {name} already: choose another name, or remove it with {}",
+        hint(data_dir, &format!("snapshots {name} --delete"))
     )]
-    Taken(String),
-    #[error("there is no snapshot {name}: {}", if others.is_empty() { "there is none at all".to_owned() } else { format!("the names are {}", others.join(", ")) })]
+    Taken { name: String, data_dir: PathBuf },
+    #[error("there is no snapshot {name}: {}", listed(others))]
     Unknown { name: String, others: Vec<String> },
     #[error("{0:?} is there already: name a new file")]
     FileTaken(PathBuf),
@@ -39,15 +49,25 @@ pub enum SnapshotError {
     Layout(#[from] LayoutError),
 }
 
+/// The newest of these names, which are sorted by age.
+fn listed(names: &[String]) -> String {
+    match names.len().saturating_sub(NAMES_LISTED) {
+        _ if names.is_empty() => "there is none at all".to_owned(),
+        0 => format!("the names are {}", names.join(", ")),
+        older => format!("the newest of {} are {}", names.len(), names[older..].join(", ")),
+    }
+}
+
 /// Where a playground keeps its snapshots.
 #[derive(Clone, Debug)]
 pub(crate) struct Shelf {
     dir: PathBuf,
+    data_dir: PathBuf,
 }
 
 impl Shelf {
     pub(crate) fn of(layout: &Layout) -> Shelf {
-        Shelf { dir: layout.snapshots_dir() }
+        Shelf { dir: layout.snapshots_dir(), data_dir: layout.root().to_owned() }
     }
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
@@ -99,7 +119,7 @@ impl Shelf {
                 Err(error) => return Err(LayoutError::io("create", &place)(error).into()),
             }
             if given.is_some() {
-                return Err(SnapshotError::Taken(name));
+                return Err(self.taken(&name));
             }
         }
         unreachable!("there are more numbers than names")
@@ -113,12 +133,37 @@ impl Shelf {
     /// What has been made is a snapshot of that name now, unless somebody was quicker.
     pub(crate) fn keep(&self, hidden: &str, name: &str) -> Result<(), SnapshotError> {
         let place = self.dir.join(name);
-        match place.exists() {
-            true => Err(SnapshotError::Taken(name.to_owned())),
-            false => {
-                Ok(fs::rename(self.dir.join(hidden), &place).map_err(LayoutError::io("create", &place))?)
-            }
+        if place.exists() {
+            return Err(self.taken(name));
         }
+        fs::rename(self.dir.join(hidden), &place).map_err(LayoutError::io("create", &place))?;
+        Ok(sync_dir(&self.dir)?)
+    }
+    fn taken(&self, name: &str) -> SnapshotError {
+        SnapshotError::Taken { name: name.to_owned(), data_dir: self.data_dir.clone() }
+    }
+    /// The numbers and names of the snapshots that are named like those that undo a restore, in ascending order.
+    fn undo_names(&self) -> Result<Vec<(u32, String)>, SnapshotError> {
+        let numbered = |name: String| Some((name.strip_prefix(UNDO_PREFIX)?.parse().ok()?, name));
+        let mut all: Vec<(u32, String)> = self.names()?.into_iter().filter_map(numbered).collect();
+        all.sort();
+        Ok(all)
+    }
+    /// The name for the state before the next restore. The numbers of rotated snapshots are not reused.
+    pub(crate) fn next_undo_name(&self) -> Result<String, SnapshotError> {
+        let last = self.undo_names()?.last().map_or(0, |(number, _)| u64::from(*number));
+        Ok(format!("{UNDO_PREFIX}{}", last + 1))
+    }
+    /// Marks `newest` as automatic and removes the oldest automatic snapshots, except `in_use`. Returns the removed names.
+    pub(crate) fn rotate_undo(&self, newest: &str, in_use: &str) -> Result<Vec<String>, SnapshotError> {
+        let mark = |name: &str| self.dir.join(name).join(UNDO_MARK);
+        fs::write(mark(newest), "").map_err(LayoutError::io("write", &mark(newest)))?;
+        let names = self.undo_names()?.into_iter().map(|(_, name)| name);
+        let mut old: Vec<String> = names.filter(|name| mark(name).exists()).collect();
+        old.truncate(old.len().saturating_sub(UNDO_KEPT));
+        old.retain(|name| name != in_use);
+        old.iter().try_for_each(|name| self.forget(name))?;
+        Ok(old)
     }
     /// Removes one, or what is left of one.
     pub(crate) fn forget(&self, name: &str) -> Result<(), SnapshotError> {
@@ -152,7 +197,7 @@ impl Shelf {
             });
         }
         Ok(match rows.len() {
-            1 => "There are no snapshots: make one with `snapshot`.".to_owned(),
+            1 => format!("There are no snapshots: make one with {}.", hint(&self.data_dir, "snapshot")),
             _ => table(&rows).trim_end().to_owned(),
         })
     }
@@ -227,7 +272,7 @@ mod tests {
         }
         let (name, hidden) = shelf.begin(Some("monday.1"), "x").expect("free");
         assert!(shelf.all().expect("read").is_empty(), "it is in the making");
-        let taken = || matches!(shelf.begin(Some("monday.1"), "x"), Err(SnapshotError::Taken(_)));
+        let taken = || matches!(shelf.begin(Some("monday.1"), "x"), Err(SnapshotError::Taken { .. }));
         assert!(taken());
         shelf.keep(&hidden, &name).expect("kept");
         assert!(taken() && taken());
@@ -250,6 +295,33 @@ mod tests {
         shelf.begin(Some("half"), "x").expect("made");
         shelf.tidy();
         assert!(!shelf.dir().exists());
+    }
+
+    #[test]
+    fn only_the_oldest_automatic_snapshots_are_rotated() {
+        let (_dir, shelf) = shelf();
+        let make = || {
+            let (name, hidden) = shelf.begin(Some(&shelf.next_undo_name().expect("read")), "").expect("free");
+            shelf.keep(&hidden, &name).expect("kept");
+            name
+        };
+        assert_eq!(make(), "before-restore-1", "a user or an earlier release has made it");
+        for _ in 0..UNDO_KEPT {
+            assert!(shelf.rotate_undo(&make(), "ready").expect("rotated").is_empty());
+        }
+        assert!(shelf.rotate_undo(&make(), "before-restore-2").expect("rotated").is_empty(), "it is in use");
+        assert_eq!(
+            shelf.rotate_undo(&make(), "ready").expect("rotated"),
+            ["before-restore-2", "before-restore-3"]
+        );
+        assert_eq!(shelf.names().expect("read").len(), UNDO_KEPT + 1);
+        assert_eq!(make(), "before-restore-14");
+    }
+
+    #[test]
+    fn an_error_lists_only_the_newest_names() {
+        let names: Vec<String> = (1..=200).map(|number| format!("s{number}")).collect();
+        assert!(listed(&names).starts_with("the newest of 200 are s181, s182"));
     }
 
     #[test]

@@ -12,6 +12,7 @@
 //! rest, and applying a transaction again changes nothing; a superseded version stays until every snapshot anybody may
 //! still read sees its successor.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -125,9 +126,12 @@ impl RowsError {
             RowsError::Decode { .. } => true,
             RowsError::Record(error) => !matches!(error, RecordError::Io { .. }),
             RowsError::Store { source, .. } => match &**source {
-                fjall::Error::Storage(error) => {
-                    !matches!(error, fjall::LsmError::Io(_) | fjall::LsmError::InvalidVersion(_))
-                }
+                // An empty or truncated file fails a seek or a read before any checksum is compared.
+                fjall::Error::Storage(fjall::LsmError::Io(error)) => matches!(
+                    error.kind(),
+                    io::ErrorKind::InvalidInput | io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
+                ),
+                fjall::Error::Storage(error) => !matches!(error, fjall::LsmError::InvalidVersion(_)),
                 fjall::Error::JournalRecovery(_)
                 | fjall::Error::Decompress(_)
                 | fjall::Error::InvalidTrailer

@@ -16,7 +16,7 @@ use crate::connection::Connection;
 use crate::disk::removed;
 use crate::formats::{self, FormatError, ROWS_FORMAT};
 use crate::reads::chain;
-use crate::rows::Files;
+use crate::rows::{Files, RowStore};
 use crate::shared::{Shared, Work};
 use crate::transfer;
 
@@ -26,6 +26,8 @@ pub(crate) const DIR: &str = "seed";
 const ROWS: &str = "rows";
 /// Where one is that is sent to an archive.
 const LEAVING: &str = "leaving";
+/// Where, inside a new seed, its rows are opened on trial.
+const TRIAL: &str = "trial";
 
 /// How long a seed may wait until large transactions are sorted. Less than the minute after which whoever asked has another node write
 /// to the same place.
@@ -90,10 +92,36 @@ async fn make(shared: &Arc<Shared>, into: PathBuf) -> Result<(), String> {
     };
     let (at, tables, held) = (files.at.clone(), files.tables.len(), files.took);
     let about = about(&files.at, shared.config.cluster.clone(), format!("{volume:016x}"), now());
-    let written = tokio::task::spawn_blocking(move || write(files, about, &into));
-    written.await.map_err(|error| error.to_string())?.map_err(|error| chain(&error))?;
+    let written = tokio::task::spawn_blocking(move || {
+        write(files, about, &into).map_err(|error| chain(&error))?;
+        check_opens(&into)
+    });
+    written.await.map_err(|error| error.to_string())??;
     tracing::info!(%at, tables, ?waited, ?held, took = ?begun.elapsed(), "a snapshot has been made");
     Ok(())
+}
+
+/// Opens the rows of a new seed as a new disk would. The journal and the other small files get their checksums when they
+/// are copied, so only opening them shows that they were damaged before that.
+fn check_opens(dir: &Path) -> Result<(), String> {
+    let seed = Seed::open(dir).map_err(|error| chain(&error))?;
+    let trial = dir.join(TRIAL);
+    let laid = seed.lay(&trial).map_err(|error| chain(&error));
+    let opened = laid.and_then(|()| {
+        let (_store, writer) = RowStore::open(&trial.join(ROWS)).map_err(|error| chain(&error))?;
+        let expected = node_archive::vector(seed.about());
+        match *writer.applied() == expected {
+            true => Ok(()),
+            false => Err(format!("its journal ends at {} instead of {expected}", writer.applied())),
+        }
+    });
+    let cleared = removed(std::fs::remove_dir_all(&trial));
+    if let Err(reason) = opened {
+        // A wrong checksum names the file.
+        seed.verify().map_err(|error| chain(&error))?;
+        return Err(format!("the copy in {:?} cannot be opened: {reason}", dir.join(ROWS)));
+    }
+    cleared.map(drop).map_err(|error| format!("cannot remove {trial:?}: {error}"))
 }
 
 /// Sends an archive a seed whenever it asks for one: it has no disk in common with this node.

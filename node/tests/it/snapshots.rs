@@ -1,6 +1,8 @@
 //! Snapshots, clones and the way back.
 
 use std::io::Write;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Instant;
 
@@ -192,4 +194,56 @@ fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
     interrupt();
     clone.up_again();
     assert_eq!(code(&clone.connect("cluster").query_drop(ROWS)), Some(1146));
+}
+
+/// Flips a bit in the middle of the largest table below `dir`. Returns its path within `dir`.
+fn damage_largest_table(dir: &Path) -> String {
+    let entries =
+        |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let tables = entries(dir.join("rows/keyspaces/1/tables"));
+    let table =
+        tables.max_by_key(|path| path.metadata().expect("it exists").len()).expect("there are tables");
+    let file = std::fs::File::options().read(true).write(true).open(&table).expect("it opens");
+    let (middle, mut byte) = (file.metadata().expect("it exists").len() / 2, [0]);
+    file.read_exact_at(&mut byte, middle).expect("read");
+    file.write_all_at(&[byte[0] ^ 1], middle).expect("written");
+    table.strip_prefix(dir).expect("it is below").display().to_string()
+}
+
+#[test]
+fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    cluster.playground(&["snapshot", "empty"]);
+    let mut client = cluster.connect("cluster");
+    run(&mut client, "CREATE TABLE blobs (id INT PRIMARY KEY, content BLOB)");
+    run(
+        &mut client,
+        "INSERT INTO blobs WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) \
+         SELECT i, RANDOM_BYTES(1000) FROM n",
+    );
+    // A snapshot makes the first node write its rows to tables.
+    cluster.playground(&["snapshot", "spoiled"]);
+    let table = damage_largest_table(&cluster.storage_dir("it-storage-0"));
+    let refused = |arguments: &[&str], file: &str| {
+        let output = cluster.try_playground(arguments);
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && said.contains(file) && said.contains("damaged"), "{said}");
+    };
+    let (pids, clone) = (cluster.pids(), cluster.stopped_beside());
+    refused(&["restore", "spoiled"], &table);
+    refused(
+        &["clone", "--snapshot", "spoiled", "--port", "0", "--to", &clone.data().to_string_lossy()],
+        &table,
+    );
+    assert_eq!(cluster.pids(), pids, "nothing has stopped");
+
+    cluster.playground(&["restore", "empty"]);
+    cluster.playground(&["restore", "before-restore-1"]);
+    let bytes = "SELECT SUM(LENGTH(content)) FROM blobs";
+    assert_eq!(value(&mut cluster.connect("cluster"), bytes), 500_000);
+
+    // After a restore all disks share their tables, so no node has a good copy.
+    let table = damage_largest_table(&cluster.storage_dir("it-storage-0"));
+    refused(&["snapshot", "none"], &format!("it-storage-2/{table}"));
+    assert!(!cluster.data().join("snapshots/.none").exists());
 }

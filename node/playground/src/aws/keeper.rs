@@ -128,7 +128,8 @@ fn lock(known: &Mutex<Known>) -> MutexGuard<'_, Known> {
 }
 
 fn ask(layout: &Layout, order: &Order) -> Result<String, String> {
-    match control::ask(&layout.control_socket(), order, PATIENCE) {
+    let timeout = if matches!(order, Order::Snapshot { .. }) { control::SNAPSHOT_TIMEOUT } else { PATIENCE };
+    match control::ask(&layout.control_socket(), order, timeout) {
         Ok(Answer::Done(text)) => Ok(text),
         Ok(Answer::Status(_)) => Ok(String::new()),
         Ok(Answer::Refused(text)) => Err(text),

@@ -90,7 +90,8 @@ impl Platform for Clusters {
                         None => source.now(&Order::Snapshot { name: None, hidden: true })?,
                     };
                     let shelf = Shelf::of(&source.layout);
-                    let begun = begin_from(&shelf.dir().join(&snapshot), true, &home, &cluster).map_err(text);
+                    let begun = begin_from(&shelf.dir().join(&snapshot), moment.is_none(), &home, &cluster)
+                        .map_err(text);
                     shelf.forget(&snapshot).map_err(text)?;
                     begun
                 })

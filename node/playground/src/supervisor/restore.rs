@@ -1,23 +1,25 @@
 //! Snapshots of a running cluster, and its way back to one: everything that the supervisor does for them beside its other
 //! work.
 //!
-//! To go back, instances end, the state is kept, storage nodes end, and other disks take the place of theirs at once. Ports,
-//! endpoints, password and console stay; what was stopped, paused or cut off works again.
+//! To go back, instances end, the state is kept and verified, storage nodes end, and other disks take the place of theirs at
+//! once. Ports, endpoints and console stay; what was stopped, paused or cut off works again.
 
 use std::io;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crds::names::Component;
-use crds::node_api::SeedRequest;
+use crds::node_api::{NodeStatus, SeedRequest};
 use node_seed::Seed;
 use tokio::sync::{mpsc, oneshot};
+use tracing::warn;
 
 use super::http::ask_for_body;
 use super::{Event, Supervisor};
 use crate::control::{Answer, Asker, Order, Verb};
 use crate::layout::Layout;
-use crate::snapshots::{Shelf, SnapshotError};
+use crate::snapshots::{Shelf, SnapshotError, UNDO_KEPT};
 use crate::status::ProcessState;
 
 /// How long a storage node may take to make a snapshot.
@@ -31,6 +33,8 @@ pub(super) struct Source {
     manifest: String,
     /// Storage nodes that serve.
     nodes: Vec<(String, SocketAddr)>,
+    /// Why storage nodes take no writes, such as a full disk.
+    refusals: Vec<String>,
 }
 
 impl Source {
@@ -44,10 +48,15 @@ impl Supervisor {
     /// What a snapshot is made of.
     pub(super) fn source(&self) -> Source {
         let storage = self.setup.members.iter().filter(|member| member.part == Component::Storage);
+        let refusals = storage.clone().filter_map(|member| match &member.running()?.status {
+            Some(NodeStatus::Storage(status)) => status.refusing.clone(),
+            _ => None,
+        });
         let ready = storage.filter(|member| member.process_state() == ProcessState::Ready);
         Source {
             layout: self.setup.layout.clone(),
             manifest: self.setup.manifest.clone(),
+            refusals: refusals.collect(),
             nodes: ready.map(|member| (member.name.clone(), member.http_address())).collect(),
         }
     }
@@ -87,27 +96,52 @@ impl Supervisor {
     }
 }
 
-/// Has one storage node after the other make a snapshot until one has. Its name.
+/// Asks one storage node after the other until one has made a snapshot that passes verification. Returns its name.
 pub(super) async fn make(source: &Source, name: Option<&str>, otherwise: &str) -> Result<String, String> {
     let shelf = Shelf::of(&source.layout);
     let text = |error: SnapshotError| full_text(&error);
     let (name, hidden) = shelf.begin(name, otherwise).map_err(text)?;
-    let mut why = "no storage node serves: see `status`, and `start` those that are down".to_owned();
-    for (node, address) in &source.nodes {
-        shelf.empty(&hidden).map_err(text)?;
-        match ask(*address, &SeedRequest { into: hidden.clone() }).await {
-            Ok(None) => {
-                let described = Seed::open(&shelf.dir().join(&hidden))
-                    .and_then(|mut seed| seed.describe(source.manifest.clone()));
-                described.map_err(SnapshotError::from).map_err(text)?;
-                return shelf.keep(&hidden, &name).map(|()| name).map_err(text);
-            }
-            Ok(Some(reason)) => why = format!("{node} makes no snapshot: {reason}"),
-            Err(error) => why = format!("{node} cannot be asked for a snapshot: {error}"),
-        }
+    let made = make_in(source, &shelf, &hidden).await.and_then(|()| shelf.keep(&hidden, &name).map_err(text));
+    if made.is_err() {
+        // Otherwise the name would stay taken. The next start removes whatever cannot be removed now.
+        let _ = shelf.forget(&hidden);
     }
-    shelf.forget(&hidden).map_err(text)?;
-    Err(why)
+    made.map(|()| name)
+}
+
+async fn make_in(source: &Source, shelf: &Shelf, hidden: &str) -> Result<(), String> {
+    let dir = shelf.dir().join(hidden);
+    let mut reasons = Vec::new();
+    for (node, address) in &source.nodes {
+        shelf.empty(hidden).map_err(|error| full_text(&error))?;
+        let made = match ask(*address, &SeedRequest { into: hidden.to_owned() }).await {
+            Ok(None) => verify_and_describe(dir.clone(), source.manifest.clone()).await,
+            Ok(Some(reason)) => Err(reason),
+            Err(error) => Err(format!("the request failed: {error}")),
+        };
+        let Err(reason) = made else { return Ok(()) };
+        // The snapshot's files are links to those of the node, and only those still exist when the user reads this.
+        let rows = |dir: &Path| dir.join("rows").display().to_string();
+        let reason = reason.replace(&rows(&dir), &rows(&source.layout.storage_dir(node)));
+        warn!(node, reason, "this storage node cannot make a snapshot");
+        reasons.push(format!("{node} makes no snapshot: {reason}"));
+    }
+    reasons.extend(source.refusals.iter().cloned());
+    if reasons.is_empty() {
+        let (status, start) = (source.layout.hint("status"), source.layout.hint("start NAME"));
+        reasons.push(format!("no storage node is ready: see {status}, and start stopped ones with {start}"));
+    }
+    Err(reasons.join("; "))
+}
+
+/// Reads every file of a new snapshot, because its checksums are those that the tables had when they were written.
+async fn verify_and_describe(dir: PathBuf, manifest: String) -> Result<(), String> {
+    let verified = tokio::task::spawn_blocking(move || {
+        let mut seed = Seed::open(&dir)?;
+        seed.verify()?;
+        seed.describe(manifest)
+    });
+    verified.await.map_err(|error| error.to_string())?.map_err(|error| full_text(&error))
 }
 
 /// Why the storage node makes none, if so.
@@ -155,13 +189,13 @@ impl WayBack {
         // A cluster that does not come up may need orders.
         let _ = self.events.send(Event::Restored);
         let undoing = match replaced.map_err(|why| format!("the cluster is as it was: {why}"))? {
-            Some(before) => format!("`restore {before}` undoes that."),
+            Some(before) => self.keep_undo(&before, name),
             None => "What it had before could not be kept.".to_owned(),
         };
         if tokio::time::timeout(self.patience, self.obey(Order::Ready)).await.is_err() {
-            let seconds = self.patience.as_secs();
+            let (seconds, status) = (self.patience.as_secs(), self.source.layout.hint("status"));
             return Err(format!(
-                "the cluster is back at {called}, but not ready after {seconds} s: see `status`. {undoing}"
+                "the cluster is back at {called}, but not ready after {seconds} s: see {status}. {undoing}"
             ));
         }
         Ok(format!(
@@ -170,12 +204,28 @@ impl WayBack {
         ))
     }
 
+    /// Rotates the snapshots that undo a restore, and says how to use the new one.
+    fn keep_undo(&self, before: &str, restored: &str) -> String {
+        let layout = &self.source.layout;
+        let undo = format!("{} undoes that.", layout.hint(&format!("restore {before}")));
+        match Shelf::of(layout).rotate_undo(before, restored) {
+            Ok(removed) if removed.is_empty() => undo,
+            Ok(removed) => format!(
+                "{undo} The last {UNDO_KEPT} such snapshots are kept; removed: {}.",
+                removed.join(", ")
+            ),
+            Err(error) => format!("{undo} Older such snapshots were not removed: {}.", full_text(&error)),
+        }
+    }
+
     /// Ends all processes and gives the storage nodes other disks. The snapshot that has what was on theirs.
     async fn replace(&self, name: &str, force: bool) -> Result<Option<String>, String> {
-        let seed = Shelf::of(&self.source.layout).find(name).map_err(|error| full_text(&error))?;
+        let shelf = Shelf::of(&self.source.layout);
+        let seed = shelf.find(name).map_err(|error| full_text(&error))?;
         self.all(Verb::Stop, &self.instances).await;
         // Nobody writes any more: it is all there.
-        let before = match make(&self.source, None, "before-restore").await {
+        let undo = shelf.next_undo_name().map_err(|error| full_text(&error))?;
+        let before = match make(&self.source, Some(&undo), "").await {
             Err(why) if !force => {
                 return Err(format!(
                     "what it has now cannot be kept ({why}). --force goes back without that"

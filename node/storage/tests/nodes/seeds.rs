@@ -162,3 +162,48 @@ async fn who_asks_a_node_without_a_quorum_for_a_seed_is_told_why() {
     assert_eq!(std::fs::read_dir(dir.path().join("seed")).expect("there").count(), 0);
     first.stop().await;
 }
+
+/// A volume in which the first node has one row in a table.
+async fn volume_with_a_table(dir: &Path) -> (Vec<Node>, Vec<String>, PathBuf) {
+    let (nodes, addresses) = volume(dir).await;
+    let first = txn(1, "a", None);
+    for client in &mut writers(&nodes).await {
+        assert_eq!(client.vote(&first).await, Vote::Accept);
+        client.decide(&first);
+    }
+    let made = Seed::open(&seed(&nodes[0], &dir.join("first")).await.expect("a seed")).expect("it opens");
+    let table = made.about().files.iter().find(|part| part.shared).expect("a table");
+    (nodes, addresses, dir.join("node-0").join(&table.path))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_an_empty_or_truncated_table_copies_the_rows_of_its_peers() {
+    for length in [0, 20, 100] {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let (mut nodes, addresses, table) = volume_with_a_table(dir.path()).await;
+        nodes.remove(0).stop().await;
+        std::fs::File::options()
+            .write(true)
+            .open(table)
+            .and_then(|file| file.set_len(length))
+            .expect("truncated");
+        let ended = Node::start(dir.path(), 0, &addresses).await.task.await.expect("no panic");
+        assert!(matches!(ended, Err(StorageError::RowsDamaged(..))), "{length}: {ended:?}");
+        let mut node = Node::start(dir.path(), 0, &addresses).await;
+        node.wait_for("being readmitted", StorageStatus::ready).await;
+        assert_eq!(Client::connect(&node).await.rows(at(1)).await.len(), 1);
+        nodes.push(node);
+        stop(nodes).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_damaged_journal_makes_no_seed() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let (nodes, ..) = volume_with_a_table(dir.path()).await;
+    flip(&dir.path().join("node-0/rows/0.jnl"), 0);
+    let refused = seed(&nodes[0], &dir.path().join("second")).await.expect_err("it could not be restored");
+    assert!(refused.contains("cannot be opened"), "{refused}");
+    seed(&nodes[1], &dir.path().join("third")).await.expect("another node makes one");
+    stop(nodes).await;
+}
