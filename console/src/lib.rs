@@ -53,8 +53,8 @@ pub struct Console {
     pub act: Option<Arc<dyn Fn(Action) -> Outcome + Send + Sync>>,
     /// How far back the cluster can go; absent where it cannot.
     pub past: Option<past::Look>,
-    /// Who may log in, and how the page's lessons do.
-    pub login: Login,
+    /// Who may log in, and how the page's lessons do. The password may change while the console runs.
+    pub login: watch::Receiver<Login>,
     /// Whoever has it need not log in: it is in the address that is printed.
     pub key: String,
     /// Name of the cookie that keeps it. No other console of this host may have it: browsers send cookies to every port.
@@ -87,10 +87,9 @@ pub fn open(console: Console) -> (Router, impl Future<Output = ()> + Send + 'sta
     let (figures_in, figures) = watch::channel(Figures::default());
     let (conflicts_in, conflicts) = watch::channel(Conflicts::default());
     let (past_in, past) = watch::channel(Past::default());
-    let login = basic_authorization(console.login.user.as_bytes(), console.login.password.as_bytes());
     let remembered = remember(console.past.clone(), past_in);
     let narrated = narrate(console.cluster.clone(), story_in);
-    let counted = count(console.cluster.clone(), login, figures_in, conflicts_in);
+    let counted = count(console.cluster.clone(), console.login.clone(), figures_in, conflicts_in);
     let life = async {
         tokio::select! {
             () = narrated => {}
@@ -178,7 +177,7 @@ async fn remember(look: Option<past::Look>, past: watch::Sender<Past>) {
 /// Reads figures while somebody looks, until the cluster's sender is dropped.
 async fn count(
     cluster: watch::Receiver<Arc<Cluster>>,
-    login: String,
+    login: watch::Receiver<Login>,
     figures: watch::Sender<Figures>,
     conflicts: watch::Sender<Conflicts>,
 ) {
@@ -191,7 +190,8 @@ async fn count(
         if figures.receiver_count() > 1 {
             let seen = cluster.borrow().clone();
             figures.send_replace(figures::read(now(), &seen).await);
-            if seen_conflicts.look(&seen, &login).await {
+            let Login { user, password, .. } = login.borrow().clone();
+            if seen_conflicts.look(&seen, &basic_authorization(user.as_bytes(), password.as_bytes())).await {
                 conflicts.send_replace(seen_conflicts.clone());
             }
         }

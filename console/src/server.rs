@@ -126,7 +126,7 @@ fn known(served: &Served, headers: &HeaderMap) -> bool {
     let text =
         |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok()).unwrap_or_default();
     let cookie = text(header::COOKIE).split("; ").filter_map(|one| one.split_once('='));
-    let login = &served.console.login;
+    let login = served.console.login.borrow().clone();
     cookie
         .filter(|(name, _)| *name == served.console.cookie)
         .any(|(_, value)| equal(value, &served.console.key))
@@ -143,7 +143,7 @@ struct Given {
 }
 
 async fn login(State(served): State<Arc<Served>>, Form(given): Form<Given>) -> Response {
-    let login = &served.console.login;
+    let login = served.console.login.borrow().clone();
     if equal(&given.user, &login.user) & equal(&given.password, &login.password) {
         return welcome(&served);
     }
@@ -216,7 +216,8 @@ async fn sql(State(served): State<Arc<Served>>, Json(statement): Json<Statement>
     let Some(endpoint) = endpoint else {
         return refused(format!("there is no endpoint {}", statement.endpoint));
     };
-    match served.sessions.ask(statement, &served.console.login, &endpoint.host, endpoint.port).await {
+    let login = served.console.login.borrow().clone();
+    match served.sessions.ask(statement, &login, &endpoint.host, endpoint.port).await {
         Some(answer) => Json(answer).into_response(),
         None => refused("too many sessions are open: close another page".into()),
     }

@@ -182,7 +182,8 @@ fn begin(
         act: (!read_only).then(|| Arc::new(act) as _),
         key: login.key(),
         past: None,
-        login,
+        // A changed Secret opens a new console.
+        login: watch::channel(login).1,
         cookie: format!("borealis-{}-{}", at.namespace, at.name),
         path: format!("/{}/{}/", at.namespace, at.name),
     });

@@ -107,11 +107,14 @@ pub(crate) enum Command {
         #[command(flatten)]
         going: GoingBack,
     },
-    /// Ends all processes and removes the data, but for snapshots.
+    /// Ends all processes and deletes the data, except snapshots. On a terminal it asks first.
     Down {
         /// Keeps rows, password and logs, for the next `up` on the same directory.
         #[arg(long)]
         keep_data: bool,
+        /// Deletes the data without asking.
+        #[arg(short, long)]
+        yes: bool,
     },
 }
 

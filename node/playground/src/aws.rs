@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use node_aws::Service;
 use node_aws::store::FileShelf;
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
@@ -151,10 +151,7 @@ fn announcement(address: SocketAddr) -> String {
 
 /// Waits for a signal, or for `down`, whose connection it gives back.
 async fn until_told(own: &Layout, ready: &str) -> std::io::Result<Option<UnixStream>> {
-    let path = own.control_socket();
-    // Left by one that was killed: this one holds the directory's lock.
-    let _ = std::fs::remove_file(&path);
-    let listener = UnixListener::bind(&path)?;
+    let listener = control::listen(&own.control_socket())?;
     let (mut interrupted, mut told) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     loop {
         tokio::select! {
@@ -215,7 +212,8 @@ pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<bool, Error> {
         Err(error) => return Err(error.into()),
     };
     if keep_data {
-        say(&format!("Down. All data stays in {}; `up --aws` goes on with it.", layout.root().display()));
+        let (dir, up) = (layout.root().display(), layout.hint("up --aws PORT"));
+        say(&format!("Down. All data stays in {dir}; {up} goes on with it."));
         return Ok(true);
     }
     for home in clusters::homes(layout) {

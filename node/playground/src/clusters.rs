@@ -12,10 +12,11 @@ use crate::Error;
 use crate::args::{BacktrackArgs, CloneArgs, SnapshotsArgs};
 use crate::commands::{order, say, system};
 use crate::control::{Answer, Order};
-use crate::layout::{Layout, LayoutError, UNPACKED};
+use crate::layout::{Layout, LayoutError, UNPACKED, hint};
 use crate::moments;
 use crate::process;
 use crate::snapshots::{self, Shelf, SnapshotError, size};
+use crate::status::for_shell;
 
 /// Makes a snapshot, and a file of it if one is named; without a name only that.
 pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Path>) -> Result<(), Error> {
@@ -45,7 +46,8 @@ pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Pa
 
 fn written(path: &Path, seed: &Seed) {
     let bytes = size(seed.about().bytes());
-    say(&format!("{} is written, {bytes}: `up --seed {}` begins from it.", path.display(), path.display()));
+    let up = hint(Path::new("NEW_DIR"), &format!("up --seed {}", for_shell(&path.to_string_lossy())));
+    say(&format!("{} is written, {bytes}: {up} begins from it.", path.display()));
 }
 
 /// Has the running cluster make a snapshot. Its name.

@@ -1,15 +1,17 @@
 //! What each command line does.
 
 use std::ffi::OsStr;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use crds::node_api::Role;
+
 use crate::Error;
 use crate::args::{Output, UpArgs};
 use crate::control::{self, Answer, ControlError, Order, Verb};
-use crate::layout::{Layout, LayoutError};
+use crate::layout::{Layout, LayoutError, hint};
 use crate::manifest;
 use crate::process;
 use crate::snapshots::{self, Shelf};
@@ -121,14 +123,15 @@ fn not_ready(cluster: &str, layout: &Layout, patience: Duration) -> Error {
         cluster: cluster.to_owned(),
         seconds: patience.as_secs(),
         missing: lines.collect::<Vec<_>>().join("\n"),
-        logs: layout.root().join("logs"),
+        data_dir: layout.root().to_owned(),
     }
 }
 
 /// Prints the endpoints of a cluster that has become ready.
 pub(crate) fn announce(report: &Report, data_dir: &Path, took: Duration) {
     let endpoints = report.endpoints();
-    let any = report.instances.first().map_or("NAME", |instance| instance.name.as_str());
+    let writer = report.instances.iter().find(|instance| instance.role == Role::Writer);
+    let writer = writer.map_or("NAME", |instance| instance.name.as_str());
     say(&format!("Ready after {:.1} s.\n\n{endpoints}", took.as_secs_f64()));
     if let Some(names) = report.names() {
         say(&names);
@@ -139,7 +142,15 @@ pub(crate) fn announce(report: &Report, data_dir: &Path, took: Duration) {
     say(&format!("Data, logs and the password are in {}.", data_dir.display()));
     let authority = data_dir.join("tls/ca.crt");
     say(&format!("TLS: --ssl-mode=VERIFY_IDENTITY --ssl-ca={}", authority.display()));
-    say(&format!("Break something:  borealis-node playground kill {any}    then: start {any}, status, down"));
+    for (purpose, words) in [
+        ("Break something:", format!("kill {writer}")),
+        ("Start it again:", format!("start {writer}")),
+        ("Show the cluster:", "status".to_owned()),
+        ("Stop, keep data:", "down --keep-data".to_owned()),
+        ("Stop, delete data:", "down".to_owned()),
+    ] {
+        say(&format!("{purpose:<19}{}", hint(data_dir, &words).trim_matches('`')));
+    }
 }
 
 /// Prints a line. Whoever closes the pipe early, as `head` does, has read what it wanted.
@@ -165,6 +176,26 @@ pub(crate) fn tell(layout: &Layout, what: &Order) -> Result<(), Error> {
     Ok(())
 }
 
+/// Asks a user at a terminal before `down` deletes rows. A script, whose input or output is redirected, is not asked.
+pub(crate) fn confirm_deletion(layout: &Layout) -> Result<(), Error> {
+    let has_data = layout.root().join("storage").exists() || layout.aws().root().exists();
+    if !has_data || !std::io::stdin().is_terminal() || !std::io::stdout().is_terminal() {
+        return Ok(());
+    }
+    let (mut output, mut answer) = (std::io::stdout(), String::new());
+    write!(output, "Delete all databases in {}? This cannot be undone. [y/N] ", layout.root().display())
+        .and_then(|()| output.flush())
+        .and_then(|()| std::io::stdin().read_line(&mut answer))
+        .map_err(system("ask for confirmation"))?;
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Error::Refused(format!(
+            "nothing was stopped or deleted; to stop the cluster and keep its data, run {}",
+            layout.hint("down --keep-data")
+        ))),
+    }
+}
+
 pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<(), Error> {
     match order(layout, &Order::Down) {
         // Where nothing runs, what is on the disk can be removed all the same.
@@ -173,13 +204,17 @@ pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<(), Error> {
     }
     let held = layout.hold_after_its_end()?;
     if keep_data {
-        say(&format!("Down. Its data stays in {}; `up` goes on with it.", layout.root().display()));
+        say(&format!(
+            "Down. Its data stays in {}; {} goes on with it.",
+            layout.root().display(),
+            layout.hint("up")
+        ));
         return Ok(());
     }
     layout.remove(held)?;
     say(&format!("Down. Its data is removed from {}.", layout.root().display()));
     if Shelf::of(layout).all().is_ok_and(|all| !all.is_empty()) {
-        say("Its snapshots stay: see `snapshots`.");
+        say(&format!("Its snapshots stay: see {}.", layout.hint("snapshots")));
     }
     Ok(())
 }
@@ -191,7 +226,7 @@ pub(crate) fn order(layout: &Layout, order: &Order) -> Result<Answer, Error> {
         Order::Snapshot { .. } | Order::Restore { .. } => control::SNAPSHOT_TIMEOUT,
         _ => PATIENCE,
     };
-    match control::ask(&record.control, order, patience)? {
+    match control::ask(&layout.socket_of(&record), order, patience)? {
         Answer::Refused(text) => Err(Error::Refused(text)),
         answer => Ok(answer),
     }

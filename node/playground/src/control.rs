@@ -1,19 +1,25 @@
 //! Orders to a running playground, over a Unix socket in its directory: one line of JSON each way.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixListener;
 use tokio::sync::oneshot;
 
 use crate::customs::Custom;
+use crate::layout::hint;
 use crate::links::CutKind;
 use crate::status::Report;
 
+/// Longest path of a Unix socket that every system takes, in bytes.
+const SOCKET_PATH_MAX: usize = 100;
 /// Longest order, in bytes.
 const ORDER_BYTES_MAX: u64 = 256 << 10;
 /// How long a snapshot or a restore may take. Both read all rows once.
@@ -130,7 +136,10 @@ impl Asker {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    #[error("the playground is not running (nothing listens on {path:?}): start it with `up`")]
+    #[error(
+        "the playground is not running (nothing listens on {path:?}): start it with {}",
+        hint(path.parent().unwrap_or(path), "up")
+    )]
     NotRunning { path: PathBuf },
     #[error("the playground did not answer on {path:?}: see its log in the data directory")]
     Broken { path: PathBuf, source: io::Error },
@@ -138,15 +147,33 @@ pub enum ControlError {
     Strange { source: serde_json::Error },
 }
 
+/// Calls `open` with a path to the socket that is short enough for a socket address, however deep its directory is.
+fn by_short_path<T>(socket: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    match (socket.parent(), socket.file_name()) {
+        (Some(dir), Some(name)) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
+            let dir = File::open(dir)?;
+            open(&Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string()).join(name))
+        }
+        _ => open(socket),
+    }
+}
+
+/// Listens for orders. The caller holds the directory's lock, so an existing socket is stale.
+pub(crate) fn listen(socket: &Path) -> io::Result<UnixListener> {
+    let _ = std::fs::remove_file(socket);
+    by_short_path(socket, |path| UnixListener::bind(path))
+}
+
 /// Gives an order and waits for the answer.
 pub(crate) fn ask(socket: &Path, order: &Order, patience: Duration) -> Result<Answer, ControlError> {
     let path = || socket.to_path_buf();
-    let mut stream = UnixStream::connect(socket).map_err(|error| match error.kind() {
-        io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
-            ControlError::NotRunning { path: path() }
-        }
-        _ => ControlError::Broken { path: path(), source: error },
-    })?;
+    let mut stream =
+        by_short_path(socket, |path| UnixStream::connect(path)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
+                ControlError::NotRunning { path: path() }
+            }
+            _ => ControlError::Broken { path: path(), source: error },
+        })?;
     let broken = |source| ControlError::Broken { path: path(), source };
     stream.set_read_timeout(Some(patience)).map_err(broken)?;
     let mut line = serde_json::to_vec(order).expect("an order of plain values serialises");

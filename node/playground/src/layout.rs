@@ -3,7 +3,7 @@
 //! ```text
 //! DATA_DIR/playground.json    what this directory is, and the ports of the last run (written by the supervisor)
 //! DATA_DIR/lock               held by the supervisor for as long as it lives
-//! DATA_DIR/control.sock       where it takes orders (elsewhere if the path is too long for a socket)
+//! DATA_DIR/control.sock       where it takes orders
 //! DATA_DIR/password           of the database user, readable by the owner only
 //! DATA_DIR/tls/               certificates for clients that want TLS: ca.crt is theirs
 //! DATA_DIR/storage/NAME/      a storage node's disk
@@ -19,10 +19,9 @@
 //! Nothing outside these names is ever removed.
 
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::net::IpAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -46,8 +45,7 @@ const CLUSTERS: &str = "clusters";
 const CLONES: &str = "clones";
 /// Where a snapshot file is unpacked until the disks have it.
 pub(crate) const UNPACKED: &str = "unpacked";
-/// Longest path of a Unix socket that every system takes, in bytes.
-const SOCKET_PATH_MAX: usize = 100;
+const CONTROL_SOCKET: &str = "control.sock";
 /// Length of a generated password, in characters: 24 of 62 kinds are 142 bits.
 const PASSWORD_CHARS: usize = 24;
 /// A log larger than this is moved aside before its process starts again, in bytes.
@@ -64,14 +62,18 @@ pub enum LayoutError {
     )]
     Foreign { path: PathBuf },
     #[error(
-        "a playground is already running on {path:?}: see `status`, end it with `down`, or pass another --data-dir"
+        "a playground is already running on {path:?}: stop it with {}, or pass another --data-dir",
+        hint(path, "down --keep-data")
     )]
     Running { path: PathBuf },
-    #[error("there is no playground in {path:?}: start one with `up`, or say where it is with --data-dir")]
+    #[error(
+        "there is no playground in {path:?}: start one with {}, or pass another --data-dir",
+        hint(path, "up")
+    )]
     Absent { path: PathBuf },
     #[error(
-        "there is a cluster in {path:?} already: `restore` takes it back to a snapshot, `down` removes it; or pass another \
-         directory"
+        "there is a cluster in {path:?} already: pass another directory, or start that cluster with {}",
+        hint(path, "up")
     )]
     Used { path: PathBuf },
     #[error("cannot {action} {path:?}")]
@@ -120,7 +122,7 @@ pub(crate) struct Record {
     pub(crate) seeded: bool,
     /// First of the ports that are not MySQL's.
     pub(crate) block: Option<u16>,
-    /// Where the supervisor takes orders.
+    /// Where the supervisor took orders. Earlier releases read it; it is wrong in a copied or moved directory.
     pub(crate) control: PathBuf,
 }
 
@@ -328,14 +330,22 @@ impl Layout {
 
     /// Where the supervisor of this directory listens.
     pub(crate) fn control_socket(&self) -> PathBuf {
-        let inside = self.root.join("control.sock");
-        if inside.as_os_str().len() <= SOCKET_PATH_MAX {
-            return inside;
+        self.root.join(CONTROL_SOCKET)
+    }
+
+    /// Where commands reach the supervisor. Earlier releases listened outside a directory with a long path; that socket is
+    /// used only while a supervisor holds this very directory, which is never so in a copy.
+    pub(crate) fn socket_of(&self, record: &Record) -> PathBuf {
+        let outside = !record.control.ends_with(CONTROL_SOCKET) && !self.control_socket().exists();
+        match outside && matches!(self.hold(), Err(LayoutError::Running { .. })) {
+            true => record.control.clone(),
+            false => self.control_socket(),
         }
-        // A digest of the path keeps two playgrounds apart.
-        let mut digest = DefaultHasher::new();
-        self.root.hash(&mut digest);
-        std::env::temp_dir().join(format!("borealis-{:016x}.sock", digest.finish()))
+    }
+
+    /// Device and inode of the directory that has this path now.
+    pub(crate) fn identity(&self) -> Option<(u64, u64)> {
+        fs::metadata(&self.root).ok().map(|found| (found.dev(), found.ino()))
     }
 
     /// The database user's password: the one kept here, or a new random one.
@@ -567,9 +577,8 @@ mod tests {
     }
 
     #[test]
-    fn socket_of_a_deep_directory_has_a_short_path() {
-        let deep = format!("/tmp/{}", "d".repeat(200));
-        let layout = Layout::of(Some(Path::new(&deep))).expect("a path");
-        assert!(layout.control_socket().as_os_str().len() <= SOCKET_PATH_MAX);
+    fn a_hint_names_the_directory_as_a_shell_takes_it() {
+        let text = hint(Path::new("/tmp/my data"), "down");
+        assert_eq!(text, "`borealis-node playground down --data-dir '/tmp/my data'`");
     }
 }

@@ -50,7 +50,7 @@ pub use container::{Check, ContainerArgs, ContainerError, Refusal, run as run_co
 
 use args::{Command, NameArgs, UpArgs};
 use control::{ControlError, Order, Verb};
-use layout::{Layout, LayoutError};
+use layout::{Layout, LayoutError, hint};
 use links::CutKind;
 use manifest::ManifestError;
 use node_archive::ArchiveError;
@@ -82,14 +82,17 @@ pub enum Error {
     #[error("the playground ended ({how}); it said:\n{log}")]
     Background { how: String, log: String },
     #[error(
-        "{cluster} is not ready after {seconds} s; it is left running: see `status` and {logs:?}, end it with `down`\n{missing}"
+        "{cluster} is not ready after {seconds} s; it is left running: see {} and the logs in {:?}, or stop it with {}\n{missing}",
+        hint(data_dir, "status"),
+        data_dir.join("logs"),
+        hint(data_dir, "down --keep-data")
     )]
     NotReady {
         cluster: String,
         seconds: u64,
         /// What does not serve, and what it last said.
         missing: String,
-        logs: PathBuf,
+        data_dir: PathBuf,
     },
 }
 
@@ -149,9 +152,14 @@ pub fn run(args: &PlaygroundArgs, check: Check) -> Result<(), Error> {
         Command::Clone(args) => clusters::clone(&layout, args),
         Command::Backtrack(args) => clusters::backtrack(&layout, args),
         Command::Restore { name, going } => clusters::restore(&layout, name, going.force),
-        Command::Down { keep_data } => match aws::down(&layout, *keep_data)? {
-            true => Ok(()),
-            false => commands::down(&layout, *keep_data),
-        },
+        Command::Down { keep_data, yes } => {
+            if !keep_data && !yes {
+                commands::confirm_deletion(&layout)?;
+            }
+            match aws::down(&layout, *keep_data)? {
+                true => Ok(()),
+                false => commands::down(&layout, *keep_data),
+            }
+        }
     }
 }

@@ -8,7 +8,7 @@ use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
 use node_seed::About;
 
-use crate::layout::{Layout, Record};
+use crate::layout::{Layout, Record, hint};
 
 /// The usual shape of a cluster, for whoever names no manifest.
 const USUAL: &str = include_str!("../../../examples/single-master.yaml");
@@ -20,8 +20,9 @@ pub enum ManifestError {
     #[error("{path:?} is refused:\n{}", sentences(errors))]
     Refused { path: PathBuf, errors: Vec<SpecError> },
     #[error(
-        "{path:?} does not fit the data in {data_dir:?}:\n{}\nremove the data with `down`, or pass another --data-dir",
-        sentences(errors)
+        "{path:?} does not fit the data in {data_dir:?}:\n{}\nchange the manifest, pass another --data-dir, or delete that data with {}",
+        sentences(errors),
+        hint(data_dir, "down")
     )]
     Changed { path: PathBuf, data_dir: PathBuf, errors: Vec<SpecError> },
 }

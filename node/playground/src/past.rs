@@ -69,8 +69,8 @@ pub(crate) fn clone(layout: &Layout, at: Option<String>, snapshot: Option<String
         };
         let console = report.console.unwrap_or_default();
         Ok(format!(
-            "A clone runs beside this cluster, with ports of its own: {console} . `playground down --data-dir {}` ends it.",
-            place.display()
+            "A clone runs beside this cluster, with ports of its own: {console} . {} ends it.",
+            there.hint("down")
         ))
     };
     Box::pin(async { tokio::task::spawn_blocking(clone).await.map_err(|error| error.to_string())? })

@@ -15,6 +15,7 @@ use crate::past;
 use crate::ports;
 use crate::routes::Backend;
 use crate::setup::Setup;
+use crate::status::Credentials;
 
 /// Where the console listens, and the key that its printed address has.
 #[derive(Debug)]
@@ -33,19 +34,20 @@ impl Place {
     }
 }
 
+/// The administrator's credentials, for the console.
+pub(crate) fn login(setup: &Setup) -> Login {
+    let Credentials { user, password, database } = setup.credentials.clone();
+    Login { user, password, database }
+}
+
 /// Starts the console. It shows what it is sent, and ends with the sender.
 pub(crate) fn start(
     setup: &Setup,
+    login: watch::Receiver<Login>,
     order: impl Fn(Order, Asker) + Send + Sync + 'static,
 ) -> io::Result<watch::Sender<Arc<Cluster>>> {
     let place = &setup.console;
     let (sender, cluster) = watch::channel(Arc::new(view(setup)));
-    let credentials = &setup.credentials;
-    let login = Login {
-        user: credentials.user.clone(),
-        password: credentials.password.clone(),
-        database: credentials.database.clone(),
-    };
     let (order, layout) = (Arc::new(order), setup.layout.clone());
     let past = past::look(order.clone(), layout.clone());
     let act = move |action| -> Outcome {

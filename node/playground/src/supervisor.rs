@@ -4,6 +4,7 @@
 //! process: they are all started by its main thread (see [`crate::process`]).
 
 mod archive;
+mod directory;
 mod http;
 mod orders;
 mod realism;
@@ -15,10 +16,10 @@ mod telling;
 use std::sync::Arc;
 use std::time::Duration;
 
+use console::Login;
 use console::view::Cluster;
 use crds::names::Component;
 use crds::node_api::NodeStatus;
-use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -68,6 +69,8 @@ enum Event {
     Archive(archive::News),
     /// It is time to look whether a snapshot is due.
     ScheduleDue,
+    /// It is time to read the password file.
+    PasswordDue,
     Impatient,
     Interrupted(&'static str),
 }
@@ -76,6 +79,10 @@ struct Supervisor {
     setup: Setup,
     /// What the console shows.
     shown: watch::Sender<Arc<Cluster>>,
+    /// The credentials that the console accepts and uses.
+    login: watch::Sender<Login>,
+    /// The identity of the data directory at the start.
+    directory: Option<(u64, u64)>,
     events: mpsc::UnboundedSender<Event>,
     tasks: JoinSet<()>,
     answers: JoinSet<()>,
@@ -106,9 +113,12 @@ pub(crate) async fn run(setup: Setup) -> Result<(), Error> {
     let order = move |order, asker| {
         let _ = orders.send(Event::Asked { order, asker });
     };
-    let shown = screen::start(&setup, order);
+    let (login, console_login) = watch::channel(screen::login(&setup));
+    let shown = screen::start(&setup, console_login, order);
     let mut supervisor = Supervisor {
         shown: shown.map_err(|source| Error::System { action: "start the console", source })?,
+        login,
+        directory: setup.layout.identity(),
         events,
         tasks: JoinSet::new(),
         answers: JoinSet::new(),
@@ -133,6 +143,7 @@ pub(crate) async fn run(setup: Setup) -> Result<(), Error> {
     }
     supervisor.start_recording();
     supervisor.keep_schedule();
+    supervisor.follow_password();
     while !supervisor.ending {
         let event = incoming.recv().await.expect("the supervisor has a sender");
         supervisor.handle(event);
@@ -144,16 +155,16 @@ pub(crate) async fn run(setup: Setup) -> Result<(), Error> {
     let answers = async { while supervisor.answers.join_next().await.is_some() {} };
     // Whoever does not read its answer by then is not waiting for it.
     let _ = time::timeout(LAST_ANSWERS, answers).await;
-    let _ = std::fs::remove_file(supervisor.setup.layout.control_socket());
+    if !supervisor.is_moved() {
+        let _ = std::fs::remove_file(supervisor.setup.layout.control_socket());
+    }
     Ok(())
 }
 
 impl Supervisor {
     fn listen_for_orders(&mut self) -> Result<(), Error> {
         let path = self.setup.layout.control_socket();
-        // Left by a supervisor that was killed: this one holds the directory's lock, so nobody listens on it.
-        let _ = std::fs::remove_file(&path);
-        let listener = UnixListener::bind(&path).map_err(LayoutError::io("listen for orders on", &path))?;
+        let listener = control::listen(&path).map_err(LayoutError::io("listen for orders on", &path))?;
         let events = self.events.clone();
         self.tasks.spawn(async move {
             let mut readers = JoinSet::new();
@@ -223,6 +234,10 @@ impl Supervisor {
                     self.start(index);
                 }
             }
+            Event::Asked { order, asker } if changes(&order) && self.is_moved() => {
+                let text = self.moved_message();
+                self.answer(asker, Answer::Refused(text));
+            }
             Event::Asked { order, asker } if self.restoring && changes(&order) => {
                 let text = "the cluster is on its way back to a snapshot: wait a moment";
                 self.answer(asker, Answer::Refused(text.into()));
@@ -231,6 +246,7 @@ impl Supervisor {
             Event::Restored => self.restoring = false,
             Event::Archive(news) => self.hear_archive(news),
             Event::ScheduleDue => self.keep_schedule(),
+            Event::PasswordDue => self.follow_password(),
             Event::Impatient => self.complain(),
             Event::Interrupted(by) => {
                 info!(signal = by, "ending");
@@ -241,7 +257,10 @@ impl Supervisor {
 
     /// Starts a process; false if the system refuses, which is tried again like a crash.
     fn start(&mut self, index: usize) -> bool {
-        let started = self.setup.spawn(&self.setup.members[index]);
+        let started = match self.is_moved() {
+            true => Err(std::io::Error::other(self.moved_message())),
+            false => self.setup.spawn(&self.setup.members[index]),
+        };
         self.runs += 1;
         let run = self.runs;
         let goes_by = self.setup.parameters(&self.setup.members[index]);
@@ -290,8 +309,10 @@ impl Supervisor {
     }
 
     fn ended(&mut self, index: usize, how: &str) {
+        if !self.is_moved() {
+            let _ = std::fs::remove_file(self.setup.layout.pid_file(&self.setup.members[index].name));
+        }
         let member = &mut self.setup.members[index];
-        let _ = std::fs::remove_file(self.setup.layout.pid_file(&member.name));
         let restart = member.ended();
         let emptied = matches!(member.state, State::Ended(Ending::Emptied));
         let waiting = std::mem::take(&mut member.waiting);

@@ -1,10 +1,15 @@
 //! The playground's commands.
 
-use std::io::Write;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output, Stdio};
 
-use crate::harness::{Cluster, Manifest, code, instance, members, playground, run, value};
+use crds::node_api::basic_authorization;
+
+use crate::harness::{
+    Cluster, DEADLINE, Manifest, borealis_node, code, instance, members, playground, poll, run, value,
+};
 
 fn up_status_and_down(manifest: &Manifest, writers: usize) {
     let cluster = Cluster::up(manifest, &[]);
@@ -115,4 +120,84 @@ fn rows_are_there_after_down_keeping_data_and_up_again_and_what_cannot_change_is
     }
     cluster.up_again();
     assert_eq!(value(&mut cluster.connect("cluster"), "SELECT id FROM kept"), 7, "nothing was harmed");
+}
+
+#[test]
+fn commands_act_only_on_their_own_directory_after_a_copy_or_a_move() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    cluster.playground(&["snapshot", "old"]);
+    run(&mut cluster.connect("cluster"), "CREATE TABLE kept (id INT PRIMARY KEY)");
+    let errors = |output: Output| String::from_utf8_lossy(&output.stderr).into_owned();
+
+    let copy = cluster.data().with_file_name("copy");
+    std::fs::create_dir(&copy).expect("a new directory");
+    let parts =
+        ["playground.json", "control.sock", "lock", "snapshots"].map(|name| cluster.data().join(name));
+    assert!(Command::new("cp").arg("-a").args(parts).arg(&copy).status().expect("cp starts").success());
+    let said = errors(playground(&copy, &["restore", "old"]));
+    assert!(
+        said.contains("not running") && said.contains(&format!("up --data-dir {}", copy.display())),
+        "{said}"
+    );
+    assert!(playground(&copy, &["down"]).status.success());
+    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
+
+    // This path is too long for a socket address.
+    let moved = cluster.data().with_file_name("m".repeat(120));
+    std::fs::rename(cluster.data(), &moved).expect("moved");
+    let (status, restore) = (playground(&moved, &["status"]), playground(&moved, &["restore", "old"]));
+    let down = playground(&moved, &["down", "--keep-data"]);
+    let recreated = cluster.data().exists();
+    let up = playground(&moved, &["up", "--port", "0", "--detach"]);
+    // The harness stops the cluster at its old path.
+    std::fs::rename(&moved, cluster.data()).expect("moved back");
+    assert!(status.status.success() && down.status.success() && !recreated, "{status:?} {down:?}");
+    assert!(errors(restore).contains("was moved"));
+    let printed = String::from_utf8_lossy(&up.stdout);
+    let hints: Vec<&str> = printed.lines().filter(|line| line.contains("borealis-node playground")).collect();
+    let named = format!("--data-dir {}", moved.display());
+    assert!(!hints.is_empty() && hints.iter().all(|line| line.ends_with(&named)), "{up:?}");
+    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
+}
+
+#[test]
+fn on_a_terminal_down_asks_before_it_deletes_data() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let down = |answer: &str| {
+        let program = borealis_node();
+        let line = format!("{:?} playground down --data-dir {:?}", program.get_program(), cluster.data());
+        let mut terminal = Command::new("script");
+        terminal.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+        let mut terminal =
+            terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("script starts");
+        let mut keyboard = terminal.stdin.take().expect("a pipe");
+        keyboard.write_all(answer.as_bytes()).expect("it reads");
+        let output = terminal.wait_with_output().expect("it ends");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("[y/N]"), "{output:?}");
+        output.status.success()
+    };
+    assert!(!down("\n"));
+    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
+    assert!(down("y\n") && !cluster.data().exists());
+}
+
+#[test]
+fn a_new_password_in_the_file_reaches_status_failover_and_the_console() {
+    let cluster = Cluster::up(&Manifest { instances: 2, ..Manifest::small() }, &[]);
+    std::fs::write(cluster.data().join("password"), "new word\n").expect("written");
+    let state = cluster.status();
+    assert_eq!(state["credentials"]["password"], "new word");
+    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
+
+    let console = state["console"].as_str().and_then(|url| url.split('/').nth(2)).expect("it has a console");
+    let (mut stream, mut page) = (TcpStream::connect(console).expect("it listens"), String::new());
+    let login = basic_authorization(b"admin", b"new word");
+    write!(stream, "GET / HTTP/1.0\r\nHost: {console}\r\nAuthorization: {login}\r\n\r\n").expect("it reads");
+    stream.read_to_string(&mut page).expect("it answers");
+    assert!(page.starts_with("HTTP/1.0 200"), "{page}");
+
+    let writer = cluster.writer();
+    let handed_over = || cluster.try_playground(&["failover"]).status.success().then_some(());
+    assert!(poll(DEADLINE, handed_over).is_some());
+    cluster.wait_for_another_writer(&writer);
 }

@@ -18,6 +18,7 @@ use crate::status::{Credentials, ProcessState};
 
 impl Supervisor {
     pub(super) fn obey(&mut self, order: Order, asker: Asker) {
+        self.read_password();
         let answer = match order {
             Order::Status => Answer::Status(Box::new(self.report())),
             Order::Ready => {
@@ -79,8 +80,10 @@ impl Supervisor {
 
     fn on_network(&mut self, act: impl FnOnce(&mut Network) -> Result<String, NetworkError>) -> Answer {
         let Some(network) = &mut self.setup.network else {
-            let text = "this playground's network cannot be cut: `down --keep-data`, then `up --cuttable`";
-            return Answer::Refused(text.into());
+            let [down, up] = ["down --keep-data", "up --cuttable"].map(|words| self.setup.layout.hint(words));
+            return Answer::Refused(format!(
+                "this playground's network cannot be cut: run {down}, then {up}"
+            ));
         };
         match act(network) {
             Ok(text) => {

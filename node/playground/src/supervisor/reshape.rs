@@ -211,8 +211,7 @@ impl Supervisor {
         match self.setup.layout.write_password(&password) {
             Ok(()) => {
                 // The instances look at the file.
-                self.setup.credentials.password = password;
-                self.changed();
+                self.read_password();
                 Answer::Done("the password is changed".into())
             }
             Err(error) => Answer::Refused(error.to_string()),

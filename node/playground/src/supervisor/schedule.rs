@@ -16,7 +16,7 @@ impl Supervisor {
     pub(super) fn keep_schedule(&mut self) {
         let Some(schedule) = self.setup.cluster.snapshots.clone() else { return };
         let (source, events) = (self.source(), self.events.clone());
-        if self.restoring || !source.serves() {
+        if self.restoring || self.is_moved() || !source.serves() {
             return self.later(LOOK_EVERY, Event::ScheduleDue);
         }
         // Nobody waits for it at the end.
