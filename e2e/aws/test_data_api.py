@@ -130,6 +130,21 @@ def test_a_transaction_lasts_from_call_to_call() -> None:
     assert many["generatedFields"] == [{"longValue": 4}, {"longValue": 5}]
 
 
+def test_a_batch_runs_once_for_each_parameter_set() -> None:
+    sql = "UPDATE accounts SET money = money + 1 WHERE id = 2"
+    for sets, money in (([], 20), ([[], []], 22)):
+        assert len(DATA.batch_execute_statement(**PLACE, sql=sql, parameterSets=sets)["updateResults"]) == len(sets)
+        assert value("SELECT money FROM accounts WHERE id = 2") == money
+
+
+def test_statements_after_an_implicit_commit_are_still_rolled_back() -> None:
+    transaction = DATA.begin_transaction(**PLACE)["transactionId"]
+    run("CREATE TABLE drafts (id INT PRIMARY KEY)", transaction)
+    run("INSERT INTO drafts VALUES (1)", transaction)
+    DATA.rollback_transaction(resourceArn=PLACE["resourceArn"], secretArn=PLACE["secretArn"], transactionId=transaction)
+    assert value("SELECT COUNT(*) FROM drafts") == 0
+
+
 def test_what_goes_wrong_has_auroras_names() -> None:
     missing = fault(run, "SELECT * FROM nowhere")
     assert missing == (

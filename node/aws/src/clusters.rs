@@ -390,8 +390,11 @@ pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
         let text = "Cluster cannot be deleted, it still contains DB instances in non-deleting state.";
         return Err(Fault::cluster_state(text));
     }
-    match (call.fields.flag("SkipFinalSnapshot")?, call.fields.get("FinalDBSnapshotIdentifier")) {
-        (Some(true), None) => {}
+    let final_snapshot = match (
+        call.fields.flag("SkipFinalSnapshot")?,
+        call.fields.get("FinalDBSnapshotIdentifier"),
+    ) {
+        (Some(true), None) => None,
         (Some(true), Some(_)) => {
             return Err(Fault::combination(
                 "FinalDBSnapshotIdentifier can not be specified when deleting a cluster with SkipFinalSnapshot",
@@ -405,11 +408,15 @@ pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
         (_, Some(_)) => {
             let snapshot = call.fields.new_identifier("FinalDBSnapshotIdentifier")?;
             crate::snapshots::take(call, &cluster, &snapshot)?;
+            Some(snapshot)
         }
-    }
-    call.platform.delete(&name).map_err(Fault::cluster_state)?;
+    };
+    call.platform.delete(&name, final_snapshot.as_deref()).map_err(Fault::cluster_state)?;
     let shown = shown(call, &Cluster { state: State::Deleting, ..cluster });
-    call.store.endpoints.retain(|_, endpoint| endpoint.cluster != name);
+    // With a final snapshot the deletion may yet stop, so the endpoints stay until the cluster is gone.
+    if final_snapshot.is_none() {
+        call.store.endpoints.retain(|_, endpoint| endpoint.cluster != name);
+    }
     Ok(Xml::default().with("DBCluster", &shown))
 }
 

@@ -53,7 +53,7 @@ pub(crate) const OPERATIONS: &[Operation] = &[
     Operation {
         name: "BatchExecuteStatement",
         path: "/BatchExecute",
-        remark: "outside of a transaction it is one by itself",
+        remark: "runs once for each parameter set; outside of a transaction it is one by itself",
         act: DataApi::execute_batch,
     },
     Operation {
@@ -186,11 +186,10 @@ impl DataApi {
         self.run(place, move |connection, login| {
             let statement = Statement::parse(&sql, connection.no_backslash_escape())?;
             if alone {
-                connection::order(connection, "START TRANSACTION")?;
+                connection::begin(connection)?;
             }
             let mut done = Vec::new();
-            // Without parameters it is carried out once, and there is nothing to say of it.
-            for set in if sets.is_empty() { vec![Vec::new()] } else { sets } {
+            for set in sets {
                 let sql = statement.with(&set, connection.no_backslash_escape())?;
                 done.push(json!({"generatedFields": results::change(connection, &sql, login)?.generated}));
             }
@@ -205,7 +204,7 @@ impl DataApi {
         let asked: Begin = read(body)?;
         let login = self.login(region, &asked.resource_arn, &asked.secret_arn)?;
         let mut connection = login.connect(asked.database.as_deref())?;
-        connection::order(&mut connection, "START TRANSACTION")?;
+        connection::begin(&mut connection)?;
         let now = Timestamp::now();
         let held =
             Held { connection, cluster: login.cluster, database: asked.database, began: now, used: now };

@@ -143,6 +143,10 @@ fn writer(cluster: &Cluster) -> Option<&Instance> {
 }
 
 fn compare(now: Timestamp, before: &Cluster, after: &Cluster, events: &mut Vec<Event>) {
+    if before.state == State::Deleting && matches!(after.state, State::Available | State::Stopped) {
+        let text = "DB cluster was not deleted because its final snapshot failed".to_owned();
+        events.push(event(now, Source::Cluster, &after.name, "failure", text));
+    }
     let mut tell = |name: &str, category, text: &str| {
         events.push(event(now, Source::Instance, name, category, text.to_owned()));
     };

@@ -30,8 +30,8 @@ pub trait Platform: Send + Sync + 'static {
     fn writer(&self, cluster: &str) -> Option<(String, u16)>;
     /// Begins a cluster without instances.
     fn create(&self, new: NewCluster) -> Done;
-    /// Ends a cluster and removes its data.
-    fn delete(&self, cluster: &str) -> Done;
+    /// Ends a cluster and removes its data. `final_snapshot` has just been ordered: unless it succeeds, the cluster must stay.
+    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> Done;
     fn start(&self, cluster: &str) -> Done;
     fn stop(&self, cluster: &str) -> Done;
     fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> Done;
@@ -66,8 +66,8 @@ pub trait Platform: Send + Sync + 'static {
 /// What is known of the snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Snapshots {
-    /// Of those that this API has ordered, these are complete.
-    Ordered(BTreeSet<String>),
+    /// The state of those that this API has ordered. One that is in neither set has failed.
+    Ordered { complete: BTreeSet<String>, creating: BTreeSet<String> },
     /// All that there are: others make and remove them as well.
     All(Vec<Snapshot>),
     /// Whoever knows does not answer: none is forgotten, and none can be used.

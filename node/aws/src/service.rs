@@ -69,6 +69,7 @@ impl Service {
         let there = |name: &String| clusters.iter().any(|cluster| cluster.name == *name);
         store.secrets.retain(|_, secret| secret.cluster.as_ref().is_none_or(there));
         store.backtracks.retain(|name, _| there(name));
+        store.endpoints.retain(|_, endpoint| there(&endpoint.cluster));
         store.tags.retain(|key, _| match key.split_once(':') {
             Some(("cluster", name)) => clusters.iter().any(|cluster| cluster.name == name),
             Some(("db", name)) => instances.contains(&name),

@@ -1,6 +1,6 @@
 //! Snapshots of clusters, and clusters that begin from one or from what another cluster has now.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::call::Call;
 use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, serving};
@@ -9,21 +9,43 @@ use crate::platform::{AUTOMATED, Cluster, Origin, Snapshots};
 use crate::store::Snapshot;
 use crate::xml::Xml;
 
-/// Names of those that are complete.
-type Complete = BTreeSet<String>;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    Creating,
+    Available,
+    Failed,
+}
+
+/// The status of each snapshot, by name.
+#[derive(Default)]
+struct Statuses(BTreeMap<String, Status>);
+
+impl Statuses {
+    /// A snapshot that the platform says nothing about counts as being created, so it cannot be used.
+    fn of(&self, name: &str) -> Status {
+        self.0.get(name).copied().unwrap_or(Status::Creating)
+    }
+}
 
 /// Learns what others have done, where they make and remove snapshots as well.
-fn look(call: &mut Call<'_>) -> Complete {
+fn look(call: &mut Call<'_>) -> Statuses {
     let there = match call.platform.snapshots() {
-        Snapshots::Ordered(complete) => return complete,
-        Snapshots::Unknown => return Complete::new(),
+        Snapshots::Ordered { complete, creating } => {
+            let status = |name: &String| match (complete.contains(name), creating.contains(name)) {
+                (true, _) => Status::Available,
+                (false, true) => Status::Creating,
+                (false, false) => Status::Failed,
+            };
+            return Statuses(call.store.snapshots.keys().map(|name| (name.clone(), status(name))).collect());
+        }
+        Snapshots::Unknown => return Statuses::default(),
         Snapshots::All(there) => there,
     };
     let known =
         |name: &String, of: &Snapshot| there.iter().any(|one| one.name == *name && one.cluster == of.cluster);
     call.store.snapshots.retain(|name, snapshot| known(name, snapshot));
     let clusters = call.platform.clusters();
-    let mut complete = Complete::new();
+    let mut statuses = Statuses::default();
     for one in there {
         let cluster = clusters.iter().find(|cluster| cluster.name == one.cluster);
         let user = cluster.map(|cluster| cluster.user.clone()).unwrap_or_default();
@@ -31,24 +53,28 @@ fn look(call: &mut Call<'_>) -> Complete {
         let new = Snapshot { cluster: one.cluster.clone(), created: one.taken, of, user };
         let known = call.store.snapshots.entry(one.name.clone()).or_insert(new);
         if one.complete && known.cluster == one.cluster {
-            complete.insert(one.name);
+            statuses.0.insert(one.name, Status::Available);
         }
     }
-    complete
+    statuses
 }
 
 fn kind(name: &str) -> &'static str {
     if name.starts_with(AUTOMATED) { "automated" } else { "manual" }
 }
 
-fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot, complete: &Complete) -> Xml {
-    let complete = complete.contains(name);
+fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot, statuses: &Statuses) -> Xml {
+    let (status, percent) = match statuses.of(name) {
+        Status::Creating => ("creating", 0),
+        Status::Available => ("available", 100),
+        Status::Failed => ("failed", 0),
+    };
     Xml::default()
         .text("DBClusterSnapshotIdentifier", name)
         .text("DBClusterSnapshotArn", call.arn("cluster-snapshot", name))
         .text("DBClusterIdentifier", &snapshot.cluster)
-        .text("Status", if complete { "available" } else { "creating" })
-        .text("PercentProgress", if complete { 100 } else { 0 })
+        .text("Status", status)
+        .text("PercentProgress", percent)
         .text("SnapshotType", kind(name))
         .text("Engine", ENGINE)
         .text("EngineMode", "provisioned")
@@ -83,11 +109,11 @@ fn no_snapshot(name: &str) -> Fault {
     Fault::new("DBClusterSnapshotNotFoundFault", format!("DBClusterSnapshot {name} not found."))
 }
 
-fn named(call: &mut Call<'_>, field: &str) -> Result<(String, Snapshot, Complete), Fault> {
-    let complete = look(call);
+fn named(call: &mut Call<'_>, field: &str) -> Result<(String, Snapshot, Statuses), Fault> {
+    let statuses = look(call);
     let name = call.fields.identifier(field)?;
     let snapshot = call.store.snapshots.get(&name).cloned().ok_or_else(|| no_snapshot(&name))?;
-    Ok((name, snapshot, complete))
+    Ok((name, snapshot, statuses))
 }
 
 pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
@@ -95,19 +121,19 @@ pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
     let cluster = call.named_cluster()?;
     take(call, &cluster, &name)?;
     let snapshot = call.store.snapshots[&name].clone();
-    Ok(Xml::default().with("DBClusterSnapshot", &shown(call, &name, &snapshot, &Complete::new())))
+    Ok(Xml::default().with("DBClusterSnapshot", &shown(call, &name, &snapshot, &Statuses::default())))
 }
 
 pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (mut all, complete): (Vec<(String, Snapshot)>, _) =
+    let (mut all, statuses): (Vec<(String, Snapshot)>, _) =
         match call.fields.get("DBClusterSnapshotIdentifier") {
             Some(_) => {
-                let (name, snapshot, complete) = named(call, "DBClusterSnapshotIdentifier")?;
-                (vec![(name, snapshot)], complete)
+                let (name, snapshot, statuses) = named(call, "DBClusterSnapshotIdentifier")?;
+                (vec![(name, snapshot)], statuses)
             }
             None => {
-                let complete = look(call);
-                (call.store.snapshots.clone().into_iter().collect(), complete)
+                let statuses = look(call);
+                (call.store.snapshots.clone().into_iter().collect(), statuses)
             }
         };
     if call.fields.get("DBClusterIdentifier").is_some() {
@@ -127,7 +153,7 @@ pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
         ],
     )?;
     let shown =
-        |(name, snapshot): &(String, Snapshot)| (name.clone(), shown(call, name, snapshot, &complete));
+        |(name, snapshot): &(String, Snapshot)| (name.clone(), shown(call, name, snapshot, &statuses));
     let all = all.iter().map(shown).collect();
     call.page("DBClusterSnapshots", "DBClusterSnapshot", all)
 }
@@ -146,8 +172,8 @@ pub(crate) fn attributes(call: &mut Call<'_>) -> Result<Xml, Fault> {
 }
 
 pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot, complete) = named(call, "DBClusterSnapshotIdentifier")?;
-    let shown = shown(call, &name, &snapshot, &complete);
+    let (name, snapshot, statuses) = named(call, "DBClusterSnapshotIdentifier")?;
+    let shown = shown(call, &name, &snapshot, &statuses);
     let refused = |why: String| Fault::new("InvalidDBClusterSnapshotStateFault", why);
     if kind(&name) == "automated" {
         return Err(refused("Only manual snapshots may be deleted.".to_owned()));
@@ -159,8 +185,8 @@ pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
 }
 
 pub(crate) fn restore(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot, complete) = named(call, "SnapshotIdentifier")?;
-    if !complete.contains(&name) {
+    let (name, snapshot, statuses) = named(call, "SnapshotIdentifier")?;
+    if statuses.of(&name) != Status::Available {
         let text = format!("DBClusterSnapshot {name} is not in the available state.");
         return Err(Fault::new("InvalidDBClusterSnapshotStateFault", text));
     }

@@ -74,7 +74,10 @@ impl Platform for Paper {
         self.clusters.lock().expect("nobody panics").push(cluster);
         Ok(())
     }
-    fn delete(&self, cluster: &str) -> Done {
+    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> Done {
+        if final_snapshot.is_some() {
+            return self.with(cluster, |cluster| cluster.state = State::Deleting);
+        }
         self.clusters.lock().expect("nobody panics").retain(|one| one.name != cluster);
         Ok(())
     }
@@ -148,7 +151,8 @@ impl Platform for Paper {
         match &*self.others.lock().expect("nobody panics") {
             Some((snapshots, _)) => Snapshots::All(snapshots.clone()),
             None => {
-                Snapshots::Ordered(self.snapshots.lock().expect("nobody panics").iter().cloned().collect())
+                let complete = self.snapshots.lock().expect("nobody panics").iter().cloned().collect();
+                Snapshots::Ordered { complete, creating: <_>::default() }
             }
         }
     }
@@ -407,6 +411,30 @@ fn what_others_make_and_remove_is_known() {
     assert_eq!(client.fault(&format!("{delete}monday")).1, "DBClusterSnapshotNotFoundFault");
     let gone = "DeleteDBClusterEndpoint&DBClusterEndpointIdentifier=reports";
     assert_eq!(client.fault(gone).1, "DBClusterEndpointNotFoundFault");
+}
+
+#[test]
+fn a_cluster_whose_final_snapshot_fails_keeps_its_endpoints_until_it_is_really_deleted() {
+    let client = Client::new();
+    client.ask(CREATE);
+    let endpoint = "DBClusterEndpointIdentifier=reports";
+    client.ask(&format!("CreateDBClusterEndpoint&DBClusterIdentifier=shop&EndpointType=ANY&{endpoint}"));
+    client.ask("DeleteDBCluster&DBClusterIdentifier=shop&FinalDBSnapshotIdentifier=last");
+    client.paper.snapshots.lock().expect("nobody panics").clear();
+    client.paper.with("shop", |cluster| cluster.state = State::Available).expect("it has stayed");
+    assert!(client.ask("DescribeDBClusterSnapshots").contains("<Status>failed</Status>"));
+    assert!(client.ask("DescribeEvents").contains("its final snapshot failed"));
+    assert!(client.ask(&format!("DescribeDBClusterEndpoints&{endpoint}")).contains("reports"));
+    let restore =
+        "RestoreDBClusterFromSnapshot&Engine=aurora-mysql&DBClusterIdentifier=old&SnapshotIdentifier=last";
+    assert_eq!(client.fault(restore).1, "InvalidDBClusterSnapshotStateFault");
+
+    client.ask("DeleteDBClusterSnapshot&DBClusterSnapshotIdentifier=last");
+    client.ask("DeleteDBCluster&DBClusterIdentifier=shop&FinalDBSnapshotIdentifier=last");
+    client.paper.clusters.lock().expect("nobody panics").clear();
+    client.service.look();
+    client.ask(CREATE);
+    assert!(!client.ask("DescribeDBClusterEndpoints").contains("reports"));
 }
 
 #[test]

@@ -334,7 +334,8 @@ impl Platform for Clusters {
         self.runtime.block_on(self.make(&new.name, spec, who))
     }
 
-    fn delete(&self, cluster: &str) -> Done {
+    /// A final snapshot would be on the volumes that are deleted: [`may_go`] refuses it like any other.
+    fn delete(&self, cluster: &str, _: Option<&str>) -> Done {
         may_go(&self.resources()?, cluster)?;
         let looked = self.clusters().into_iter().find(|one| one.name == cluster);
         let own = ListParams::default().labels(&selector_of(cluster));

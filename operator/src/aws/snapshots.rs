@@ -48,6 +48,15 @@ fn awaited(of: &AuroraCluster) -> Option<&str> {
     asked(of, ANNOTATION_SNAPSHOT).filter(possible).filter(|name| made(of) != Some(*name) && !has(of, name))
 }
 
+/// The one that the operator has yet to make, if it reports that it cannot.
+fn stuck(of: &AuroraCluster) -> Option<&str> {
+    let mut conditions = of.status.iter().flat_map(|status| &status.conditions);
+    let blocked = conditions.any(|one| {
+        one.condition_type == "Snapshots" && matches!(one.reason.as_str(), "SnapshotTrouble" | "Hibernated")
+    });
+    awaited(of).filter(|_| blocked)
+}
+
 /// The names of a cluster's snapshots, and how the API shows them.
 fn all(of: &AuroraCluster) -> Vec<(String, Snapshot)> {
     let cluster = of.name_any();
@@ -155,6 +164,16 @@ impl Clusters {
     }
 
     pub(super) fn forget_snapshot(&self, identifier: &str) -> Done {
+        // The operator would retry it for ever, and until then the cluster could not be deleted.
+        let is_stuck =
+            |one: &AuroraCluster| stuck(one).is_some_and(|name| name.eq_ignore_ascii_case(identifier));
+        if let Some(cluster) = self.resources()?.into_iter().find(is_stuck) {
+            let withdrawn = |now: &AuroraCluster| match is_stuck(now) {
+                true => Ok(annotate(ANNOTATION_SNAPSHOT, Value::Null)),
+                false => Err("its status has just changed: try again".to_owned()),
+            };
+            return self.change(&cluster.name_any(), withdrawn).map(drop);
+        }
         let (cluster, name) = self.find_snapshot(identifier)?;
         let cluster = cluster.name_any();
         needed(&self.resources()?, &cluster, Some(&name))?;

@@ -54,6 +54,12 @@ pub(super) fn order(connection: &mut Conn, sql: &str) -> Result<(), Fault> {
     connection.query_drop(sql).map_err(|error| refused(&error))
 }
 
+/// Begins a transaction. A deadlock or DDL ends it, and with autocommit each later statement would then commit by itself.
+pub(super) fn begin(connection: &mut Conn) -> Result<(), Fault> {
+    order(connection, "SET autocommit = 0")?;
+    order(connection, "START TRANSACTION")
+}
+
 /// What the server or the way to it says, in the words of the API.
 pub(super) fn refused(error: &Error) -> Fault {
     match error {

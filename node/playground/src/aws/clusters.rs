@@ -41,7 +41,9 @@ pub(super) struct Clusters {
 /// Where there are clusters, or have been.
 fn places(root: &Layout) -> impl Iterator<Item = Layout> {
     let entries = std::fs::read_dir(root.clusters_dir()).into_iter().flatten().flatten();
-    let others = entries.filter_map(|entry| Layout::of(Some(&entry.path())).ok());
+    let others = entries
+        .filter(|entry| entry.path().is_dir())
+        .filter_map(|entry| Layout::of(Some(&entry.path())).ok());
     std::iter::once(root.clone()).chain(others)
 }
 
@@ -204,10 +206,10 @@ impl Clusters {
         accepted.map(|_| manifest).map_err(|error| error.to_string())
     }
 
-    /// Where a snapshot is.
+    /// Where a snapshot is, even a damaged one.
     pub(super) fn shelf_of(&self, snapshot: &str) -> Option<Shelf> {
         let mut all = self.shelves().into_iter();
-        all.find(|shelf| shelf.find(snapshot).is_ok())
+        all.find(|shelf| shelf.names().is_ok_and(|names| names.iter().any(|name| name == snapshot)))
     }
 
     /// Snapshots outlive their clusters.

@@ -15,6 +15,7 @@ use crate::clusters::go_back;
 use crate::control::{self, Answer, ControlError, Order, Verb};
 use crate::layout::Layout;
 use crate::process;
+use crate::snapshots::Shelf;
 use crate::status::{ProcessState, Report};
 
 /// How long a cluster may take to listen for orders, or to carry one out.
@@ -35,8 +36,13 @@ pub(super) enum Job {
     End(mpsc::Sender<()>),
     /// The sender is dropped once all that was ordered before is done.
     Pass(mpsc::Sender<()>),
-    /// The rows of the cluster go as well; nothing comes after it.
-    Delete(Prepare),
+    /// Makes the snapshot of that name, which is in [`Known::snapshotting`] until then.
+    Snapshot(String),
+    /// The rows of the cluster go as well, and nothing comes after it. If the final snapshot is missing, nothing happens.
+    Delete {
+        final_snapshot: Option<String>,
+        remove: Prepare,
+    },
     Order(Order),
     /// An instance ends and starts again.
     Restart(String),
@@ -62,6 +68,8 @@ pub(super) struct Known {
     pub(super) backtrack_failed: bool,
     /// Instances that have served.
     pub(super) served: BTreeSet<String>,
+    /// Snapshots that were ordered and have neither succeeded nor failed yet.
+    pub(super) snapshotting: BTreeSet<String>,
 }
 
 #[derive(Clone)]
@@ -86,6 +94,7 @@ impl Keeper {
             removing: <_>::default(),
             restarting: <_>::default(),
             served: <_>::default(),
+            snapshotting: <_>::default(),
             backtrack_failed: false,
         };
         let (jobs, incoming) = mpsc::channel();
@@ -165,7 +174,20 @@ impl Worker {
                     drop(done);
                     Ok(())
                 }
-                Job::Delete(remove) => {
+                Job::Snapshot(name) => {
+                    let made =
+                        ask(&self.layout, &Order::Snapshot { name: Some(name.clone()), hidden: false });
+                    lock(&self.known).snapshotting.remove(&name);
+                    made.map(drop)
+                }
+                Job::Delete { final_snapshot: Some(name), .. }
+                    if Shelf::of(&self.layout).find(&name).is_err() =>
+                {
+                    let runs = ask(&self.layout, &Order::Status).is_ok();
+                    lock(&self.known).state = if runs { State::Available } else { State::Stopped };
+                    Err(format!("the cluster is not deleted, because its final snapshot {name} failed"))
+                }
+                Job::Delete { remove, .. } => {
                     let removed = self.stop(State::Deleting).and_then(|()| remove());
                     if let Err(why) = removed {
                         error!(cluster = self.name, why, "the data of a deleted cluster is still there");

@@ -1,6 +1,6 @@
 //! What the API of Amazon RDS wants done, as orders to playgrounds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
@@ -102,17 +102,18 @@ impl Platform for Clusters {
         self.run(&new.name, more, first)
     }
 
-    fn delete(&self, cluster: &str) -> Done {
+    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> Done {
         self.own_only("remove the container and its volume")?;
         let keeper = self.keeper(cluster)?;
         keeper.known().state = State::Deleting;
         let (name, layout, all) = (cluster.to_owned(), keeper.layout.clone(), self.keepers());
         let files = [self.own.root().join(format!("{cluster}.json")), self.stopped_file(cluster)];
-        keeper.later(Job::Delete(Box::new(move || {
+        let remove = Box::new(move || {
             let removed = remove(&layout, &files);
             all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&name);
             removed
-        })));
+        });
+        keeper.later(Job::Delete { final_snapshot: final_snapshot.map(str::to_owned), remove });
         Ok(())
     }
 
@@ -225,24 +226,45 @@ impl Platform for Clusters {
 
     fn take_snapshot(&self, cluster: &str, name: &str) -> Done {
         let keeper = self.keeper(cluster)?;
+        // One that the playground's own command has made would pass for the new one.
+        if let Some(shelf) = self.shelf_of(name) {
+            return Err(format!(
+                "there is a snapshot {name} in {:?} already: choose another name",
+                shelf.dir()
+            ));
+        }
         fs::copy(keeper.layout.password_file(), self.password_of(name)).map_err(text)?;
-        keeper.later(Job::Order(Order::Snapshot { name: Some(name.to_owned()), hidden: false }));
+        keeper.known().snapshotting.insert(name.to_owned());
+        keeper.later(Job::Snapshot(name.to_owned()));
         Ok(())
     }
 
     fn delete_snapshot(&self, name: &str) -> Done {
-        let shelf = self.shelf_of(name).ok_or("it is still being made")?;
+        if self.snapshotting().contains(name) && self.shelf_of(name).is_none() {
+            return Err("it is still being made".to_owned());
+        }
         let _ = fs::remove_file(self.password_of(name));
-        shelf.forget(name).map_err(text)
+        // A failed snapshot has no files.
+        self.shelf_of(name).map_or(Ok(()), |shelf| shelf.forget(name).map_err(text))
     }
 
     fn snapshots(&self) -> Snapshots {
-        let all = self.shelves().into_iter().filter_map(|shelf| shelf.all().ok()).flatten();
-        Snapshots::Ordered(all.filter(|(_, seed)| seed.is_some()).map(|(name, _)| name).collect())
+        // In this order, so that one that completes in between is not taken for failed.
+        let creating = self.snapshotting();
+        let Ok(all) = self.shelves().iter().map(Shelf::all).collect::<Result<Vec<_>, _>>() else {
+            return Snapshots::Unknown;
+        };
+        let complete = all.into_iter().flatten().filter(|(_, seed)| seed.is_some()).map(|(name, _)| name);
+        Snapshots::Ordered { complete: complete.collect(), creating }
     }
 }
 
 impl Clusters {
+    /// The snapshots that are being made.
+    fn snapshotting(&self) -> BTreeSet<String> {
+        self.all().values().flat_map(|keeper| keeper.known().snapshotting.clone()).collect()
+    }
+
     /// The password of the cluster that the snapshot is of.
     fn password_of(&self, snapshot: &str) -> PathBuf {
         self.own.root().join(format!("{snapshot}.password"))

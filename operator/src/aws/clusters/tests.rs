@@ -268,13 +268,28 @@ fn snapshots_are_the_operator_s_and_stay_for_whom_they_are_needed() {
     let begins = server.object("auroraclusters", "copy").expect("it is there")["spec"]["bootstrap"].clone();
     assert_eq!(begins, json!({ "snapshot": { "cluster": "shop", "name": "monday" } }));
     assert!(clusters.delete_snapshot("monday").expect_err("it is needed").contains("copy"));
-    assert!(clusters.delete("shop").expect_err("it is needed").contains("copy"));
+    assert!(clusters.delete("shop", None).expect_err("it is needed").contains("copy"));
     server.tell("copy", json!({ "conditions": [{ "type": "Bootstrapped", "status": "True" }] }));
-    assert!(clusters.delete("shop").expect_err("it would go as well").contains("monday"));
+    assert!(clusters.delete("shop", None).expect_err("it would go as well").contains("monday"));
     clusters.delete_snapshot("monday").expect("nobody needs it");
     assert_eq!(shop()["metadata"]["annotations"][ANNOTATION_DELETE_SNAPSHOT], "monday");
     assert_eq!(names(&clusters), [scheduled]);
-    clusters.delete("shop").expect("what the schedule has made goes with it");
+    clusters.delete("shop", None).expect("what the schedule has made goes with it");
+}
+
+#[test]
+fn a_snapshot_that_cannot_be_made_keeps_its_cluster_and_can_be_deleted() {
+    let (_runtime, server, clusters) = clusters();
+    clusters.create(new("shop")).expect("it is made");
+    clusters.add_instance("shop", "a", 1).expect("there is room");
+    clusters.take_snapshot("shop", "last").expect("it is ordered");
+    assert!(clusters.delete("shop", Some("last")).expect_err("it would be lost").contains("last"));
+    assert!(clusters.delete_snapshot("last").expect_err("it may succeed").contains("still being made"));
+    let trouble = json!({ "type": "Snapshots", "status": "False", "reason": "SnapshotTrouble" });
+    server.tell("shop", json!({ "conditions": [trouble] }));
+    clusters.delete_snapshot("last").expect("the request is withdrawn");
+    assert_eq!(names(&clusters), []);
+    assert!(server.object("auroraclusters", "shop").is_some());
 }
 
 #[test]
@@ -315,7 +330,7 @@ fn a_deleted_cluster_is_there_until_its_pods_are_gone() {
     clusters.create(new("shop")).expect("it is made");
     let pod = json!({ "metadata": { "name": "shop-0", "labels": { LABEL_INSTANCE: "shop" } } });
     server.answer(&Method::POST, "/api/v1/namespaces/prod/pods", pod.to_string().as_bytes());
-    clusters.delete("shop").expect("it is there");
+    clusters.delete("shop", None).expect("it is there");
     assert_eq!(clusters.clusters()[0].state, State::Deleting);
     server.answer(&Method::DELETE, "/api/v1/namespaces/prod/pods/shop-0", b"");
     assert_eq!(clusters.clusters(), []);
