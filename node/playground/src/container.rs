@@ -5,6 +5,7 @@
 //! ([`first_start`]), so that whoever is let in finds what the variables and scripts asked for. A first start that was
 //! interrupted begins anew, without what it had made.
 
+mod datadir;
 mod first_start;
 mod options;
 mod settings;
@@ -49,7 +50,7 @@ const INSTANCES: &str = "a number from 1 to 16";
 /// Arguments of `borealis-node container`.
 #[derive(Args, Debug)]
 pub struct ContainerArgs {
-    /// Directory of everything that is kept.
+    /// Directory of everything that is kept, unless MySQL's option datadir names another one.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/mysql")]
     data_dir: PathBuf,
     /// Scripts of the first start: .sql, .sql.gz and .sh.
@@ -100,21 +101,32 @@ pub fn run(args: &ContainerArgs, check: Check) -> Result<(), Error> {
         Some(option) if !option.starts_with('-') => return Err(run_instead(&args.command).into()),
         Some(_) | None => &args.command[..],
     };
-    if let Some(user) = args.run_as.filter(|_| rustix::process::geteuid().is_root()) {
-        return Err(become_user(user, &args.data_dir).into());
-    }
     let written = [options::of_places(&args.option_files), options::of_command_line(options)].concat();
+    let (layout, warning) = datadir::choose(&args.data_dir, options::last(&written, "datadir"))?;
+    if let Some(user) = args.run_as.filter(|_| rustix::process::geteuid().is_root()) {
+        return Err(become_user(user, layout.root()).into());
+    }
+    if let Some(warning) = warning {
+        tracing::warn!("{warning}");
+    }
     let port = options::port(&written).unwrap_or(args.port);
     let options = Options::of(written, check).map_err(ContainerError::Option)?;
     if !options.left_out.is_empty() {
-        tracing::warn!(options = options.left_out.join(", "), "these mean nothing here and are left out");
+        tracing::warn!(
+            options = options.left_out.join(", "),
+            "these options have no effect and are left out"
+        );
     }
     let environment = |name: &str| std::env::var(name).ok();
-    start(args, port, (options, check), &environment)
+    if let Some(zone) = environment("TZ").filter(|zone| !["", "UTC", "Etc/UTC"].contains(&zone.as_str())) {
+        tracing::warn!(zone, "TZ has no effect on the server, which uses UTC: set the option --time-zone");
+    }
+    start(args, &layout, port, (options, check), &environment)
 }
 
 fn start(
     args: &ContainerArgs,
+    layout: &Layout,
     port: u16,
     (options, check): (Options, Check),
     environment: Lookup<'_>,
@@ -123,7 +135,6 @@ fn start(
         Some(text) => Some(text.parse::<u16>().map_err(|_| wrong("BOREALIS_AWS", PORT, text))?),
         None => None,
     };
-    let layout = Layout::of(Some(&args.data_dir))?;
     let unfinished = layout.root().join("first-start");
     if unfinished.exists() {
         tracing::warn!("the first start did not come to its end: it begins anew");
@@ -161,7 +172,7 @@ fn start(
         accepted_manifest: None,
     };
     let cluster = wanted.cluster.name.as_str().to_owned();
-    let taken = Taken::take(&up, &layout, wanted)?;
+    let taken = Taken::take(&up, layout, wanted)?;
     if first.is_some() {
         std::fs::write(&unfinished, "").map_err(LayoutError::io("write", &unfinished))?;
     }
@@ -174,7 +185,7 @@ fn start(
         unfinished,
     };
     let (life, ended) = tokio::sync::oneshot::channel();
-    let serve = |port| aws::beside(&layout, &cluster, SocketAddr::new(args.bind, port), check, ended);
+    let serve = |port| aws::beside(layout, &cluster, SocketAddr::new(args.bind, port), check, ended);
     let served = aws.map(serve).transpose()?;
     let doors = ready.doors();
     let opening = std::thread::Builder::new().name("first-start".into());

@@ -309,6 +309,11 @@ impl Layout {
         opened.map_err(LayoutError::io("open", &path))
     }
 
+    /// Whether a cluster has been started here, even if its record cannot be read.
+    pub(crate) fn has_record(&self) -> bool {
+        self.record_file().exists()
+    }
+
     /// The record of the last run, if there was one.
     pub(crate) fn record(&self) -> Result<Option<Record>, LayoutError> {
         let path = self.record_file();

@@ -20,6 +20,8 @@ struct Container {
     port: u16,
     /// How often it had said that it was ready.
     said_ready: usize,
+    /// What it had logged by then.
+    log: String,
 }
 
 impl Container {
@@ -38,7 +40,7 @@ impl Container {
             }
         };
         std::thread::spawn(move || log.read_to_end(&mut Vec::new()));
-        Container { child, port, said_ready }
+        Container { child, port, said_ready, log: text }
     }
 
     fn connect(&self, user: &str, password: &str) -> mysql::Result<Conn> {
@@ -140,6 +142,21 @@ fn a_first_start_whose_script_fails_ends_and_the_next_begins_anew() {
     let mut root = container.connect("root", "").expect("an empty password is allowed");
     assert_eq!(value(&mut root, "SELECT a FROM half.t"), 5);
     container.stop();
+}
+
+#[test]
+fn datadir_takes_effect_and_options_without_an_effect_are_named() {
+    let _turn = Turn::take(1);
+    let dir = folder();
+    let datadir = format!("--datadir={}", dir.path().join("volume").display());
+    let variables = [("MYSQL_ALLOW_EMPTY_PASSWORD", "1"), ("BOREALIS_INSTANCES", "1")];
+    let container =
+        Container::start(dir.path(), &variables, &["mysqld", &datadir, "--socket=/tmp/mysql.sock"]);
+    let warnings: Vec<&str> = container.log.lines().filter(|line| line.contains("no effect")).collect();
+    assert!(warnings.iter().any(|line| line.contains("socket")), "{}", container.log);
+    assert!(warnings.iter().all(|line| !line.contains("datadir")), "{}", container.log);
+    container.stop();
+    assert!(dir.path().join("volume/storage/shop-storage-0").exists() && !dir.path().join("data").exists());
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub enum Refusal {
 /// Whether there is such a parameter, and whether it may have this value.
 pub type Check = fn(name: &str, value: &str) -> Result<(), Refusal>;
 
-/// Where processes listen, write and lie is the container's matter; of these only the port counts.
+/// Where processes listen, write and lie is the container's matter, not a parameter. Only `datadir` and `port` have an effect.
 const OF_THE_PROCESS: [&str; 10] = [
     "basedir",
     "bind_address",
@@ -38,7 +38,7 @@ pub(crate) type Written = (String, Option<String>);
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Options {
     pub(crate) parameters: BTreeMap<String, String>,
-    /// Those that mean nothing here.
+    /// Those that have no effect here.
     pub(crate) left_out: Vec<String>,
 }
 
@@ -92,19 +92,29 @@ fn written(option: &str) -> Written {
     (name.trim().to_ascii_lowercase().replace('-', "_"), value)
 }
 
+/// The value of the last option with this name, unless that is empty.
+pub(crate) fn last<'a>(all: &'a [Written], option: &str) -> Option<&'a str> {
+    let (_, value) =
+        all.iter().rev().find(|(name, _)| name.strip_prefix("loose_").unwrap_or(name) == option)?;
+    value.as_deref().filter(|value| !value.is_empty())
+}
+
 /// The port that they name, if they do.
 pub(crate) fn port(all: &[Written]) -> Option<u16> {
-    let (_, value) = all.iter().rev().find(|(name, _)| name == "port")?;
-    value.as_ref()?.parse().ok()
+    last(all, "port")?.parse().ok()
 }
 
 impl Options {
     /// Later ones count.
     pub(crate) fn of(all: Vec<Written>, check: Check) -> Result<Options, String> {
         let mut options = Options::default();
+        let effective = [port(&all).map(|_| "port"), last(&all, "datadir").map(|_| "datadir")];
         for (name, value) in all {
             let name = name.strip_prefix("loose_").unwrap_or(&name).to_owned();
             if OF_THE_PROCESS.contains(&name.as_str()) {
+                if !effective.contains(&Some(&name)) {
+                    options.left_out.push(name);
+                }
                 continue;
             }
             let value = value.map_or_else(|| "ON".to_owned(), |value| in_bytes(&value).unwrap_or(value));
@@ -179,6 +189,13 @@ mod tests {
         );
         assert_eq!(left_out, ["innodb_x"]);
         assert_eq!(port(&of_command_line(&line)), Some(1));
+    }
+
+    #[test]
+    fn options_of_the_process_are_named_unless_they_have_an_effect() {
+        let all = of_file("[mysqld]\ndatadir=/Data\nsocket=/tmp/s\nbind-address=::1\nport=many\n");
+        assert_eq!(last(&all, "datadir"), Some("/Data"));
+        assert_eq!(options(all).1, ["socket", "bind_address", "port"]);
     }
 
     #[test]
