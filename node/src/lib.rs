@@ -6,6 +6,7 @@
 mod archive;
 mod args;
 mod credentials;
+mod export;
 mod http;
 mod instance;
 mod memory;
@@ -43,9 +44,8 @@ pub fn main() -> ExitCode {
         Role::Rebuild(args) => archive::rebuild(&args),
         Role::Begin(args) => role::run(archive::begin(args)),
         Role::Recover(args) => role::run(store::recover(args)),
-        Role::Playground(args) => {
-            node_playground::run(&args, role::check_parameter).map_err(RoleError::Playground)
-        }
+        Role::Playground(args) => node_playground::run(&args, role::check_parameter, export::live_rows)
+            .map_err(RoleError::Playground),
         Role::Container(args) => {
             node_playground::run_container(&args, role::check_parameter).map_err(RoleError::Playground)
         }

@@ -12,3 +12,5 @@ pub mod role;
 pub mod server;
 pub mod volume;
 pub mod volume_api;
+
+pub use node_sql::LiveRows;

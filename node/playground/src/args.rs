@@ -87,7 +87,7 @@ pub(crate) enum Command {
         /// What it is called; without it snapshot-1 and so on.
         #[arg(value_name = "NAME")]
         name: Option<String>,
-        /// Writes it into one new file, for others or another machine. Without a name it is only there.
+        /// Writes its live rows into one new file, for others or another machine. Without a name it is only there.
         #[arg(long, value_name = "FILE")]
         output: Option<PathBuf>,
     },
@@ -126,7 +126,7 @@ pub(crate) struct SnapshotsArgs {
     /// Removes it. Clusters that began from it stay as they are.
     #[arg(long, requires = "name")]
     pub(crate) delete: bool,
-    /// Writes it into one new file.
+    /// Writes its live rows into one new file.
     #[arg(long, value_name = "FILE", requires = "name", conflicts_with = "delete")]
     pub(crate) output: Option<PathBuf>,
 }

@@ -18,8 +18,16 @@ use crate::process;
 use crate::snapshots::{self, Shelf, SnapshotError, size};
 use crate::status::for_shell;
 
+/// Makes a seed in the empty directory `into` with only the live rows of the seed in `from`, or says why it cannot.
+pub type Export = fn(from: &Path, into: &Path) -> Result<(), String>;
+
 /// Makes a snapshot, and a file of it if one is named; without a name only that.
-pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Path>) -> Result<(), Error> {
+pub(crate) fn snapshot(
+    layout: &Layout,
+    name: Option<String>,
+    output: Option<&Path>,
+    export: Export,
+) -> Result<(), Error> {
     if let Some(path) = output.filter(|path| path.exists()) {
         return Err(SnapshotError::FileTaken(path.to_owned()).into());
     }
@@ -28,26 +36,33 @@ pub(crate) fn snapshot(layout: &Layout, name: Option<String>, output: Option<&Pa
     let shelf = Shelf::of(layout);
     let seed = Seed::open(&shelf.dir().join(&name)).map_err(SnapshotError::from)?;
     let Some(path) = output else {
-        say(&format!(
-            "{name} is a snapshot of {}. Go back to it with {}.",
-            size(seed.about().bytes()),
-            layout.hint(&format!("restore {name}"))
-        ));
+        let (bytes, restore) = (size(seed.about().bytes()), layout.hint(&format!("restore {name}")));
+        say(&format!("{name} is a snapshot of {bytes}. Go back to it with {restore}."));
         return Ok(());
     };
-    let packed = snapshots::pack(&seed, path);
+    let written = write_file(&shelf, &seed, path, export);
     if hidden {
         shelf.forget(&name)?;
     }
-    packed?;
-    written(path, &seed);
-    Ok(())
+    written
 }
 
-fn written(path: &Path, seed: &Seed) {
-    let bytes = size(seed.about().bytes());
+/// Writes the live rows of a snapshot into a new file.
+fn write_file(shelf: &Shelf, seed: &Seed, path: &Path, export: Export) -> Result<(), Error> {
+    if path.exists() {
+        return Err(SnapshotError::FileTaken(path.to_owned()).into());
+    }
+    let (_, hidden) = shelf.begin(None, ".export")?;
+    let dir = shelf.dir().join(&hidden);
+    let packed = export(seed.dir(), &dir).map_err(Error::Refused).and_then(|()| {
+        let live = Seed::open(&dir).map_err(SnapshotError::from)?;
+        snapshots::pack(&live, path)?;
+        Ok(size(live.about().bytes()))
+    });
+    shelf.forget(&hidden)?;
     let up = hint(Path::new("NEW_DIR"), &format!("up --seed {}", for_shell(&path.to_string_lossy())));
-    say(&format!("{} is written, {bytes}: {up} begins from it.", path.display()));
+    say(&format!("{} is written, {}: {up} begins from it.", path.display(), packed?));
+    Ok(())
 }
 
 /// Has the running cluster make a snapshot. Its name.
@@ -59,7 +74,7 @@ fn make(layout: &Layout, name: Option<String>, hidden: bool) -> Result<String, E
 }
 
 /// Lists snapshots, or does something with one.
-pub(crate) fn snapshots(layout: &Layout, args: &SnapshotsArgs) -> Result<(), Error> {
+pub(crate) fn snapshots(layout: &Layout, args: &SnapshotsArgs, export: Export) -> Result<(), Error> {
     let shelf = Shelf::of(layout);
     let Some(name) = &args.name else {
         say(&shelf.table()?);
@@ -77,10 +92,7 @@ pub(crate) fn snapshots(layout: &Layout, args: &SnapshotsArgs) -> Result<(), Err
     }
     let seed = shelf.find(name)?;
     match &args.output {
-        Some(path) => {
-            snapshots::pack(&seed, path)?;
-            written(path, &seed);
-        }
+        Some(path) => write_file(&shelf, &seed, path, export)?,
         None => say(&format!("{name} is in {}, {}.", seed.dir().display(), size(seed.about().bytes()))),
     }
     Ok(())

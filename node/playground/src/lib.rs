@@ -46,6 +46,7 @@ mod supervisor;
 use std::path::PathBuf;
 
 pub use args::PlaygroundArgs;
+pub use clusters::Export;
 pub use container::{Check, ContainerArgs, ContainerError, Refusal, run as run_container};
 
 use args::{Command, NameArgs, UpArgs};
@@ -124,7 +125,7 @@ impl Error {
 }
 
 /// Runs one playground command. Must be called on the process's main thread.
-pub fn run(args: &PlaygroundArgs, check: Check) -> Result<(), Error> {
+pub fn run(args: &PlaygroundArgs, check: Check, export: Export) -> Result<(), Error> {
     let layout = Layout::of(args.data_dir.as_deref())?;
     let process = |verb, whom: &NameArgs| commands::tell(&layout, &Order::Process(verb, whom.name.clone()));
     match &args.command {
@@ -147,8 +148,10 @@ pub fn run(args: &PlaygroundArgs, check: Check) -> Result<(), Error> {
         Command::Heal { name, other } => {
             commands::tell(&layout, &Order::Heal { name: name.clone(), other: other.clone() })
         }
-        Command::Snapshot { name, output } => clusters::snapshot(&layout, name.clone(), output.as_deref()),
-        Command::Snapshots(args) => clusters::snapshots(&layout, args),
+        Command::Snapshot { name, output } => {
+            clusters::snapshot(&layout, name.clone(), output.as_deref(), export)
+        }
+        Command::Snapshots(args) => clusters::snapshots(&layout, args, export),
         Command::Clone(args) => clusters::clone(&layout, args),
         Command::Backtrack(args) => clusters::backtrack(&layout, args),
         Command::Restore { name, going } => clusters::restore(&layout, name, going.force),

@@ -31,6 +31,7 @@ mod testing;
 mod tests;
 
 pub use node_sql_definitions::administrator::Administrator;
+pub use node_sql_definitions::live_rows::LiveRows;
 pub use node_sql_definitions::{accounts, context, convert, encoding, faults, forms, store, variables};
 pub use node_sql_values::{charset, coercibility, collation, error, temporal, types};
 

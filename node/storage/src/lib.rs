@@ -53,6 +53,7 @@ pub use reads::chain;
 pub use rebuild::{RebuildError, moment_of, rebuild};
 #[doc(hidden)]
 pub use rows::falsify;
+pub use rows::{ExportError, ExportFilter, export};
 pub use scrub::{ScrubConfig, ScrubStatus};
 pub use seed::SeedOrder;
 pub use status::StorageStatus;

@@ -33,6 +33,7 @@ use crate::records::RecordError;
 
 mod aside;
 mod digest;
+mod export;
 mod hand_out;
 mod handle;
 mod journal;
@@ -46,6 +47,7 @@ mod writer;
 
 pub(crate) use aside::{Aside, Left};
 pub(crate) use digest::{Digest, digest};
+pub use export::{ExportError, ExportFilter, export};
 pub(crate) use hand_out::Files;
 pub(crate) use handle::RowsHandle;
 pub(crate) use writer::{FLUSH_BYTES, Fix, Huge, RowWriter};

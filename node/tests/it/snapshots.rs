@@ -247,3 +247,40 @@ fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
     refused(&["snapshot", "none"], &format!("it-storage-2/{table}"));
     assert!(!cluster.data().join("snapshots/.none").exists());
 }
+
+#[test]
+fn an_exported_file_has_live_rows_only() {
+    let cluster = Cluster::up(&Manifest { mode: "MultiMaster", ..Manifest::small() }, &[]);
+    let mut client = cluster.connect("it-0");
+    for statement in [
+        "CREATE TABLE people (id INT AUTO_INCREMENT PRIMARY KEY, mail VARBINARY(50) UNIQUE, note TEXT)",
+        "INSERT INTO people VALUES (1, 'kept@here', 'column@secret'), (2, 'masked@secret', ''), (3, 'deleted@secret', '')",
+        "CREATE TABLE cards (number VARCHAR(50))",
+        "INSERT INTO cards VALUES ('dropped@secret')",
+        "CREATE TEMPORARY TABLE scratch SELECT * FROM cards",
+    ] {
+        run(&mut client, statement);
+    }
+    // The old values are in sorted tables from now on.
+    cluster.playground(&["snapshot", "before"]);
+    for statement in [
+        "UPDATE people SET mail = 'x' WHERE id = 2",
+        "DELETE FROM people WHERE id = 3",
+        "ALTER TABLE people DROP COLUMN note",
+        "DROP TABLE cards",
+    ] {
+        run(&mut client, statement);
+    }
+    let file = cluster.data().with_file_name("shared.snapshot");
+    let file = file.to_str().expect("temporary paths are text");
+    cluster.playground(&["snapshot", "--output", file]);
+    let content = String::from_utf8_lossy(&std::fs::read(file).expect("it is there")).into_owned();
+    assert!(content.contains("kept@here") && !content.contains("@secret"));
+
+    let begun = cluster.beside(&Manifest::small().yaml(), &["--seed", file]);
+    let mut there = begun.connect("cluster");
+    run(&mut there, "INSERT INTO people (mail) VALUES ('deleted@secret'), ('masked@secret')");
+    assert_eq!(value(&mut there, "SELECT COUNT(*) FROM people WHERE id > 3"), 2, "no id is reused");
+    assert_eq!(value(&mut there, "SELECT id FROM people WHERE mail = 'x'"), 2);
+    assert_eq!(code(&there.query_drop("INSERT INTO people (mail) VALUES ('kept@here')")), Some(1062));
+}

@@ -388,6 +388,24 @@ fn skip_cell(bytes: &[u8], at: &mut usize) -> Option<()> {
     Some(())
 }
 
+/// A stored row without the values of dropped columns.
+pub(crate) fn retain_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
+    if row.first() != Some(&ROW_VERSION) {
+        return Err(damaged());
+    }
+    let (mut out, mut at) = (Vec::with_capacity(row.len()), 1);
+    out.push(ROW_VERSION);
+    while at < row.len() {
+        let start = at;
+        let id = take_varint(row, &mut at).ok_or_else(damaged)?;
+        skip_cell(row, &mut at).ok_or_else(damaged)?;
+        if table.columns.iter().any(|column| u64::from(column.id) == id) {
+            out.extend_from_slice(&row[start..at]);
+        }
+    }
+    Ok(out.into())
+}
+
 /// Where the columns of a row begin, as far as anybody has asked.
 #[derive(Default)]
 pub struct Located {

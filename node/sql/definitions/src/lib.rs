@@ -20,6 +20,7 @@ pub mod forms;
 pub mod fulltext;
 pub mod indexes;
 pub mod large;
+pub mod live_rows;
 pub mod load;
 pub mod named_locks;
 pub mod partitions;
