@@ -8,9 +8,11 @@ use mysql::prelude::Queryable;
 
 use crate::harness::{Cluster, DEADLINE, WINDOW, members, poll, port_of, run, value};
 
-const RELEASES: [&str; 2] = ["f42e9e9", "07946d1"];
+const RELEASES: [&str; 3] = ["f42e9e9", "07946d1", "4134f1c"];
 /// Builds of which there is a snapshot.
-const SNAPSHOTS: [&str; 1] = ["70af592"];
+const SNAPSHOTS: [&str; 2] = ["70af592", "4134f1c"];
+/// Releases whose volume comes with an archive and with a snapshot named `loaded`.
+const WITH_HISTORY: [&str; 1] = ["4134f1c"];
 
 fn file(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
@@ -101,7 +103,7 @@ fn a_clone_of_a_released_volume_answers_as_that() {
 
 #[test]
 fn a_released_volume_goes_back_to_its_first_moment_and_answers_as_then() {
-    for release in RELEASES {
+    for release in RELEASES.into_iter().filter(|release| !WITH_HISTORY.contains(release)) {
         let cluster =
             Cluster::on_files(&(text_of("stored.yaml") + WINDOW), &file(&format!("{release}.tar.xz")));
         cluster.marked();
@@ -111,6 +113,33 @@ fn a_released_volume_goes_back_to_its_first_moment_and_answers_as_then() {
         cluster.playground(&["backtrack", "--to", &first.to_string()]);
         is_answered_rightly(&cluster, release, &cluster.writer());
         is_answered_rightly(&cluster, release, &cluster.replica());
+    }
+}
+
+#[test]
+fn a_released_snapshot_and_a_released_archive_are_restored() {
+    for release in WITH_HISTORY {
+        // This manifest has no backtrack window, which would prune the old history at once.
+        let cluster = cluster_of(release);
+        let (_, last) = *cluster.archive().spans().expect("it reads").last().expect("it has history");
+        for way_back in [&["restore", "loaded"][..], &["backtrack", "--to", &last.to_string()]] {
+            run(&mut cluster.connect("cluster"), "DROP DATABASE kept");
+            cluster.playground(way_back);
+            is_answered_rightly(&cluster, release, &cluster.writer());
+            is_answered_rightly(&cluster, release, &cluster.replica());
+        }
+    }
+}
+
+#[test]
+fn an_export_of_a_released_volume_answers_as_that() {
+    for release in [RELEASES[0], WITH_HISTORY[0]] {
+        let cluster = cluster_of(release);
+        let exported = cluster.data().with_file_name("exported");
+        let exported = exported.to_str().expect("temporary paths are text");
+        cluster.playground(&["snapshot", "--output", exported]);
+        let begun = cluster.beside(&text_of("stored.yaml"), &["--seed", exported]);
+        is_answered_rightly(&begun, release, &begun.writer());
     }
 }
 
