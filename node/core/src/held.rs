@@ -21,6 +21,8 @@ pub struct Held {
     pub check: bool,
     /// If the transaction writes the key, nobody may have checked it unseen.
     pub sealed: bool,
+    /// The row was locked by FOR UPDATE, or matched by an UPDATE. A transaction that writes anything writes this row too.
+    pub write_intent: bool,
 }
 
 impl Held {
@@ -44,7 +46,8 @@ pub fn note(
 ) -> bool {
     let base = version.map(|version| version.ver);
     let live = version.is_some_and(|version| version.value.is_some());
-    let held = held.entry(key.clone()).or_insert(Held { mode, base, live, check, sealed: false });
+    let new = Held { mode, base, live, check, sealed: false, write_intent: false };
+    let held = held.entry(key.clone()).or_insert(new);
     if !held.covers(mode) {
         held.mode = mode;
     }

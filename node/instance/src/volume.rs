@@ -190,6 +190,9 @@ impl Volume for VolumeHandle {
         if self.told.is_before(&self.told.present_until) {
             return Ok(());
         }
+        self.barrier(killed)
+    }
+    fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         self.told.counters.read_indexes.fetch_add(1, Ordering::Relaxed);
         let answer = self.ask(Ask::Present);
         let deadline = Instant::now() + READ_TIMEOUT;

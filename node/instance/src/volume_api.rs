@@ -22,6 +22,9 @@ pub trait Volume: Send + Sync + 'static {
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError>;
     /// Returns once the engine has applied every commit acknowledged anywhere before this call, or `killed` is set.
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError>;
+    /// Returns once the engine has applied every transaction that was committed before this call, acknowledged or not.
+    /// Unlike [`Volume::read_index`] it always asks a read quorum: a read lease covers acknowledged commits only.
+    fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError>;
     /// Single-master writer: whether reads may be served now, because no other writer can have committed.
     /// Asked after a snapshot has been taken. True for replicas and in multi-master mode.
     fn lease_valid(&self) -> bool;

@@ -195,12 +195,18 @@ impl<'a> Change<'a> {
         }
         self.engine.hold(table, Use::Write)?;
         self.store.auto_increment_since(table.id, table.renumbered);
+        self.depend_on(table, table.state == TableState::ReadOnly || table.is_outdated())
+    }
+
+    /// Makes the commit depend on a table's definition staying as the plan has it. With `wait` the statement begins again
+    /// once the change of the table that is under way has ended.
+    pub(crate) fn depend_on(&self, table: &TableDef, wait: bool) -> SqlResult<()> {
         let key = definition_key(table);
         let row = with_txn(&self.engine.slot, |txn| txn.get(&key, ReadMode::Present))?;
         if !row.is_some_and(|row| is_row_of(&row, table)) {
             return Err(SqlError::stale_definition());
         }
-        if table.state == TableState::ReadOnly || table.is_outdated() {
+        if wait {
             return Err(SqlError::being_changed(table.id));
         }
         with_txn(&self.engine.slot, |txn| txn.check(&key))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_sql_definitions::catalog::{IndexDef, TableDef};
-use node_sql_definitions::catalog_rows::after;
+use node_sql_definitions::catalog_rows::{after, definition_key};
 use node_sql_definitions::encoding::{Cell, Located, cell_at, decode_row, index_entry, push_key};
 use node_sql_definitions::performance::Reads;
 use node_sql_definitions::plan::Access;
@@ -251,6 +251,7 @@ impl Cursor {
         self.at = 0;
         let module = self.module.clone();
         let mut slot = module.slot.lock();
+        let for_update = self.mode == ReadMode::Update && !slot.searched.contains(&module.table.id);
         let txn =
             slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table is read outside a transaction"))?;
         while self.rows.is_empty() && self.wanted > 0 {
@@ -258,6 +259,11 @@ impl Cursor {
             self.read(&module, span, &mut **txn)?;
         }
         self.rows.truncate(self.wanted);
+        if for_update && txn.has_other_writers() && !self.rows.is_empty() {
+            // A rebuild of the table gives its rows other keys.
+            txn.check(&definition_key(&module.table))?;
+            self.rows.iter().for_each(|(key, _)| txn.intend_write(key));
+        }
         let fetched = Reads { fetched: self.rows.len() as u64, ..Reads::default() };
         slot.touched.count(module.table.id, self.path.index, fetched);
         if self.wanted != usize::MAX {

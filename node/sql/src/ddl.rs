@@ -1,7 +1,8 @@
 //! Changes of the catalog.
 //!
 //! A definition is a row of its own, so CREATE, DROP and ALTER are transactions on those rows; statements that
-//! change rows *check* their table's definition, and the vote keeps both apart, on every instance.
+//! change rows *check* their table's definition, so they commit before a change of it or not at all. One that commits just
+//! before may not have reached this instance yet: [`Definer::barrier`] waits for it (`docs/rfcs/0015-schema-changes.md`).
 //!
 //! What takes long is not one transaction, but ends with one that makes all of it true ([`long_change`]). Keys that nobody
 //! can reach any more (of a dropped table or index) are named by a *garbage* row and deleted in batches, by a thread,
@@ -10,6 +11,7 @@
 mod accounts;
 mod algorithm;
 mod alter;
+mod check;
 mod events;
 mod long_change;
 mod partitions;
@@ -36,7 +38,7 @@ use node_sql_definitions::encoding::{index_range, table_range};
 use node_sql_definitions::forms;
 use node_sql_definitions::plan::{Ddl, TableName};
 use node_sql_definitions::schedule::Scheduled;
-use node_sql_definitions::store::{Key, LockWait, ReadMode, Store, StoreTxn, TxnOptions};
+use node_sql_definitions::store::{Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions};
 use node_sql_values::collation::Collation;
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::zone::Zone;
@@ -90,6 +92,28 @@ pub(crate) struct Definer<'a> {
 impl Definer<'_> {
     /// Carries one out. Returns the number of affected rows.
     pub(crate) fn run(&mut self, ddl: &Ddl) -> SqlResult<u64> {
+        let affected = self.apply(ddl)?;
+        // The client's next statement may rely on it: a tool that creates triggers and then copies the table must find
+        // every row that was written without them.
+        if matches!(
+            ddl,
+            Ddl::Alter { .. } | Ddl::Rename(_) | Ddl::CreateTrigger { .. } | Ddl::DropTrigger { .. }
+        ) {
+            self.store.barrier(&self.options.killed).map_err(|error| {
+                let reason =
+                    format!("the change is committed, but earlier commits may not be visible yet: {error}");
+                StoreError::OutcomeUnknown { reason }
+            })?;
+        }
+        Ok(affected)
+    }
+
+    /// After a definition has been written: waits until every transaction that committed under the old one is visible here.
+    fn barrier(&self) -> SqlResult<()> {
+        Ok(self.store.barrier(&self.options.killed)?)
+    }
+
+    fn apply(&mut self, ddl: &Ddl) -> SqlResult<u64> {
         match ddl {
             Ddl::CreateDatabase { name, if_not_exists, collation } => {
                 self.create_database(name, *if_not_exists, *collation)?;
@@ -212,6 +236,9 @@ impl Definer<'_> {
             if txn.lock(&key, definer.wait)?.is_none() {
                 return Ok(None);
             }
+            // Creating an object checks its database's row. The seal makes one of the two fail.
+            txn.delete(key.clone())?;
+            txn.seal(&key)?;
             let tables = scan_all(txn, &tables_range(name), ReadMode::Update)?;
             if definer.foreign_keys {
                 refuse_children_elsewhere(txn, name)?;
@@ -230,7 +257,6 @@ impl Definer<'_> {
                     txn.delete(key)?;
                 }
             }
-            txn.delete(key)?;
             Ok(Some(tables.len() as u64))
         })?;
         match dropped {
@@ -328,7 +354,6 @@ impl Definer<'_> {
 
     /// Drops all of them, or none if one is missing (without IF EXISTS).
     fn drop_tables(&mut self, tables: &[TableName], if_exists: bool, views: bool) -> SqlResult<()> {
-        self.refuse_parents(tables)?;
         let missing = self.transaction(|definer, txn| {
             let (mut found, mut missing) = (Vec::new(), Vec::new());
             for name in tables {
@@ -345,6 +370,11 @@ impl Definer<'_> {
                     }
                     Some(_) | None => missing.push(format!("{}.{}", name.database, name.table)),
                 }
+            }
+            let locked: Vec<&TableDef> = found.iter().map(|(_, table)| table).collect();
+            if let Some((child, key)) = definer.other_child(&locked)? {
+                let key = &child.foreign_keys[key];
+                return Err(referenced(&key.parent_table, &child, key));
             }
             if missing.is_empty() || if_exists {
                 for (key, table) in found {
@@ -366,15 +396,15 @@ impl Definer<'_> {
 
     /// The table goes on under a new id, so that nothing waits for its old rows to be deleted.
     fn truncate(&mut self, name: &TableName) -> SqlResult<()> {
-        if let Some((child, key)) = self.other_child(std::slice::from_ref(name))? {
-            let (database, table, key) = (&child.database, &child.name, &child.foreign_keys[key].name);
-            let text = format!(
-                "Cannot truncate a table referenced in a foreign key constraint (`{database}`.`{table}`, CONSTRAINT `{key}`)"
-            );
-            return Err(SqlError::new(1701, text));
-        }
         self.transaction(|definer, txn| {
             let mut table = definer.lock_table(txn, name)?;
+            if let Some((child, key)) = definer.other_child(&[&table])? {
+                let (database, table, key) = (&child.database, &child.name, &child.foreign_keys[key].name);
+                let text = format!(
+                    "Cannot truncate a table referenced in a foreign key constraint (`{database}`.`{table}`, CONSTRAINT `{key}`)"
+                );
+                return Err(SqlError::new(1701, text));
+            }
             definer.refuse_pending(&table)?;
             discard(txn, table.id, None)?;
             table.id = definer.next_table_id(txn)?;
@@ -452,24 +482,15 @@ impl Definer<'_> {
         Ok(())
     }
 
-    /// 3730 for tables that others refer to, unless those go as well.
-    fn refuse_parents(&self, tables: &[TableName]) -> SqlResult<()> {
-        let Some((child, key)) = self.other_child(tables)? else { return Ok(()) };
-        let key = &child.foreign_keys[key];
-        Err(referenced(&key.parent_table, &child, key))
-    }
-
-    /// Another table that refers to one of them, and its key that does.
-    fn other_child(&self, tables: &[TableName]) -> SqlResult<Option<(Arc<TableDef>, usize)>> {
+    /// Another table that refers to one of them, and its key that does. Their definitions must be locked: adding a foreign
+    /// key writes the parent's.
+    fn other_child(&self, tables: &[&TableDef]) -> SqlResult<Option<(Arc<TableDef>, usize)>> {
         if !self.foreign_keys {
             return Ok(None);
         }
-        for name in tables {
-            let Some(table) = self.catalog.table(&name.database, &name.table)? else { continue };
-            let goes = |child: &Child| {
-                tables.iter().any(|t| t.database == child.table.database && t.table == child.table.name)
-            };
-            let children = self.catalog.children(&table)?;
+        for table in tables {
+            let goes = |child: &Child| tables.iter().any(|table| table.id == child.table.id);
+            let children = self.catalog.children(table)?;
             // The oldest is named.
             let oldest = children.iter().filter(|child| !goes(child)).min_by_key(|child| child.table.id);
             if let Some(child) = oldest {
@@ -494,6 +515,10 @@ impl Definer<'_> {
     pub(crate) fn sweep(&mut self) -> SqlResult<()> {
         self.discard_abandoned()?;
         let rows = self.transaction(|_, txn| scan_all(txn, &garbage_range(), ReadMode::Present))?;
+        if !rows.is_empty() {
+            // Keys that were committed just before the table or index was dropped have to be deleted too.
+            self.barrier()?;
+        }
         for (key, row) in rows {
             let garbage: Garbage = decode(&row)?;
             self.sweep_one(&key, &garbage)?;

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, Child, ForeignKey, IndexDef, TableDef, places};
+use node_sql_definitions::catalog::{Catalog, Child, ForeignKey, IndexDef, TableDef, TableState, places};
 use node_sql_definitions::catalog_rows::after as after_key;
 use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
 use node_sql_definitions::store::{Key, ReadMode, StoreError, StoreTxn};
@@ -76,8 +76,9 @@ pub(crate) fn has_parent(
     mode: ReadMode,
 ) -> Result<bool, StoreError> {
     let range = prefix_range(keys_with(parent, index, values));
-    let mut found = txn.scan(&range, false, 1, ReadMode::Present)?;
-    if found.is_empty() && mode != ReadMode::Present {
+    let locks = mode == ReadMode::Share;
+    let mut found = txn.scan(&range, false, 1, if locks { ReadMode::Present } else { mode })?;
+    if found.is_empty() && locks {
         // Somebody may have inserted it and not committed yet.
         found = txn.scan(&range, false, 1, ReadMode::Keep)?;
     }
@@ -88,7 +89,7 @@ pub(crate) fn has_parent(
     }
     let row_key = if index.primary { entry } else { row };
     let there = txn.get(&row_key, mode)?.is_some();
-    if mode != ReadMode::Present {
+    if locks {
         txn.check(&row_key)?;
     }
     Ok(there)
@@ -116,9 +117,11 @@ impl Change<'_> {
             let parent = self.catalog.table(&key.parent_database, &key.parent_table)?.ok_or_else(missing)?;
             self.engine.hold(&parent, Use::Read)?;
             let index = index_of(&parent, &places(&parent, &key.parent_columns)).ok_or_else(missing)?;
-            if !parent.is_current(index) {
-                return Err(SqlError::being_changed(parent.id));
-            }
+            // The parent's rows may be getting new keys. Another writer that deletes one afterwards seals the new key, which
+            // this transaction has not checked, so it has to commit before the change begins or after it has ended.
+            let moves = parent.state == TableState::ReadOnly
+                && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?;
+            self.depend_on(&parent, moves || !parent.is_current(index))?;
             let found =
                 with_txn(&self.engine.slot, |txn| has_parent(txn, &parent, index, &values, ReadMode::Share))?;
             if !found {
@@ -166,9 +169,7 @@ impl Change<'_> {
         self.engine.hold(table, Use::Read)?;
         let columns = places(table, &child.key().columns);
         let Some(index) = index_of(table, &columns) else { return Err(has_children(child)) };
-        if !table.is_current(index) {
-            return Err(SqlError::being_changed(table.id));
-        }
+        self.depend_on(table, !table.is_current(index))?;
         let mut rest = prefix_range(keys_with(table, index, before));
         loop {
             let found = with_txn(&self.engine.slot, |txn| txn.scan(&rest, false, BATCH, ReadMode::Present))?;

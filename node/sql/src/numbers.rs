@@ -8,7 +8,9 @@ use bytes::Bytes;
 use node_sql_definitions::catalog::TableDef;
 use node_sql_definitions::convert::counted;
 use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
-use node_sql_definitions::store::{Isolation, Key, ReadMode, Store, StoreError, StoreTxn, TxnOptions};
+use node_sql_definitions::store::{
+    Isolation, Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions,
+};
 
 /// Where the numbers are, as if they were an index of the table.
 const NUMBERS_INDEX: u32 = 0;
@@ -23,7 +25,18 @@ fn key_of(table: u32, number: u64) -> Key {
 
 /// Writes that all numbers up to this one have been used.
 pub(crate) fn keep(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
-    txn.put(key_of(table, number), Bytes::copy_from_slice(&number.to_be_bytes()))
+    let value = Bytes::copy_from_slice(&number.to_be_bytes());
+    // Any key will do, so an open transaction that has the usual one is not waited for.
+    for other in 0..KEYS {
+        let key = key_of(table, number.wrapping_add(other));
+        match txn.lock(&key, LockWait::No) {
+            // The bytes sort as the numbers do.
+            Ok(kept) => return txn.put(key, kept.map_or(value.clone(), |kept| kept.max(value))),
+            Err(StoreError::LockTimeout) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    txn.put(key_of(table, number), value)
 }
 
 /// Forgets those that were kept.

@@ -144,7 +144,12 @@ impl RowWriter<'_> {
     }
 
     pub(crate) fn read_as(&self, key: &Key, mode: ReadMode) -> SqlResult<Option<Vec<Value>>> {
-        let row = with_txn(self.slot, |txn| txn.get(key, mode))?;
+        let row = with_txn(self.slot, |txn| {
+            let row = txn.get(key, mode)?;
+            // Also if the statement leaves the row as it is: `SET n = n` is a common way to lock one.
+            txn.intend_write(key);
+            Ok(row)
+        })?;
         row.map(|bytes| decode_row(self.table, &bytes)).transpose()
     }
 
@@ -243,7 +248,10 @@ impl RowWriter<'_> {
     /// The largest value in use of the AUTO_INCREMENT column.
     pub(crate) fn largest(&self, column: usize) -> Result<u64, StoreError> {
         match self.slot.lock().txn.as_mut() {
-            Some(txn) => largest(self.table, column, &mut **txn, ReadMode::Present),
+            Some(txn) => {
+                txn.require_present()?;
+                largest(self.table, column, &mut **txn, ReadMode::Present)
+            }
             None => Ok(0),
         }
     }

@@ -6,6 +6,7 @@
 
 mod cache;
 mod call;
+mod check;
 mod checksum;
 mod events;
 mod execute;

@@ -39,6 +39,8 @@ pub(crate) struct TxnSlot {
     pub(crate) isolation: IsolationLevel,
     /// An UPDATE under READ COMMITTED looks for its rows, and waits only for those that it changes.
     pub(crate) peeks: bool,
+    /// The tables in which an UPDATE or DELETE is looking for its rows. It locks more rows there than it matches.
+    pub(crate) searched: Vec<u32>,
     /// It is READ ONLY: functions change nothing either.
     pub(crate) read_only: bool,
     /// The transaction is a branch of XA, and may outlive its session.

@@ -216,6 +216,20 @@ impl EngineTxn {
         Ok(())
     }
 
+    /// Writes, unchanged, the rows that were locked with the intent to write and have not been written. A lock is otherwise
+    /// only a check in the vote, and two checks of one row do not conflict.
+    pub(super) fn rewrite_locked_rows(&mut self) -> Result<(), StoreError> {
+        let unwritten =
+            |(key, held): &(&Key, &held::Held)| held.write_intent && self.overlay.get(key).is_none();
+        let keys: Vec<Key> = self.held.iter().filter(unwritten).map(|(key, _)| key.clone()).collect();
+        for key in keys {
+            if let Some(value) = self.read_newest(&key)?.and_then(|version| version.value) {
+                self.write(key, Some(value), LockMode::Exclusive)?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn before_lock(&mut self) -> Result<(), StoreError> {
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
@@ -335,6 +349,9 @@ mod tests {
             Err(CommitError::Fenced)
         }
         fn read_index(&self, _: &AtomicBool) -> Result<(), StoreError> {
+            Err(StoreError::Killed)
+        }
+        fn barrier(&self, _: &AtomicBool) -> Result<(), StoreError> {
             Err(StoreError::Killed)
         }
         fn lease_valid(&self) -> bool {

@@ -21,7 +21,7 @@ mod txn;
 mod waits;
 
 use std::collections::HashSet;
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use node_core::cache::{Cache, CacheStats, Fed};
@@ -103,6 +103,8 @@ pub struct Engine {
     /// Resets that may have lost changes, since the start.
     resets: AtomicU64,
     catalog_version: AtomicU64,
+    /// A change of the catalog is being published, and `catalog_version` does not count it yet.
+    publishing_catalog: AtomicBool,
     /// One thread at a time changes what is applied.
     applying: Mutex<()>,
     /// First and last keys of own transactions whose outcome was unknown when they gave up their locks.
@@ -134,6 +136,7 @@ impl Engine {
             prepared: Prepared::default(),
             resets: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
+            publishing_catalog: AtomicBool::new(false),
             applying: Mutex::new(()),
             unawaited: Mutex::default(),
             transactions_bytes: AtomicUsize::new(0),
@@ -152,8 +155,11 @@ impl Engine {
         }
     }
 
-    /// Grows whenever a row of the catalog has changed.
+    /// Grows whenever a row of the catalog has changed. A caller that has seen the new row in a snapshot gets the new version.
     pub(crate) fn catalog_version(&self) -> u64 {
+        while self.publishing_catalog.load(Ordering::Acquire) {
+            std::thread::yield_now();
+        }
         self.catalog_version.load(Ordering::Acquire)
     }
 
@@ -216,15 +222,16 @@ impl Engine {
             }
             cache.applied().clone()
         });
-        let writes = new.iter().flat_map(|txn| &txn.writes);
+        let mut writes = new.iter().flat_map(|txn| &txn.writes);
+        let mut ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
+        if !writes.any(|write| is_catalog(&write.key)) && !ranges.any(|of| is_catalog(&of.first)) {
+            return self.snapshots.publish(&applied);
+        }
+        self.publishing_catalog.store(true, Ordering::SeqCst);
         self.snapshots.publish(&applied);
         // After publication: who sees the new version also sees the new rows.
-        let ranges = new.iter().filter_map(|txn| txn.bulk.as_ref()).flat_map(|bulk| &bulk.ranges);
-        if writes.clone().any(|write| is_catalog(&write.key))
-            || ranges.into_iter().any(|of| is_catalog(&of.first))
-        {
-            self.catalog_version.fetch_add(1, Ordering::Release);
-        }
+        self.catalog_version.fetch_add(1, Ordering::Release);
+        self.publishing_catalog.store(false, Ordering::Release);
     }
 
     /// The history between what has been applied and the vector is not to be had any more: drops every

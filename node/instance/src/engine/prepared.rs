@@ -3,10 +3,13 @@
 //!
 //! The rows are the transaction. Committing it writes what they say and deletes them, in one transaction; of the prepared one
 //! itself only the locks are kept. A new writer locks again what the rows name before anybody else gets a lock from it.
+//!
+//! A multi-master cluster prepares nothing, but it can be a clone of a volume with prepared transactions. Then every instance
+//! takes their locks, and releases them when it finds that another instance has ended the transaction.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use node_core::ids::Key;
@@ -49,6 +52,8 @@ struct Locks {
 pub(super) struct Prepared {
     /// For which term of this instance as writer they are complete.
     term: AtomicU64,
+    /// Multi-master: some are locked here, and another instance may end them at any time.
+    inherited: AtomicBool,
     /// The first lock of all: it is held while the rows are read, so that both say the same.
     locked: Mutex<HashMap<Bytes, Locks>>,
 }
@@ -124,8 +129,8 @@ impl EngineTxn {
     /// Whether what is prepared has its locks; a new writer has to see to it before it grants the first one.
     pub(super) fn knows_prepared(&self) -> bool {
         let term = self.engine.term.load(Ordering::Acquire);
-        self.engine.prepared.term.load(Ordering::Acquire) == term
-            || self.engine.config.mode == Mode::MultiMaster
+        let prepared = &self.engine.prepared;
+        prepared.term.load(Ordering::Acquire) == term && !prepared.inherited.load(Ordering::Acquire)
     }
 
     pub(super) fn lock_prepared(&mut self) -> Result<(), StoreError> {
@@ -135,11 +140,21 @@ impl EngineTxn {
             return Ok(());
         }
         let term = engine.term.load(Ordering::Acquire);
-        // Of an earlier term.
-        locked.drain().for_each(|(_, locks)| engine.waits.release(locks.whose.0));
+        let multi_master = engine.config.mode == Mode::MultiMaster;
         let another = || EngineTxn::new(engine.clone(), self.volume.clone(), self.options.clone());
         let mut reader = another();
-        for name in reader.prepared_names()? {
+        let names = reader.prepared_names()?;
+        // A single writer's locks are those of an earlier term.
+        let outdated = locked.extract_if(|name, _| !multi_master || !names.contains(name));
+        outdated.for_each(|(_, locks)| engine.waits.release(locks.whose.0));
+        engine.prepared.inherited.store(multi_master && !names.is_empty(), Ordering::Release);
+        if engine.prepared.term.load(Ordering::Acquire) == term {
+            return Ok(());
+        }
+        for name in names {
+            if locked.contains_key(&name) {
+                continue;
+            }
             let mut txn = another();
             for (key, change, _) in reader.prepared_changes(&name)? {
                 if let ([COUNTED, value @ ..], Ok(counter)) = (&change[..], key[..].try_into()) {

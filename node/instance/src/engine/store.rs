@@ -1,9 +1,11 @@
 //! The engine as `node-sql` sees it.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
-use node_sql::store::{KeyRange, OpenTransaction, Store, StoreError, StoreTxn, TxnOptions};
+use node_core::quorum::Mode;
+use node_sql::store::{HIDDEN_COUNTER, KeyRange, OpenTransaction, Store, StoreError, StoreTxn, TxnOptions};
 
 use super::Engine;
 use super::txn::EngineTxn;
@@ -47,6 +49,13 @@ impl Store for EngineStore {
         self.engine.is_writer()
     }
 
+    fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
+        match self.engine.config.mode {
+            Mode::SingleMaster => Ok(()),
+            Mode::MultiMaster => self.volume.barrier(killed),
+        }
+    }
+
     fn auto_increment(
         &self,
         table: u32,
@@ -55,6 +64,12 @@ impl Store for EngineStore {
     ) -> Result<u64, StoreError> {
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
+        }
+        // Other writers insert values too. Hidden row numbers cannot collide: no statement can choose one.
+        if self.engine.config.mode == Mode::MultiMaster && table & HIDDEN_COUNTER == 0 {
+            let used = last_used()?;
+            self.engine.sequences.at_least(table, used);
+            return self.engine.sequences.reserve(table, count, &mut || Ok(used));
         }
         self.engine.sequences.reserve(table, count, last_used)
     }

@@ -48,6 +48,8 @@ pub(super) struct EngineTxn {
     pub(super) observed: Vector,
     /// Versions of catalog rows as they were read: a check refers to them.
     pub(super) catalog_reads: HashMap<Key, Option<Ver>>,
+    /// Some key of `held` has [`Held::write_intent`].
+    has_write_intents: bool,
     /// Bytes of the keys of `held`.
     pub(super) held_bytes: usize,
     /// How many ranges others are kept from inserting into.
@@ -91,6 +93,7 @@ impl EngineTxn {
             owner: None,
             observed: Vector::new(),
             catalog_reads: HashMap::new(),
+            has_write_intents: false,
             held_bytes: 0,
             ranges: 0,
             memory: 0,
@@ -390,6 +393,9 @@ impl EngineTxn {
         if self.overlay.is_empty() {
             return Ok(());
         }
+        if self.has_write_intents {
+            self.rewrite_locked_rows()?;
+        }
         let deps = self.depends_on()?;
         let proposal = self.proposal(deps);
         if proposal.writes.is_empty() {
@@ -474,6 +480,18 @@ impl StoreTxn for EngineTxn {
 
     fn assume_present(&mut self) {
         self.fresh = true;
+    }
+
+    fn require_present(&mut self) -> Result<(), StoreError> {
+        if self.has_other_writers() {
+            self.volume.read_index(&self.options.killed)?;
+            self.fresh = true;
+        }
+        Ok(())
+    }
+
+    fn has_other_writers(&self) -> bool {
+        self.engine.config.mode == Mode::MultiMaster
     }
 
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
@@ -602,6 +620,15 @@ impl StoreTxn for EngineTxn {
     fn seal(&mut self, key: &Key) -> Result<(), StoreError> {
         self.alive()?;
         self.seal_key(key)
+    }
+
+    fn intend_write(&mut self, key: &Key) {
+        if self.has_other_writers()
+            && let Some(held) = self.held.get_mut(key)
+        {
+            held.write_intent = true;
+            self.has_write_intents = true;
+        }
     }
 
     fn mark(&self) -> Mark {

@@ -94,3 +94,27 @@ fn what_is_prepared_may_have_keys_as_long_as_any() {
         assert_eq!(rows, if commit { [value("new"), value("new")] } else { [None, None] });
     }
 }
+
+#[test]
+fn every_writer_of_a_multi_master_clone_locks_what_is_prepared_until_one_of_them_ends_it() {
+    for commit in [true, false] {
+        let shared = Shared::new();
+        let source = shared.instance(Mode::SingleMaster, 0, CACHE);
+        source.put(&key(1), "old");
+        let mut txn = source.begin();
+        txn.put(key(1), Bytes::from_static(b"new")).expect("it is free");
+        txn.prepare(b"x").expect("there is a quorum");
+        let [a, b] = [0, 1].map(|seat| shared.instance(Mode::MultiMaster, seat, CACHE));
+        for instance in [&a, &b] {
+            assert_eq!(instance.begin().lock(&key(1), LockWait::No), Err(StoreError::LockTimeout));
+        }
+        assert_eq!(b.store.end_prepared(b"x", commit, options()), Ok(true));
+        a.link.deliver();
+        for instance in [&a, &b] {
+            let row = instance.begin().lock(&key(1), LockWait::No);
+            assert_eq!(row, Ok(value(if commit { "new" } else { "old" })));
+            assert_eq!(instance.store.end_prepared(b"x", commit, options()), Ok(false));
+            assert_eq!(instance.store.prepared(options()), Ok(vec![]));
+        }
+    }
+}

@@ -188,6 +188,10 @@ impl Volume for Link {
         Ok(())
     }
 
+    fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
+        self.read_index(killed)
+    }
+
     fn lease_valid(&self) -> bool {
         self.lease.load(Ordering::SeqCst)
     }

@@ -232,8 +232,18 @@ pub trait Store: Send + Sync + 'static {
     }
     /// Whether this instance may write (`@@innodb_read_only` is its opposite).
     fn writable(&self) -> bool;
-    /// Reserves `count` consecutive AUTO_INCREMENT values of the table and returns the first. The first
-    /// call after a start asks `last_used` for the largest value in use. Values step by
+    /// The barrier of a schema change (`docs/rfcs/0015-schema-changes.md`): returns once this instance has applied every
+    /// transaction that other writers have committed so far, including those that are not acknowledged yet. A single
+    /// writer applies its commits in order, and does not have to wait.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Unavailable`], [`StoreError::Killed`].
+    fn barrier(&self, _killed: &AtomicBool) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Reserves `count` consecutive AUTO_INCREMENT values of the table and returns the first. `last_used` gives the
+    /// largest value in use: a single writer asks it once after a start, one of several writers every time. Values step by
     /// `auto_increment_step().0`.
     ///
     /// # Errors
@@ -297,6 +307,15 @@ pub trait StoreTxn: Send {
     /// or a key that is there already may then be due to that, and means something only if the statement fails
     /// without this as well.
     fn assume_present(&mut self) {}
+    /// Makes the statement's reads of the present include every commit that other writers have acknowledged, whatever
+    /// the [`Freshness`] and despite [`StoreTxn::assume_present`].
+    fn require_present(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// Whether other instances write at the same time (multi-master mode). They do not know this instance's locks.
+    fn has_other_writers(&self) -> bool {
+        false
+    }
     /// Takes the snapshot now (START TRANSACTION WITH CONSISTENT SNAPSHOT).
     fn take_snapshot(&mut self) -> Result<(), StoreError>;
     /// One key.
@@ -336,6 +355,9 @@ pub trait StoreTxn: Send {
     fn seal(&mut self, _key: &Key) -> Result<(), StoreError> {
         Ok(())
     }
+    /// Makes the exclusive lock on a row exclude other instances too: if the transaction writes anything, it also writes
+    /// this row, unchanged, so that only one of two such transactions commits.
+    fn intend_write(&mut self, _key: &Key) {}
     /// Where the transaction is now.
     fn mark(&self) -> Mark;
     /// Undoes every change since the mark. Locks stay.

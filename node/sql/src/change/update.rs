@@ -15,12 +15,18 @@ use crate::spill::work::{Task, Work};
 impl Change<'_> {
     /// Reads what an UPDATE or DELETE changes. A target is the result column with the row's key, and its
     /// assignments.
-    pub(super) fn gather(&self, select: &Query, targets: Vec<(usize, &[(usize, usize)])>) -> SqlResult<Work> {
+    fn gather(
+        &self,
+        select: &Query,
+        tables: Vec<u32>,
+        targets: Vec<(usize, &[(usize, usize)])>,
+    ) -> SqlResult<Work> {
+        let outer = std::mem::replace(&mut self.engine.slot.lock().searched, tables);
         let mut work = Work::default();
         // Keys that are locked, and so count against the transaction's limit.
         let mut seen = HashSet::new();
         let several = targets.len() > 1 || select.tables.len() > 1;
-        self.engine.query(select, self.values, false, &mut |cells| {
+        let found = self.engine.query(select, self.values, false, &mut |cells| {
             for (place, &(key, assignments)) in targets.iter().enumerate() {
                 let Some(Value::Bytes(key)) = cells.get(key) else { continue };
                 // A join may give a row more than once: it is changed once.
@@ -30,8 +36,9 @@ impl Change<'_> {
                 work.push(place, key, assignments.iter().map(|&(_, from)| &cells[from]))?;
             }
             Ok(())
-        })?;
-        Ok(work)
+        });
+        self.engine.slot.lock().searched = outer;
+        found.map(|_| work)
     }
 
     /// UPDATE. Under READ COMMITTED it looks for its rows without locks, as InnoDB does, so that it waits for no others. If one
@@ -65,14 +72,15 @@ impl Change<'_> {
             }
         }
         let targets = update.targets.iter().map(|target| (target.key, &target.assignments[..])).collect();
+        let tables = update.targets.iter().map(|target| target.table.id).collect();
         let work = match mode {
             ReadMode::Peeked => {
                 self.engine.slot.lock().peeks = true;
-                let work = self.gather(&update.select, targets);
+                let work = self.gather(&update.select, tables, targets);
                 self.engine.slot.lock().peeks = false;
                 work?
             }
-            _ => self.gather(&update.select, targets)?,
+            _ => self.gather(&update.select, tables, targets)?,
         };
         let strict = self.strict && !update.ignore;
         let matched = work.count();
@@ -135,7 +143,8 @@ impl Change<'_> {
             self.pin(&target.table)?;
         }
         let targets = delete.targets.iter().map(|target| (target.key, &[][..])).collect();
-        let mut tasks = self.gather(&delete.select, targets)?.into_tasks();
+        let tables = delete.targets.iter().map(|target| target.table.id).collect();
+        let mut tasks = self.gather(&delete.select, tables, targets)?.into_tasks();
         let mut affected = 0;
         while let Some(Task { target, key, .. }) = tasks.next()? {
             let table = &delete.targets[target].table;

@@ -71,10 +71,6 @@ impl Definer<'_> {
         let asked = Asked::of(actions);
         let draft = redefined(&table, &asked.parts)?;
         self.refuse_early(&table, &draft, &asked)?;
-        let empty = self.transaction(|_, txn| is_empty(txn, &table))?;
-        if !empty {
-            asked.parts.iter().try_for_each(|action| self.refuse_zero_date(action))?;
-        }
         let replaced = table.columns.iter().any(|column| is_replaced(&column.name, &asked.parts));
         let anew = replaced || asked.parts.iter().any(|action| stores_anew(&table, action));
         let algorithm = Algorithm::of(&table, &draft, actions, self.foreign_keys);
@@ -114,11 +110,7 @@ impl Definer<'_> {
             Ok(rows)
         });
         if done.is_err() {
-            for name in change.parents.iter().chain([name]) {
-                if let Err(error) = self.undo(name, true) {
-                    tracing::warn!(%error, ?name, "whoever needs the table next puts it back");
-                }
-            }
+            change.parents.iter().chain([name]).for_each(|name| self.cancel_long_change(name));
         }
         done
     }
@@ -139,31 +131,32 @@ impl Definer<'_> {
         Ok(new)
     }
 
-    /// Does it at once where nothing has to be written or looked at for it; makes the table read-only otherwise.
+    /// Does it at once if the change is right whatever rows the table has; makes the table read-only otherwise. A table that
+    /// looks empty is no exception: a commit under the old definition may not have arrived yet.
     fn begin_change(
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &TableName,
         asked: &Asked<'_>,
-        copying: bool,
+        copies: bool,
     ) -> SqlResult<Option<Change>> {
         let mut old = self.lock_table(txn, name)?;
         self.refuse_pending(&old)?;
         let mut new = self.target(txn, &old, asked)?;
-        let empty = is_empty(txn, &old)?;
-        let copies = copying && !empty;
         let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;
             new.weights = WEIGHTS;
             unfinished.push(Garbage { table: new.id, index: None });
-        } else if !empty {
+        } else {
             let built =
                 added_indexes(&old, &new).map(|index| Garbage { table: old.id, index: Some(index.id) });
             unfinished.extend(built);
         }
-        let looks = self.foreign_keys && !asked.keys.is_empty() || asked.partitions.is_some_and(moves_rows);
-        if empty || unfinished.is_empty() && !looks {
+        let looks = self.foreign_keys && !asked.keys.is_empty()
+            || asked.partitions.is_some_and(moves_rows)
+            || self.refuse_zero_dates(asked).is_err();
+        if unfinished.is_empty() && !looks {
             self.publish(txn, &old, &mut new, asked)?;
             return Ok(None);
         }
@@ -181,6 +174,11 @@ impl Definer<'_> {
         asked: &Asked<'_>,
         zeros: ZeroDates,
     ) -> SqlResult<Option<u64>> {
+        self.barrier()?;
+        if self.transaction(|_, txn| is_empty(txn, &change.old))? {
+            return Ok(None);
+        }
+        self.refuse_zero_dates(asked)?;
         let mut rows = None;
         if change.copies {
             rows = Some(self.copy(&change.old, &change.new, zeros)?);
@@ -245,10 +243,9 @@ impl Definer<'_> {
             return Ok(());
         }
         self.store.auto_increment_since(old.id, old.renumbered);
-        let last = match self.store.last_auto_increment(old.id) {
-            Some(last) => last,
-            None => numbers::largest(old, before, txn, ReadMode::Present)?,
-        };
+        // Other writers may have used values that this instance's counter does not know.
+        let used = numbers::largest(old, before, txn, ReadMode::Present)?;
+        let last = used.max(self.store.last_auto_increment(old.id).unwrap_or(0));
         if last > 0 { Ok(numbers::keep(txn, new.id, last)?) } else { Ok(()) }
     }
 
@@ -304,6 +301,10 @@ impl Definer<'_> {
     /// What `sql_mode` allows.
     fn zero_dates(&self) -> ZeroDates {
         ZeroDates::of(self.engine.context.session.lock().variables.sql_mode())
+    }
+
+    fn refuse_zero_dates(&self, asked: &Asked<'_>) -> SqlResult<()> {
+        asked.parts.iter().try_for_each(|action| self.refuse_zero_date(action))
     }
 
     /// A new column without a default is zero in the rows that are there.

@@ -34,7 +34,8 @@ impl Definer<'_> {
         }
     }
 
-    /// Makes a table read-only and says what is to be thrown away if this instance dies.
+    /// Makes a table read-only and says what is to be thrown away if this instance dies. Its rows may be read once this is
+    /// committed and [`Definer::barrier`] has returned.
     pub(super) fn begin_long_change(
         &mut self,
         txn: &mut dyn StoreTxn,
@@ -58,6 +59,25 @@ impl Definer<'_> {
             return Err(SqlError::stale_definition());
         }
         Ok(txn.delete(pending_key(table.id))?)
+    }
+
+    /// Makes a table read-only, and waits until all its rows are visible.
+    pub(super) fn freeze(&mut self, name: &TableName) -> SqlResult<TableDef> {
+        let table = self.transaction(|definer, txn| {
+            let mut table = definer.lock_table(txn, name)?;
+            definer.refuse_pending(&table)?;
+            definer.begin_long_change(txn, &mut table, &[])?;
+            Ok(table)
+        })?;
+        self.barrier().inspect_err(|_| self.cancel_long_change(name))?;
+        Ok(table)
+    }
+
+    /// Makes a table writable again after this session's long change has failed.
+    pub(super) fn cancel_long_change(&mut self, name: &TableName) {
+        if let Err(error) = self.undo(name, true) {
+            tracing::warn!(%error, ?name, "the table stays read-only until the next statement that writes it");
+        }
     }
 
     /// Whether whoever changes the table is gone.

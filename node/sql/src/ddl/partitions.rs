@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{ColumnDef, TableDef};
+use node_sql_definitions::catalog::{ColumnDef, TableDef, TableState};
 use node_sql_definitions::convert::Conversion;
 use node_sql_definitions::encoding::{decode_row, push_key};
 use node_sql_definitions::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, Partitioning, Rule, Values};
@@ -370,9 +370,11 @@ impl Definer<'_> {
         names: &[String],
         new: Option<Partitioning>,
     ) -> SqlResult<()> {
-        self.transaction(|definer, txn| {
+        self.freeze(name)?;
+        let deleted = self.transaction(|definer, txn| {
             let mut table = definer.lock_table(txn, name)?;
-            definer.refuse_pending(&table)?;
+            definer.end_long_change(txn, &table)?;
+            table.state = TableState::Public;
             let old = table.partitioning.clone().ok_or_else(not_partitioned)?;
             let condition = old.condition_of(&table, names)?;
             let mut keys = Vec::new();
@@ -396,7 +398,8 @@ impl Definer<'_> {
             }
             table.version += 1;
             write_table(txn, &table)
-        })
+        });
+        deleted.inspect_err(|_| self.cancel_long_change(name))
     }
 }
 

@@ -15,6 +15,7 @@ use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::temporal::{ZeroDates, begin_of_datetime, in_zone};
 use node_sql_values::types::{ColumnType, Storage, Value};
 
+use super::check::has_type;
 use super::{BATCH, DEADLOCK, Definer, RETRIES, definition};
 use crate::change::{current_time, shown_row};
 use crate::row_rules::RowRules;
@@ -66,6 +67,8 @@ impl Definer<'_> {
                         }
                         Ok(value)
                     }
+                    // It is computed below.
+                    Some(_) if column.generated.is_some() => Ok(Value::Null),
                     Some(place) => {
                         self.converted(&old.columns[*place], column, &row[*place], (number, zeros))
                     }
@@ -114,7 +117,7 @@ impl Definer<'_> {
         let dated =
             matches!(column.ty, ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_));
         let may_be_refused = dated && zeros != ZeroDates::ALL && begin_of_datetime(&value.text()).is_none();
-        if before.ty == column.ty && !may_be_refused {
+        if before.ty == column.ty && !may_be_refused && has_type(value, &column.ty) {
             return Ok(value.clone());
         }
         let value = match (&before.ty, value) {

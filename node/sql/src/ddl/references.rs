@@ -361,12 +361,7 @@ impl Definer<'_> {
             if self.table_now(&name)?.is_outdated() {
                 self.store_anew(&name)?;
             }
-            let parent = self.transaction(|definer, txn| {
-                let mut parent = definer.lock_table(txn, &name)?;
-                definer.refuse_pending(&parent)?;
-                definer.begin_long_change(txn, &mut parent, &[])?;
-                Ok(parent)
-            })?;
+            let parent = self.freeze(&name)?;
             kept.push(name);
             parent
         };

@@ -376,6 +376,12 @@ impl Session {
     }
 
     fn show(&mut self, show: &Show, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        if let Show::Maintenance { rows, checked, .. } = show
+            && !checked.is_empty()
+        {
+            let result = self.check_tables(rows, checked)?;
+            return self.show(&result, sink);
+        }
         let view = self.view();
         let (columns, rows) = crate::show::run(show, &view, &self.context)?;
         sink.columns(&columns)?;

@@ -74,7 +74,7 @@ impl Session {
         if !made.is_empty() {
             self.define_with(|definer| definer.set_histograms(&name, made))?;
         }
-        let shown = Show::Maintenance { rows, analyzed: Vec::new() };
+        let shown = Show::Maintenance { rows, analyzed: Vec::new(), checked: Vec::new() };
         sink.columns(&columns(&shown))?;
         if let Show::Maintenance { rows, .. } = shown {
             for row in rows {

@@ -91,6 +91,15 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// What CHECK TABLE says of the tables that a file has left: ordinary statements never make one corrupt.
+fn corrupt_tables(server: &Server) -> Vec<String> {
+    let mut client = server.login("root", "localhost").expect("the administrator logs in");
+    let tables = "SELECT CONCAT('CHECK TABLE ', sys.quote_identifier(table_schema), '.', sys.quote_identifier(table_name))
+        FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND engine = 'InnoDB' AND table_schema <> 'mysql'";
+    let checks = client.run(tables).rows;
+    checks.iter().map(|check| client.rows(&check[0].text())).filter(|found| !found.ends_with(",OK")).collect()
+}
+
 fn play(folder: &str) {
     let mut wrong = Vec::new();
     for file in files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("answers").join(folder)) {
@@ -101,6 +110,7 @@ fn play(folder: &str) {
             let found = mistake(&mut client, &sql, &expected);
             wrong.extend(found.map(|found| format!("{}:{line}: {sql}\n{found}", file.display())));
         }
+        wrong.extend(corrupt_tables(&server).into_iter().map(|found| format!("{}: {found}", file.display())));
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }

@@ -261,3 +261,14 @@ fn who_locks_tables_of_a_replica_reads_one_snapshot_and_keeps_nobody_from_anythi
         assert_eq!(seen(&mut a), (count + 2).to_string());
     }
 }
+
+#[test]
+fn deleting_the_newest_row_does_not_wait_for_an_unrelated_deletion() {
+    let server = Server::new();
+    let (mut a, mut b) = (server.client(), server.client());
+    a.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO t VALUES (3)");
+    a.run("BEGIN; DELETE FROM t WHERE id = 3");
+    b.run("SET innodb_lock_wait_timeout = 1; INSERT INTO t VALUES (19); DELETE FROM t WHERE id = 19");
+    a.run("COMMIT; ALTER TABLE t FORCE; INSERT INTO t VALUES ()");
+    assert_eq!(a.rows("SELECT id FROM t"), "20");
+}

@@ -5,6 +5,7 @@ mod again;
 mod answers;
 mod applications;
 mod changes;
+mod check_table;
 mod conversions;
 mod crashes;
 mod definitions;

@@ -2,7 +2,7 @@
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::plan::{Show, Statement};
+use node_sql_definitions::plan::{Show, Statement, TableName};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::literals::{quoted, text};
 
@@ -248,14 +248,14 @@ impl Binder<'_> {
         Ok(database)
     }
 
-    /// ANALYZE TABLE and its like: a row for each table, nothing to do.
+    /// ANALYZE TABLE and its like: a row for each table. Only CHECK TABLE reads any rows.
     pub(crate) fn maintenance(
         &mut self,
         operation: &str,
         tables: &[Name],
         partitions: Option<&[String]>,
     ) -> SqlResult<Statement> {
-        let (mut rows, mut analyzed) = (Vec::new(), Vec::new());
+        let (mut rows, mut analyzed, mut checked) = (Vec::new(), Vec::new(), Vec::new());
         for table in tables {
             let database = self.database_of(table.database.as_deref())?;
             let found = self.ctx.catalog.table(&database, &table.name)?;
@@ -269,7 +269,12 @@ impl Binder<'_> {
                 (Err(error), _) => failed(error.message),
                 (Ok(None), _) => failed(format!("Table '{name}' doesn't exist")),
                 (Ok(Some(table)), "check") => match super::view_columns(&table, self.ctx) {
-                    Ok(_) => vec![done],
+                    Ok(_) if table.view.is_some() || table.id == 0 => vec![done],
+                    Ok(_) => {
+                        let stored = TableName { database, table: table.stored_name().to_owned() };
+                        checked.push((rows.len(), stored));
+                        vec![done]
+                    }
                     Err(error) => vec![("Error", error.message), ("error", "Corrupt".to_owned())],
                 },
                 (Ok(Some(table)), _) if table.view.is_some() => failed(format!("'{name}' is not BASE TABLE")),
@@ -292,7 +297,7 @@ impl Binder<'_> {
                 rows.push(vec![name.clone(), operation.to_owned(), kind.to_owned(), message]);
             }
         }
-        Ok(Statement::Show(Show::Maintenance { rows, analyzed }))
+        Ok(Statement::Show(Show::Maintenance { rows, analyzed, checked }))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::Query;
+use super::{Query, TableName};
 use crate::accounts::{Privileges, Who};
 use crate::catalog::TableDef;
 
@@ -68,6 +68,8 @@ pub enum Show {
         rows: Vec<Vec<String>>,
         /// The tables.
         analyzed: Vec<u32>,
+        /// The tables that CHECK TABLE has to read, each with the place of its row that says `OK`.
+        checked: Vec<(usize, TableName)>,
     },
     /// HELP, with what is asked.
     Help(String),
