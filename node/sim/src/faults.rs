@@ -55,4 +55,6 @@ pub enum Plant {
     HeartbeatBehindBulk,
     /// In the archive: what it missed counts as recorded.
     GapUnnoticed,
+    /// In the instance: a schema change skips its barrier while the instance has a read lease.
+    BarrierTrustsLease,
 }

@@ -4,6 +4,7 @@
 //! Its clock is its own: it drifts, and jumps forwards. It works in turns; a paused instance has none.
 
 mod engine;
+mod schema;
 mod session;
 mod workload;
 
@@ -25,6 +26,7 @@ use crate::storage::id;
 use engine::Engine;
 use session::Session;
 
+pub(crate) use schema::check_indexes;
 pub(crate) use workload::{Workload, list_elements, parent};
 
 const BUSY_TURN: Micros = 5 * MS;

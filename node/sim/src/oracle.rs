@@ -23,7 +23,7 @@ use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{Block, FeedItem, Reply, Request, RowVersion, Vote};
 
 use crate::cuts::Cut;
-use crate::instance::{Workload, parent};
+use crate::instance::{Workload, check_indexes, parent};
 
 /// What a run did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,6 +50,7 @@ pub struct Report {
     pub ballots: u64,
     /// Cuts for seeds.
     pub cuts: u64,
+    pub indexes_built: u64,
     pub messages: u64,
     /// The longest time from the end of all faults until everybody who may write has done so, in milliseconds.
     pub recovery_ms: u64,
@@ -306,20 +307,24 @@ impl Oracle {
             }
         }
     }
+    fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
+        let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == Outcome::Commit);
+        committed.filter_map(|(txn, _)| self.bodies.get(txn))
+    }
+    /// No schema change has missed a commit.
+    pub(crate) fn check_schema_changes(&mut self) {
+        self.counts.indexes_built = check_indexes(self.committed());
+    }
     /// Nobody has deleted a row to which somebody refers whom the deletion has not seen.
     pub(crate) fn check_orphans(&self, rows: &BTreeMap<Key, RowVersion>) {
-        let committed = || {
-            let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == Outcome::Commit);
-            committed.filter_map(|(txn, _)| self.bodies.get(txn))
-        };
         let writes = |txn: &SharedTxn, key: &Key| txn.writes.iter().any(|write| write.key == *key);
         let mut checked: BTreeMap<&Key, Vec<(TxnId, Height)>> = BTreeMap::new();
-        for txn in committed() {
+        for txn in self.committed() {
             for check in txn.checks.iter().filter(|check| !writes(txn, &check.key)) {
                 checked.entry(&check.key).or_default().push((txn.id, check.height()));
             }
         }
-        for txn in committed() {
+        for txn in self.committed() {
             for write in &txn.writes {
                 let sealed = txn.checks.iter().any(|check| check.key == write.key);
                 let mut children = checked.get(&write.key).into_iter().flatten();
@@ -383,6 +388,7 @@ impl std::ops::AddAssign for Report {
         self.readmitted += other.readmitted;
         self.ballots += other.ballots;
         self.cuts += other.cuts;
+        self.indexes_built += other.indexes_built;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
     }

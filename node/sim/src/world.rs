@@ -45,6 +45,8 @@ pub struct Setup {
     pub piece: Option<usize>,
     /// Some transactions write what no storage node can apply.
     pub unfit: bool,
+    /// Clients also write a table whose index is rebuilt meanwhile.
+    pub schema_changes: bool,
     /// Some run the release before; whoever starts again may have been upgraded, or gone back.
     pub mixed: bool,
     /// How long clients work among faults, in milliseconds.
@@ -69,6 +71,7 @@ impl Setup {
             plant,
             piece: None,
             unfit: false,
+            schema_changes: false,
             mixed: false,
             milliseconds: 0,
             cuts: false,
@@ -106,7 +109,8 @@ impl Setup {
         let milliseconds = random.between(1_000, 5_000);
         let unfit = random.chance(10);
         let mixed = random.chance(30);
-        Setup { faults, milliseconds, unfit, mixed, ..Setup::calm(nodes, instances, mode) }
+        let schema_changes = random.chance(30);
+        Setup { faults, milliseconds, unfit, mixed, schema_changes, ..Setup::calm(nodes, instances, mode) }
     }
 }
 
@@ -185,6 +189,7 @@ impl World {
             workload.bulk_bytes = Some((0, bytes));
         }
         workload.unfit = setup.unfit;
+        workload.schema_changes = setup.schema_changes;
         if let Some(cut) = &begins_with {
             (workload.lists, workload.pads) = cut.shape;
         }

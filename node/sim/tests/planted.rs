@@ -29,6 +29,7 @@ fn prone_to(plant: Plant, mut setup: Setup) -> Setup {
             (faults.lost, faults.node_crash, faults.instance_crash) = (15, 40, 25);
         }
         Plant::PromiseLostWithDisk => (faults.lost_disk, faults.instance_crash) = (20, 25),
+        Plant::BarrierTrustsLease => setup.schema_changes = true,
         _ => {}
     }
     setup
@@ -60,7 +61,7 @@ fn find(plant: Plant) -> Option<(u64, String)> {
 }
 
 /// The heartbeat behind bulk and the forgotten lease have scenarios of their own.
-const PLANTS: [Plant; 11] = [
+const PLANTS: [Plant; 12] = [
     Plant::Core(Mistake::RepliesBeforeWrite),
     Plant::Core(Mistake::SegmentDroppedEarly),
     Plant::Core(Mistake::VersionForgotten),
@@ -72,6 +73,7 @@ const PLANTS: [Plant; 11] = [
     Plant::Core(Mistake::ReadersForgotten),
     Plant::Core(Mistake::OrphansOverlooked),
     Plant::PromiseLostWithDisk,
+    Plant::BarrierTrustsLease,
 ];
 
 #[test]
@@ -91,7 +93,7 @@ fn every_planted_mistake_is_found() {
 fn without_the_mistakes_such_worlds_do_not_fail() {
     for (plant, seed) in PLANTS.into_iter().flat_map(|plant| (0..20).map(move |seed| (plant, seed))) {
         let (usual, prone) = (Setup::random(seed), prone_to(plant, Setup::random(seed)));
-        if prone.faults != usual.faults {
+        if (prone.faults, prone.schema_changes) != (usual.faults, usual.schema_changes) {
             println!("faults for {plant:?}, seed {seed}");
             World::new(seed, Setup { plant: Plant::Nothing, ..prone }).run();
         } // The others are worlds of `tests/random.rs`.

@@ -20,6 +20,7 @@ use node_core::quorum::Mode;
 use node_core::txn::{BulkRecord, changes_bytes};
 use node_core::wire::{Block, ReadBlock, RowVersion};
 
+use super::schema::{SchemaOp, SchemaProgress};
 use super::workload::{
     CHILDREN, Op, Script, appended, child, elements, list, list_number, pad, table_end, table_start, unfit,
 };
@@ -41,7 +42,7 @@ const SESSIONS_MAX: u64 = 100;
 
 /// Why a transaction ended without success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Failed {
+pub(super) enum Failed {
     Conflict,
     Deadlock,
     LockTimeout,
@@ -54,7 +55,7 @@ enum Failed {
 
 /// What a session waits for, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     /// The next transaction, or the next statement.
     Thinking(Micros),
     Running,
@@ -66,7 +67,7 @@ enum State {
 }
 
 /// Why a statement does not go on.
-enum Stop {
+pub(super) enum Stop {
     Wait(State),
     Failed(Failed),
 }
@@ -77,11 +78,11 @@ impl From<Failed> for Stop {
     }
 }
 
-type Stepped<T = ()> = Result<T, Stop>;
+pub(super) type Stepped<T = ()> = Result<T, Stop>;
 
 #[derive(Default)]
-struct Txn {
-    session: usize,
+pub(super) struct Txn {
+    pub(super) session: usize,
     record: usize,
     script: Script,
     at: usize,
@@ -91,7 +92,7 @@ struct Txn {
     fresh: bool,
     /// When the statement began.
     since: Micros,
-    overlay: BTreeMap<Key, Option<Bytes>>,
+    pub(super) overlay: BTreeMap<Key, Option<Bytes>>,
     held: KeyMap<Held>,
     owner: Option<Owner>,
     observed: Vector,
@@ -102,6 +103,7 @@ struct Txn {
     found: Vec<bool>,
     walk: Option<(Key, Vec<(Key, RowVersion)>)>,
     waiting_lease: Option<Micros>,
+    pub(super) schema: SchemaProgress,
 }
 
 pub(crate) struct Session {
@@ -256,6 +258,12 @@ impl Instance {
         if let Err(why @ (Failed::Unavailable | Failed::Unknown)) = how {
             context.oracle.unserved(txn.record, &format!("{why:?}"));
         }
+        if let (Ok(()), [Op::Schema(SchemaOp::Begin(change))]) = (how, &txn.script.ops[..]) {
+            // The change goes on at once: what it must not miss is still on its way.
+            session.again = Some(Script::schema(SchemaOp::Finish(*change), txn.script.global));
+            session.state = State::Thinking(context.now + 1);
+            return self.wake_at(session.number, context.now + 1, context);
+        }
         let lost = matches!(how, Err(Failed::Conflict | Failed::Deadlock));
         if lost && txn.script.autocommit && session.retries < RETRIES_MAX {
             session.retries += 1;
@@ -309,6 +317,7 @@ impl Instance {
             }
             Op::Child(row, number) => self.add_child(txn, (row, number), context),
             Op::Unpad(row) => self.unpad(txn, row, context),
+            Op::Schema(op) => self.schema_statement(txn, op, context),
             Op::Unfit => {
                 let key = unfit(context.oracle.workload.bulk_bytes.is_some());
                 self.write(txn, key, |_| Some(Bytes::new()), context)
@@ -528,7 +537,7 @@ impl Instance {
     }
 
     /// Changes a row, from its newest version under its lock.
-    fn write(
+    pub(super) fn write(
         &mut self,
         txn: &mut Txn,
         key: Key,
@@ -541,7 +550,7 @@ impl Instance {
     }
 
     /// Locks a key and returns its value: the transaction's own, or the newest that is committed.
-    fn hold(
+    pub(super) fn hold(
         &mut self,
         txn: &mut Txn,
         key: &Key,
@@ -609,7 +618,7 @@ impl Instance {
 
     // ---- rows ----
 
-    fn point(
+    pub(super) fn point(
         &mut self,
         session: usize,
         key: &Key,

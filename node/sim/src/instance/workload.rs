@@ -12,6 +12,7 @@ use node_core::locks::LockMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_core::wire::RowVersion;
 
+use super::schema::{self, SchemaOp};
 use crate::Random;
 
 /// One statement.
@@ -33,6 +34,8 @@ pub(super) enum Op {
     Unpad(u64),
     /// A write that no storage node's rows take: nobody has asked.
     Unfit,
+    /// A statement on the table whose index is rebuilt.
+    Schema(SchemaOp),
     /// The client does something else, for so many microseconds.
     Think(u64),
 }
@@ -61,6 +64,8 @@ pub(crate) struct Workload {
     pub(crate) bulk_bytes: Option<(usize, usize)>,
     /// Some transactions write what the rows do not take.
     pub(crate) unfit: bool,
+    /// Some transactions write, or change the schema of, a table with an index.
+    pub(crate) schema_changes: bool,
 }
 
 /// One transaction to be.
@@ -72,6 +77,12 @@ pub(super) struct Script {
     pub(super) committed: bool,
     /// One statement: tried again when it loses.
     pub(super) autocommit: bool,
+}
+
+impl Script {
+    pub(super) fn schema(op: SchemaOp, global: bool) -> Script {
+        Script { ops: vec![Op::Schema(op)], global, autocommit: true, ..Script::default() }
+    }
 }
 
 impl Workload {
@@ -90,13 +101,26 @@ impl Workload {
                 .chance(25)
                 .then(|| (*pick(random, &[20, 100, 300]), *pick(random, &[60, 200, 500]))),
             unfit: false,
+            schema_changes: false,
         }
     }
     pub(crate) fn keys(&self) -> Vec<Key> {
         let children = (0..self.pads).flat_map(|pad| (0..CHILDREN).map(move |number| child(pad, number)));
-        (0..self.lists).map(list).chain((0..self.pads).map(pad)).chain(children).collect()
+        (0..self.lists)
+            .map(list)
+            .chain((0..self.pads).map(pad))
+            .chain(children)
+            .chain(schema::keys())
+            .collect()
     }
     pub(super) fn script(&self, writer: bool, random: &mut Random) -> Script {
+        if self.schema_changes && writer && random.chance(40) {
+            let op = match random.chance(15) {
+                true => SchemaOp::Begin(random.below(1 << 32) as u32),
+                false => SchemaOp::Write(random.below(schema::ROWS)),
+            };
+            return Script::schema(op, random.chance(self.global));
+        }
         let writes = writer || random.chance(5);
         let autocommit = random.chance(40);
         let length = match random.below(20) {
@@ -156,7 +180,7 @@ fn pick<'a, T>(random: &mut Random, of: &'a [T]) -> &'a T {
 /// The table all rows are in.
 const TABLE: u32 = 7;
 
-fn key(kind: u8, number: u64) -> Key {
+pub(super) fn key(kind: u8, number: u64) -> Key {
     let mut key = TABLE.to_be_bytes().to_vec();
     key.push(kind);
     key.push(number as u8);

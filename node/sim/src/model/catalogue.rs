@@ -3,6 +3,7 @@
 
 use node_core::quorum::Mode;
 
+use super::barrier::{SEEN_OR_ABORTED, UNACKNOWLEDGED_SEEN, WRITER_ABORTED};
 use super::properties::{
     AGREEMENT, ALL_ABORTED, ALL_COMMITTED, ALL_DECIDED, BOTH_COMMIT, EXCLUSIVITY, FAST_COMMIT, NO_ORPHAN,
     NO_REJECT, ONE_OWNER, ORDER, RECOVERED_COMMIT, RECOVERY, SUCCEEDED, TAKEN_OVER,
@@ -24,7 +25,7 @@ const T1: TxnSet = TxnSet(1);
 
 /// Everything, mistakes first.
 pub fn all() -> Vec<Case> {
-    let mistakes = [votes(), seals(), fences(), streams_and_reads()].concat();
+    let mistakes = [votes(), seals(), fences(), streams_and_reads(), barriers()].concat();
     let rules = [writes(), six_nodes(), checks(), sealed_keys(), takeovers(), others()].concat();
     [mistakes, rules].concat()
 }
@@ -288,6 +289,15 @@ fn streams_and_reads() -> Vec<Case> {
     ]
 }
 
+fn barriers() -> Vec<Case> {
+    let barrier = |name, mistake| found(name, Subject::Barrier, &[mistake], &[SEEN_OR_ABORTED]);
+    vec![
+        barrier("B1 a schema change trusts its read lease", BarrierTrustsLease),
+        barrier("B2 a schema change reads before its vote", BarrierBeforeReadOnly),
+        barrier("B3 a barrier without a read quorum", BarrierWithoutQuorum),
+    ]
+}
+
 // ---- the rules that ship: nothing may be found, and the witnesses must be reachable ----
 
 const USUAL: &[&str] = &[FAST_COMMIT, RECOVERED_COMMIT, ALL_ABORTED, ALL_DECIDED];
@@ -517,5 +527,7 @@ fn others() -> Vec<Case> {
             .reaches(&[ALL_COMMITTED]),
         standard("two streams, two subscribers", Subject::Streams).reaches(&[LONG_FORK, OVERTAKEN]),
         quick("a reader with leases, a writer", Subject::Reads).reaches(&[TOLD, LAPSED]),
+        quick("N=6 a schema change, a writer", Subject::Barrier)
+            .reaches(&[UNACKNOWLEDGED_SEEN, WRITER_ABORTED]),
     ]
 }

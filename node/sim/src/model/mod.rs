@@ -8,9 +8,10 @@
 //! - `rules`: every way to leave one out or to bend it.
 //! - `setup`: quorums, transactions, who recovers and fences.
 //! - `state`, `node`, `voting`, `recovery`, `properties`: votes, ballots, checks, fences, folding.
-//! - `streams`: order, vectors, acknowledgement. `reads`: of the present, without a question.
+//! - `streams`: order, vectors, acknowledgement. `reads`: of the present, without a question. `barrier`: schema changes.
 //! - [`catalogue`]: what is run; [`run`]: running it.
 
+mod barrier;
 pub mod catalogue;
 mod node;
 mod properties;

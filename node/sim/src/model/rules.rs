@@ -105,6 +105,14 @@ pub(crate) enum Mistake {
     LeasesForgottenAtStart,
     /// A node's clock may end a lease before the reader's does (R4).
     LeaseEndsAtNodeFirst,
+
+    // ---- schema changes ----
+    /// A schema change relies on its read lease, which covers acknowledged commits only (B1).
+    BarrierTrustsLease,
+    /// A schema change reads the rows before the read-only definition is committed (B2).
+    BarrierBeforeReadOnly,
+    /// The barrier takes the answers of one node fewer than a read quorum (B3).
+    BarrierWithoutQuorum,
 }
 
 /// The rules of a run: those that ship, but for some mistakes.

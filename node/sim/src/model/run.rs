@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
+use super::barrier::Barrier;
 use super::properties::{RECOVERY, TIME_LEFT, trouble};
 use super::reads::Reads;
 use super::rules::Rules;
@@ -21,6 +22,8 @@ pub(crate) enum Subject {
     Streams,
     /// Reads of the present without a question.
     Reads,
+    /// The barrier of a schema change.
+    Barrier,
 }
 
 impl From<Setup> for Subject {
@@ -94,6 +97,7 @@ pub fn run(case: &Case, patience: Duration) -> Report {
     match &case.subject {
         Subject::Streams => check(case, Streams { rules, deadline }, |_, _| None),
         Subject::Reads => check(case, Reads { rules, deadline }, |_, _| None),
+        Subject::Barrier => check(case, Barrier { rules, deadline }, |_, _| None),
         Subject::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
             (3, 2) => vote::<3, 2>(case, setup, deadline),
             (3, 3) => vote::<3, 3>(case, setup, deadline),

@@ -108,6 +108,7 @@ impl World {
         self.context.oracle.check_orphans(rows);
         let ends = list_elements(rows);
         let oracle = &mut self.context.oracle;
+        oracle.check_schema_changes();
         oracle.history.ends = ends;
         let anomalies = lists::check(&oracle.history);
         if let Some(first) = anomalies.first() {
