@@ -10,6 +10,7 @@ use mysql::prelude::Queryable;
 use super::CheckError;
 use super::clients::bank::{ACCOUNTS, INITIAL};
 use super::clients::lists::{Lists, parse};
+use super::clients::schema;
 use super::cluster::{Door, Doors};
 use super::connect;
 
@@ -67,7 +68,7 @@ pub(crate) fn set_up(doors: &Doors) -> Result<(), CheckError> {
     statements.extend([
         "CREATE TABLE check_accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)".into(),
         "CREATE TABLE check_transfers (id BIGINT PRIMARY KEY, source INT, target INT, amount BIGINT)".into(),
-        "CREATE TABLE check_ledger (id BIGINT PRIMARY KEY, client INT)".into(),
+        "CREATE TABLE check_ledger (id BIGINT PRIMARY KEY, client INT, KEY by_client (client))".into(),
         format!("INSERT INTO check_accounts VALUES {}", accounts.join(", ")),
     ]);
     let failed = |source| CheckError::Database { what: "make the tables", source };
@@ -107,6 +108,12 @@ pub(crate) fn read(doors: &Doors) -> Result<End, CheckError> {
             Some(_) => std::thread::park_timeout(AGAIN),
         }
     }
+}
+
+/// What CHECK TABLE finds wrong.
+pub(crate) fn check_tables(doors: &Doors) -> Result<Vec<String>, CheckError> {
+    again_until_done(|| schema::check_all(&mut connect::open(doors, &doors.writers[0])?))
+        .map_err(|source| CheckError::Database { what: "check the tables at the end", source })
 }
 
 fn read_on(doors: &Doors, door: &Door) -> mysql::Result<End> {

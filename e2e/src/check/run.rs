@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::args::RunArgs;
-use super::clients::{bank, ledger, lists};
+use super::clients::{bank, ledger, lists, schema};
 use super::cluster::{Cluster, ClusterError, Doors};
 use super::connect::Way;
 use super::faults::{FaultKind, Plan, Victims};
@@ -53,10 +53,18 @@ pub(super) fn run(cluster: &dyn Cluster, kinds: &[FaultKind], args: &RunArgs) ->
                 scope.spawn(move || client(number, *job, cluster, doors, shared, pace, all_lists))
             })
             .collect();
+        let number = jobs.len();
+        let migrate =
+            move || schema::run(number as u32, Way::new(&doors.writers, doors, shared, number), shared);
+        // A run without faults measures how long writes pause for another reason, such as an upgrade.
+        let migrations = plan.is_some().then(|| scope.spawn(migrate));
         let nemesis = plan.as_mut().map(|plan| scope.spawn(move || strike(cluster, plan, shared, tally)));
         progress(shared, args.seconds, tally);
         shared.end();
         let faults = nemesis.map_or(Ok(()), |thread| thread.join().expect("breaking things does not panic"));
+        if let Some(thread) = migrations {
+            say(&format!("{} schema changes", thread.join().expect("clients do not panic")));
+        }
         let work: Vec<Work> =
             clients.into_iter().map(|thread| thread.join().expect("clients do not panic")).collect();
         (work, faults)
@@ -78,6 +86,7 @@ pub(super) fn run(cluster: &dyn Cluster, kinds: &[FaultKind], args: &RunArgs) ->
         }
         other => other?,
     };
+    end::check_tables(&doors)?.into_iter().for_each(|fault| shared.surprise(fault));
     let names: Vec<String> = doors.instances.iter().map(|(name, _)| name.clone()).collect();
     let (history, anomalies) = verdict::judge(work, names, cluster.members().single_master, &end);
     if args.history.is_some() || !anomalies.is_empty() {

@@ -23,6 +23,7 @@ mod protocol;
 mod readmission;
 mod realism;
 mod released;
+mod schema_races;
 mod single_master;
 mod snapshots;
 mod storage;
