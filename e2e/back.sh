@@ -64,6 +64,48 @@ back_without_leader() { # time
   grep -q "is back" "$work/back"
 }
 
+shop_manifest() { # [annotations]
+  manifest "shop, annotations: {${1:-}}" '{instances: 2, backup: {snapshots: {schedule: "0 3 * * *"}}, storage: {nodes: 3, size: 1Gi}}'
+}
+apply_backtrack() { shop_manifest 'borealis.dev/backtrack-to: before-v2' | k apply -f - "$@" >/dev/null; }
+backtrack_events() { events | grep -c "^${1:-Backtrack}"; }
+backtracked() { [ "$(backtrack_events Backtracked)" -gt "$1" ] && [ "$(condition_of shop WriterAvailable status)" = True ]; }
+back_by_manifest() {
+  local before
+  before=$(backtrack_events Backtracked)
+  apply_backtrack && wait_until 180 "the backtrack has finished" backtracked "$before" && open_and_reached shop || return 1
+  condition_of shop Ready message
+}
+applying_again_changes_nothing() {
+  local before side
+  before=$(backtrack_events)
+  observed() { [ "$(field shop .status.observedGeneration)" = "$(field shop .metadata.generation)" ]; }
+  for side in false true; do
+    apply_backtrack --server-side=$side || return 1
+    # When the operator has seen this later change, it has seen the annotation too.
+    k patch auroracluster shop --type merge -p "{\"spec\":{\"parameters\":{\"wait_timeout\":\"$((3600 + SECONDS))${#side}\"}}}" >/dev/null
+    wait_until 30 "the operator has seen the manifest" observed || return 1
+    [ -z "$(field shop .status.requestedBacktrack)" ] && [ "$(backtrack_events)" = "$before" ] || return 1
+  done
+  field shop .status.handledAnnotations
+}
+# The volumes of e2e/cluster are local, so a storage pod cannot start while its machine is cordoned.
+back_without_a_storage_node() {
+  local machine
+  machine=$(node_of shop-storage-0)
+  k cordon "$machine" >/dev/null && k delete pod shop-storage-0 >/dev/null
+  expect "shop: a backtrack is refused while a storage node is away" refuses shop-storage-0 backtrack shop --snapshot before-v2
+  expect "shop: it still serves" all_of_it shop
+  k uncordon "$machine" >/dev/null
+  expect "shop is Ready again" becomes_ready shop
+  k cordon "$machine" >/dev/null
+  expect "shop: a backtrack that loses a storage node midway finishes" back_by_manifest
+  expect "shop: a quorum takes writes" sql_at shop -e 'CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)'
+  k uncordon "$machine" >/dev/null
+  expect "shop: the node returns with its old disk and votes again" becomes_ready shop
+  expect "shop: the writes since the backtrack are kept" sql_at shop -e 'SELECT id FROM later'
+}
+
 random_moments() {
   "$target/e2e-check" moments --namespace "$namespace" --cluster shop --through "$outside" --count "${MOMENTS:-10}" \
     ${MOMENT_SEED:+--seed "$MOMENT_SEED"} | tee >(cat >&3)
@@ -81,7 +123,7 @@ moments() { # a cluster that is used and broken is cloned at MOMENTS random ones
 back() {
   local end
   ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
-  k apply -f - <<<"$(manifest shop '{instances: 2, backup: {snapshots: {schedule: "0 3 * * *"}}, storage: {nodes: 3, size: 1Gi}}')" >/dev/null
+  shop_manifest | k apply -f - >/dev/null
   expect "shop is Ready" becomes_ready shop || return
   open_and_reached shop
   expect "shop: its history is kept" wait_until 60 "a first moment" restorable || return
@@ -111,10 +153,16 @@ back() {
 
   end=$(now_utc)
   expect "shop: a moment that is not there changes nothing" refuses "nothing has changed" backtrack shop 3h
-  expect "shop: back in place" aurora backtrack shop --snapshot before-v2 || return
+  if [ "$outside" = service ]; then
+    back_without_a_storage_node
+  else
+    expect "shop: back in place" back_by_manifest || return
+  fi
+  expect "shop: applying the manifest twice more changes nothing" applying_again_changes_nothing
   expect "shop: what had been acknowledged by then, and nothing later" as_snapshot shop before-v2
   expect "shop: the snapshot is deleted" aurora snapshots shop before-v2 --delete
   expect "shop: forwards again, though the operator dies" back_without_leader "$end"
+  expect "shop: the old manifest does not undo that" applying_again_changes_nothing
   expect "shop: all that was undone is there" all_of_it shop
   expect "shop: deletion leaves only the volumes" delete_cluster shop
 }

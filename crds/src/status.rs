@@ -46,6 +46,10 @@ pub struct AuroraClusterStatus {
     /// A way back that was asked for by annotation and has not come to its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_backtrack: Option<RequestedBacktrack>,
+    /// A backtrack that has finished with a quorum, until every storage node votes again. The old disk of a node that
+    /// missed it is erased when the node returns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incomplete_backtrack: Option<RequestedBacktrack>,
     /// For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub handled_annotations: BTreeMap<String, Vec<String>>,

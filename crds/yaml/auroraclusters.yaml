@@ -2168,6 +2168,36 @@ spec:
                   type: array
                 description: For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
                 type: object
+              incompleteBacktrack:
+                description: |-
+                  A backtrack that has finished with a quorum, until every storage node votes again. The old disk of a node that
+                  missed it is erased when the node returns.
+                nullable: true
+                properties:
+                  moment:
+                    default: 0
+                    description: The same in milliseconds since 1970.
+                    format: int64
+                    type: integer
+                  since:
+                    default: ''
+                    description: Since when.
+                    type: string
+                  stage:
+                    default: Preparing
+                    description: How far it is.
+                    enum:
+                    - Preparing
+                    - Stopping
+                    - Recording
+                    - Replacing
+                    - Beginning
+                    type: string
+                  to:
+                    default: ''
+                    description: The moment, as it was asked for.
+                    type: string
+                type: object
               instanceCount:
                 default: 0
                 description: 'Instances that exist: for the scale subresource.'

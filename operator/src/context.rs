@@ -72,6 +72,8 @@ pub(crate) struct Known {
     pub(crate) volumes: Option<Settled>,
     /// Its VolumeSnapshots, and when they were looked at.
     pub(crate) copies: Option<(Copies, Instant)>,
+    /// When the claims were last listed and needed no change.
+    pub(crate) claims: Option<Instant>,
 }
 
 /// The Secret, when it was last looked at.

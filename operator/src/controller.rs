@@ -3,6 +3,7 @@
 
 mod apply;
 pub(crate) mod build;
+pub(crate) mod claims;
 pub(crate) mod observe;
 mod origin;
 mod peers;
@@ -126,6 +127,7 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     origin::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
     storage_copies::observe_given(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
     storage_copies::observe(&context, &at, &want, &mut seen).await; // IO
+    claims::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
     let first = plan::beginnings::choose(&want, &seen); // pure
     seen.kept.recovers = first.recovers(&want);
     if let Some(Given::Claimed(snapshot)) = &seen.given {
@@ -134,16 +136,17 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     if let First::From(beginning) = &first {
         seen.kept.beginning = Some(beginning.clone());
     }
+    seen.kept.beginning = plan::backtrack::beginning(&want, &seen).or(seen.kept.beginning);
+    seen.kept.storage_fence = plan::backtrack::fence(&want, &seen);
     if let Some(request) = plan::backtrack::under_way(&seen).cloned() {
         seen.kept.backtracks = Some(request.stage);
-        seen.kept.beginning = plan::backtrack::beginning(&want, &request);
         // Until it is there, nothing is asked of it that serves clients.
         want.hibernated = true;
     }
     let mut started = want.clone();
     started.parameters = plan::settings::accepted(&want, &seen); // pure
     let objects = build::objects(&started, &seen.owner, &context.settings, &seen.kept); // pure, cannot fail
-    let instead = first.instead(&want, &seen);
+    let instead = plan::backtrack::resume(&want, &seen).or_else(|| first.instead(&want, &seen));
     if seen.new_credentials.is_some() && (instead.is_some() || seen.paused) {
         // It is not made in this pass, so the next one has to look for it again.
         seen.known.secret = None;
@@ -155,7 +158,7 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     }; // pure, cannot fail
     let done = apply::apply(&context, &at, plan, &seen).await.map_err(Error::Apply)?; // IO
     let status = status::next(&want, &seen, &done, &context.settings.image); // pure
-    status::write(&context, &at, cluster, &seen, &done.notes, &status)
+    status::write(&context, &at, cluster, &seen, &done, &status)
         .await
         .map_err(|e| Error::Status(Box::new(e)))?; // IO
     // A replaced pod has caught up without anybody hearing of it. What was put off while a new writer was expected must not wait for the next change; nor must the endpoint once
@@ -196,7 +199,9 @@ async fn refuse(
     let message = in_one(errors);
     let status = status::invalid(cluster, &message, k8s_openapi::jiff::Timestamp::now());
     if cluster.status.as_ref() != Some(&status) {
-        status::patch(context, cluster, &status).await.map_err(|error| Error::Status(Box::new(error)))?;
+        status::patch(context, cluster, &status, None)
+            .await
+            .map_err(|error| Error::Status(Box::new(error)))?;
         let note = status::Note { kind: EventType::Warning, reason: EventReason::InvalidSpec, text: message };
         status::publish(context, &cluster.object_ref(&()), &note).await;
     }

@@ -110,6 +110,14 @@ pub(crate) fn load(dir: &Path, place: &Place) -> Result<Option<(Membership, Gene
     Ok(Some((membership, generation)))
 }
 
+/// The identity of the volume that an intact membership file names, whichever node's file it is.
+pub(crate) fn volume_on(dir: &Path) -> Option<u64> {
+    let Checked { content, crc32c } = serde_json::from_slice(&disk::read(&dir.join(FILE)).ok()??).ok()?;
+    let volume = u64::from_str_radix(&content.volume, 16).ok()?;
+    // 0 is an empty disk, or one that does not know which volume it has lost.
+    (checksum(&content) == crc32c && volume != 0).then_some(volume)
+}
+
 /// Replaces the file, atomically and durably.
 pub(crate) fn store(
     dir: &Path,

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::accept_log::{AcceptLog, LogError};
+use crate::beginning;
 use crate::carrier;
 use crate::config::StorageConfig;
 use crate::driver::{Driver, DriverError, LatestRows};
@@ -266,6 +267,7 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<Opened, Storag
     let mut rows = LatestRows::new(handle.clone(), records.clone());
     let applied_before = writer.reached().clone();
     let mut waiting = Waiting::default();
+    let seeded = seed.is_some();
     if let Some(at) = seed {
         begin_at(at, &dir, &mut acceptor, &mut rows, &mut writer)?;
     }
@@ -288,6 +290,14 @@ fn open(config: StorageConfig, stop: CancellationToken) -> Result<Opened, Storag
         if damage.is_none() {
             membership::store(&dir, &place, membership, generation)?;
         }
+    }
+    if seeded
+        && membership == Membership::Empty
+        && let Some(volume) = beginning::founded_volume(&dir).map_err(unusable)?
+    {
+        membership = Membership::Member(volume);
+        membership::store(&dir, &place, membership, generation)?;
+        beginning::forget_founder(&dir).and_then(|()| seed::forget(&dir)).map_err(unusable)?;
     }
     tracing::info!(?membership, applied = %writer.applied(), undecided = acceptor.undecided(), "storage opened");
     let applied = writer.applied().clone();

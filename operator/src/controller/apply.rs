@@ -51,6 +51,8 @@ pub(crate) struct ApplyError {
 #[derive(Debug, Default)]
 pub(crate) struct Done {
     pub(crate) applied: Applied,
+    /// The resource's version after the changes that this pass has made to it.
+    pub(crate) version: Option<String>,
     pub(crate) requested_failover: Option<RequestedFailover>,
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
     pub(crate) rollout: Option<Rollout>,
@@ -183,6 +185,10 @@ pub(crate) async fn apply(
             // What one volume's class refuses, it refuses all.
             Step::Grow { .. } if done.growth_refused.is_some() => {}
             Step::Grow { claim, to } => done.growth_refused = grow(context, at, &claim, &to).await?,
+            Step::AnnotateClaim { claim, annotations } => {
+                let refused = annotate_claim(context, at, &claim, annotations).await.err();
+                done.refused = done.refused.or(refused);
+            }
             Step::Release(child) => {
                 let deleted = api(context, at, child.kind).delete(&child.name, &DeleteParams::orphan()).await;
                 ignore_absent(deleted.map(|_| ())).map_err(failed("release", &child.name))?;
@@ -190,7 +196,7 @@ pub(crate) async fn apply(
             Step::Tell(note) => done.notes.push(note),
         }
     }
-    Ok(done)
+    Ok(Done { version, ..done })
 }
 
 fn failed(action: &'static str, what: &str) -> impl FnOnce(kube::Error) -> ApplyError {
@@ -284,6 +290,18 @@ async fn refresh(context: &Context, at: &ClusterRef, pod: &str, seen: &Observed)
     let patch = json!({ "metadata": { "annotations": { ANNOTATION_REFRESHED: seen.now.to_string() } } });
     let patched = pods.patch_metadata(pod, &PatchParams::default(), &Patch::Merge(patch)).await;
     ignore_absent(patched.map(|_| ())).map_err(failed("refresh the pod", pod))
+}
+
+async fn annotate_claim(
+    context: &Context,
+    at: &ClusterRef,
+    claim: &str,
+    annotations: Value,
+) -> Result<(), ApplyError> {
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
+    let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+    let patched = claims.patch_metadata(claim, &PatchParams::default(), &patch).await;
+    ignore_absent(patched.map(|_| ())).map_err(failed("annotate the claim", claim))
 }
 
 /// Has a claim ask for that size. What comes back is why that is not to be had.

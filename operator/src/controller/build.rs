@@ -72,6 +72,8 @@ pub(crate) struct Kept {
     pub(crate) backtracks: Option<BacktrackStage>,
     /// What the disks of storage nodes begin from, until they have.
     pub(crate) beginning: Option<Beginning>,
+    /// The storage Service selects only the pods of this backtrack.
+    pub(crate) storage_fence: Option<String>,
     /// They begin from what a store has, or another volume: the archive gets it.
     pub(crate) recovers: bool,
     /// Which snapshot that is, on a volume that has it with others.

@@ -25,6 +25,7 @@ use super::build::frames::ANNOTATION_FRAMES;
 use super::build::peers::PeerCertificates;
 use super::build::workload::set_name;
 use super::build::{Credentials, Frames, Kept, Owner};
+use super::claims::ClaimSeen;
 use super::storage_copies::{Copies, Given};
 use super::volumes::{self, Volumes};
 use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, owner_uid};
@@ -120,6 +121,8 @@ pub(crate) struct Observed {
     pub(crate) secret_changed: bool,
     /// The volumes, while they may be other than specified.
     pub(crate) volumes: Option<Volumes>,
+    /// The claims that its pods use, if they were listed in this pass.
+    pub(crate) claims: Option<Vec<ClaimSeen>>,
     /// Whether Kubernetes refuses to delete the resource, if it shall.
     pub(crate) protection: Option<Protection>,
     /// What to remember of all this.
@@ -304,6 +307,7 @@ pub(crate) async fn observe(
         instances: frames(Component::Instance).await?,
         backtracks: None,
         beginning: None,
+        storage_fence: None,
         recovers: false,
         snapshot: None,
     };
@@ -342,12 +346,14 @@ pub(crate) async fn observe(
         secret_name: want.secret_name.clone(),
         secret_changed: known_secret.changed.is_some_and(|changed| changed.elapsed() < REFRESHING),
         volumes,
+        claims: None,
         protection: if want.deletion_protection { Some(context.policies.protection().await) } else { None },
         known: Known {
             secret: Some(known_secret),
             peers: memory.known.peers,
             volumes: settled,
             copies: memory.known.copies,
+            claims: memory.known.claims,
         },
         settled: !former && (asked_before || pods.values().filter(|pod| pod.alive).all(asked)),
     })

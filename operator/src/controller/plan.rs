@@ -76,6 +76,8 @@ pub(crate) enum Step {
     Refresh { pod: String },
     /// Has a storage node's claim ask for a larger volume.
     Grow { claim: String, to: String },
+    /// Sets annotations of a claim; null removes one.
+    AnnotateClaim { claim: String, annotations: Value },
     /// Deletes the object and leaves what belongs to it: the next pass makes it anew, and it takes that over.
     Release(ChildRef),
     /// Says so.
@@ -114,6 +116,8 @@ pub(crate) fn plan(want: &ValidatedCluster, seen: &Observed, objects: Vec<Object
             false => Step::Create(secret),
         }));
     }
+    // First, so that the claims record a backtrack before any disk is replaced.
+    steps.extend(super::claims::steps(want, seen));
     let orphans = orphans(seen, &objects, want);
     steps.extend(objects.into_iter().filter(|object| is_stale(seen, object)).map(Step::Apply));
     steps.extend(orphans.into_iter().map(Step::Delete));

@@ -31,6 +31,7 @@ use tracing::warn;
 use super::apply::Done;
 use super::build::budget::write_quorum;
 use super::observe::{InstanceSeen, Observed, StorageSeen};
+use super::plan::backtrack::incomplete;
 use super::plan::rollout::Rollout;
 use super::plan::settings::refused;
 use super::plan::snapshots::made;
@@ -66,8 +67,8 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
             Mode::MultiMaster => seen.instances.iter().any(InstanceSeen::writes),
         },
     };
-    let was_ready = was_ready(old);
-    let mut conditions = facts.conditions(was_ready, old, seen.generation, seen.now);
+    let was_ready = was_ready(old) || restarts_degraded(seen);
+    let mut conditions = facts.conditions(was_ready, seen);
     if want.hibernated {
         conditions = hibernation::conditions(&facts, seen);
     }
@@ -113,6 +114,7 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
         last_failover: last_failover(old, writer, seen.now),
         requested_failover: done.requested_failover.clone(),
         requested_backtrack: done.requested_backtrack.clone(),
+        incomplete_backtrack: incomplete(seen, done.requested_backtrack.as_ref()),
         handled_annotations: old.handled_annotations.clone(),
         earliest_restorable_time,
         latest_restorable_time,
@@ -153,6 +155,13 @@ fn was_ready(old: &AuroraClusterStatus) -> bool {
     !matches!(old.phase.as_str(), "" | "Creating" | "Invalid" | "Hibernating" | "Hibernated" | "Backtracking")
 }
 
+/// Whether a backtrack has just ended without some pod. The cluster may stay incomplete for long, which is not `Creating`.
+fn restarts_degraded(seen: &Observed) -> bool {
+    let mut pods = seen.instances.iter().filter_map(|instance| instance.pod.as_ref());
+    seen.status.phase == Phase::Backtracking.to_string()
+        && (!seen.storage.iter().all(StorageSeen::votes) || pods.any(|pod| pod.deleting))
+}
+
 /// What the phase and the conditions follow from.
 #[derive(Clone, Copy, Debug)]
 struct Facts {
@@ -184,10 +193,13 @@ impl Facts {
     }
 
     /// What is missing, in one sentence each.
-    fn missing(&self) -> Vec<(Reason, String)> {
+    fn missing(&self, silent: &[&str]) -> Vec<(Reason, String)> {
         let mut missing = Vec::new();
         if self.voting < self.storage {
-            let text = format!("{} of {} storage nodes vote", self.voting, self.storage);
+            let mut text = format!("{} of {} storage nodes vote", self.voting, self.storage);
+            if !silent.is_empty() {
+                text = format!("{text} (missing: {})", silent.join(", "));
+            }
             missing.push((Reason::StorageUnavailable, text));
         }
         if !self.writes {
@@ -200,14 +212,10 @@ impl Facts {
         missing
     }
 
-    fn conditions(
-        &self,
-        was_ready: bool,
-        old: &AuroraClusterStatus,
-        generation: i64,
-        now: Timestamp,
-    ) -> Vec<Condition> {
-        let missing = self.missing();
+    fn conditions(&self, was_ready: bool, seen: &Observed) -> Vec<Condition> {
+        let (old, generation, now) = (&seen.status, seen.generation, seen.now);
+        let silent = seen.storage.iter().filter(|node| was_ready && !node.votes());
+        let missing = self.missing(&silent.map(|node| node.name.as_str()).collect::<Vec<_>>());
         let text = missing.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("; ");
         let whole = "everything is there as specified".to_owned();
         let first_reason = missing.first().map_or(Reason::AsSpecified, |(reason, _)| *reason);
@@ -490,20 +498,31 @@ pub(crate) async fn write(
     at: &ClusterRef,
     cluster: &AuroraCluster,
     seen: &Observed,
-    done_notes: &[Note],
+    done: &Done,
     status: &AuroraClusterStatus,
 ) -> Result<(), kube::Error> {
     debug_assert_eq!(cluster.name_any(), at.name, "the status is written to the cluster that was seen");
-    for note in notes(&seen.status, status).iter().chain(done_notes) {
+    // A refusal comes before the status, because the plugin takes a request that ends without one for a success. The success
+    // comes after it, so that a pass with an outdated resource does not report it again.
+    let (after, before): (Vec<_>, Vec<_>) =
+        done.notes.iter().partition(|note| note.reason == EventReason::Backtracked);
+    for note in notes(&seen.status, status).iter().chain(before) {
         publish(context, &cluster.object_ref(&()), note).await;
     }
-    if cluster.status.as_ref() == Some(status) {
-        return Ok(());
+    // Such a pass must not rewind a backtrack either: disks identify it by the time of its last stage.
+    let backtracks = |status: &AuroraClusterStatus| {
+        status.requested_backtrack.is_some() || status.incomplete_backtrack.is_some()
+    };
+    let version = done.version.as_deref().filter(|_| backtracks(&seen.status) || backtracks(status));
+    if cluster.status.as_ref() == Some(status) || patch(context, cluster, status, version).await? {
+        for note in after {
+            publish(context, &cluster.object_ref(&()), note).await;
+        }
     }
-    patch(context, cluster, status).await
+    Ok(())
 }
 
-/// Writes a whole status.
+/// Writes a whole status, only to that `version` of the resource if one is given. False: the resource has changed or is gone.
 ///
 /// # Errors
 ///
@@ -512,17 +531,20 @@ pub(crate) async fn patch(
     context: &Context,
     cluster: &AuroraCluster,
     status: &AuroraClusterStatus,
-) -> Result<(), kube::Error> {
+    version: Option<&str>,
+) -> Result<bool, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &namespace);
     // Only `Step::Record` writes this field.
     let status = AuroraClusterStatus { handled_annotations: BTreeMap::new(), ..status.clone() };
-    let body = json!({ "apiVersion": API_VERSION, "kind": KIND, "status": status });
+    let mut body = json!({ "apiVersion": API_VERSION, "kind": KIND, "status": status });
+    if let Some(version) = version {
+        body["metadata"] = json!({ "resourceVersion": version });
+    }
     let parameters = PatchParams::apply(FIELD_MANAGER).force();
     match clusters.patch_status(&cluster.name_any(), &parameters, &Patch::Apply(body)).await {
-        Ok(_) => Ok(()),
-        // It was deleted meanwhile.
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        Ok(_) => Ok(true),
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
         Err(error) => Err(error),
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
 use crds::cluster::{API_VERSION, AuroraCluster, AuroraClusterSpec, KIND};
+use crds::conditions::Phase;
 use crds::moments::{When, shown};
 use crds::names::ANNOTATION_BACKTRACK_TO;
 use crds::status::AuroraClusterStatus;
@@ -44,8 +45,11 @@ pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitC
             answers(kubectl, name, &["BacktrackRefused"])?.into_iter().find(|answer| !told.contains(answer))
         {
             return Err(Failure::State(refused.1));
-        } else if seen && !asked && is_ready(&status) {
+        } else if seen && !asked && (is_ready(&status) || serves_without_a_node(&status)) {
             say(&format!("{name} is back, after {:.0} s", begun.elapsed().as_secs_f64()));
+            for node in status.storage.nodes.iter().filter(|node| !node.voting) {
+                say(&format!("  {} is missing; it is brought up to date when it returns", node.name));
+            }
             return Ok(ExitCode::SUCCESS);
         }
         if !seen && begun.elapsed() > PATIENCE {
@@ -55,6 +59,10 @@ pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitC
         }
         pause(PAUSE);
     }
+}
+
+fn serves_without_a_node(status: &AuroraClusterStatus) -> bool {
+    status.incomplete_backtrack.is_some() && status.phase == Phase::Degraded.to_string()
 }
 
 fn is_ready(status: &AuroraClusterStatus) -> bool {

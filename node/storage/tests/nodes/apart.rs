@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use node_archive::Moment;
 use node_core::txn::SharedTxn;
+use node_core::wire::Membership;
 use node_seed::Seed;
 use node_storage::{
     Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, Beginning, Wanted, chain, run_archive,
@@ -14,7 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::world::{Client, PATIENCE, at, large, stop, txn, until, volume, writers};
+use crate::world::{Client, Node, PATIENCE, at, large, stop, txn, until, volume, writers};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -65,7 +66,15 @@ impl Running {
     }
     fn beginning(&self, moment: Moment, name: &str) -> Beginning {
         let (archive, cluster) = (self.address.clone(), "shop".to_owned());
-        Beginning { archive, cluster, certificates: None, moment, name: name.to_owned(), replaces: false }
+        Beginning {
+            archive,
+            cluster,
+            certificates: None,
+            moment,
+            name: name.to_owned(),
+            replaces: false,
+            formed: false,
+        }
     }
 }
 
@@ -124,6 +133,64 @@ async fn volumes_begin_from_a_moment_of_an_archive_elsewhere_and_go_back_to_othe
     let never = archive.beginning(Moment(first.0 - 3_600_000), "never");
     let refused = place(&never, &dir.path().join("never")).await.expect_err("it is too early");
     assert!(refused.contains("cannot be reached: the first moment is"), "{refused}");
+    archive.stop.cancel();
+    archive.task.await.expect("no panic");
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quorum_finishes_a_backtrack_and_the_missing_disk_brings_no_old_rows_back() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let (mut nodes, addresses) = volume(dir.path()).await;
+    let mut clients = writers(&nodes).await;
+    let small = |seq| txn(seq, &format!("row {seq}"), None);
+    commit(&mut clients, small(1)).await;
+    let mut archive = Running::start(&dir.path().join("archive"), &addresses, HOUR).await;
+    let moment = archive.moment().await;
+    commit(&mut clients, small(2)).await;
+    commit(&mut clients, small(3)).await;
+    assert_eq!(Client::connect(&nodes[0]).await.rows(at(3)).await.len(), 3);
+
+    let disk = |id: u8| dir.path().join(format!("node-{id}"));
+    let voting = async |id| {
+        let mut node = Node::start(dir.path(), id, &addresses).await;
+        node.wait_for("voting", |status| status.ready()).await;
+        node
+    };
+    for returns in ["late", "after the volume has formed", "with an empty disk"] {
+        let before = nodes[0].status().membership;
+        stop(nodes).await;
+        let mut back = Beginning { replaces: true, ..archive.beginning(moment, returns) };
+        nodes = Vec::new();
+        for id in [1, 2] {
+            back.place(&disk(id)).await.expect("the moment is there");
+            nodes.push(voting(id).await);
+        }
+        let formed = nodes[0].status().membership;
+        assert!(matches!(formed, Membership::Member(_)) && formed != before);
+
+        match returns {
+            "late" => {}
+            "with an empty disk" => {
+                std::fs::remove_dir_all(disk(0)).expect("it is removed");
+                std::fs::create_dir(disk(0)).expect("it is created");
+            }
+            _ => (back.formed, back.archive) = (true, String::new()),
+        }
+        back.place(&disk(0)).await.expect(returns);
+        nodes.push(voting(0).await);
+        assert_eq!(nodes[2].status().generation > 0, returns != "late", "readmitted {returns}");
+        // A pod runs the command again at every start, also on a disk that has not recorded the name.
+        nodes.pop().expect("three nodes").stop().await;
+        std::fs::remove_file(disk(0).join("begun")).expect("it is removed");
+        back.place(&disk(0)).await.expect(returns);
+        assert!(disk(0).join("log").exists(), "a disk of the new volume is kept");
+        nodes.push(voting(0).await);
+        for node in &nodes {
+            assert_eq!(node.status().membership, formed, "{returns}");
+            assert_eq!(Client::connect(node).await.rows(at(1)).await.len(), 1, "{returns}");
+        }
+    }
     archive.stop.cancel();
     archive.task.await.expect("no panic");
     stop(nodes).await;

@@ -6,6 +6,7 @@ use crds::node_api::ARCHIVE_PORT;
 use crds::tls::BetweenNodes;
 use serde::Serialize;
 use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{peers, pod};
 
@@ -14,6 +15,10 @@ const NAME: &str = "begin";
 /// Name of the volume with what the archive knows its own by.
 const VOLUME: &str = "origin";
 const DIR: &str = "/etc/borealis/origin";
+/// Label of a storage pod: identifies the backtrack that its disk goes through before the node starts.
+pub(crate) const LABEL_BACKTRACK: &str = "borealis.dev/backtrack";
+/// Label of such a pod if it was created after the new volume had formed.
+pub(crate) const LABEL_VOLUME_FORMED: &str = "borealis.dev/volume-formed";
 
 /// A moment that all disks begin from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,12 +32,25 @@ pub(crate) struct Beginning {
     pub(crate) name: String,
     /// What the disks hold goes.
     pub(crate) replaces: bool,
+    /// The other disks have formed the volume: an old disk is erased and readmitted, without the archive.
+    pub(crate) formed: bool,
 }
 
-/// Adds the container to a pod of a storage node, which has all else.
-pub(super) fn equip(pod: &mut Value, beginning: Option<&Beginning>) {
+impl Beginning {
+    /// The value of [`LABEL_BACKTRACK`].
+    pub(crate) fn label(&self) -> String {
+        format!("{:016x}", xxh3_64(self.name.as_bytes()))
+    }
+}
+
+/// Adds the container to the pod template of the storage nodes, which has all else.
+pub(super) fn equip(template: &mut Value, beginning: Option<&Beginning>) {
     let Some(beginning) = beginning else { return };
-    let Beginning { cluster, between_nodes, moment, name, replaces } = beginning;
+    let Beginning { cluster, between_nodes, moment, name, replaces, formed } = beginning;
+    if *replaces {
+        template["metadata"]["labels"][LABEL_BACKTRACK] = json!(beginning.label());
+    }
+    let pod = &mut template["spec"];
     let (archive, moment) = (format!("{}:{ARCHIVE_PORT}", cluster.archive()), moment.to_string());
     let mut command = vec![pod::PROGRAM, "begin", "--cluster", cluster.as_str(), "--archive", &archive];
     command.extend(["--moment", &moment, "--name", name, "--data-dir", "/data"]);
@@ -48,6 +66,11 @@ pub(super) fn equip(pod: &mut Value, beginning: Option<&Beginning>) {
         }
     }
     before(pod, NAME, &command, &mounts);
+    if *formed {
+        // In the environment, which images of earlier releases ignore.
+        pod["initContainers"][0]["env"] = json!([{ "name": "BOREALIS_VOLUME_FORMED", "value": "true" }]);
+        template["metadata"]["labels"][LABEL_VOLUME_FORMED] = json!("true");
+    }
 }
 
 /// Adds a container that runs before the pod's own one, and as that does.
@@ -88,7 +111,14 @@ mod tests {
         let cluster = ClusterName::new("orders").expect("a name");
         let beginning = |between_nodes| {
             let name = "orders@7".to_owned();
-            Some(Beginning { cluster: cluster.clone(), between_nodes, moment: 7, name, replaces: false })
+            Some(Beginning {
+                cluster: cluster.clone(),
+                between_nodes,
+                moment: 7,
+                name,
+                replaces: false,
+                formed: false,
+            })
         };
         let (plain, set) = pod(None);
         assert!(plain.init_containers.is_none());

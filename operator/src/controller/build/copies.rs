@@ -14,6 +14,12 @@ use crate::controller::storage_copies::{GROUP, name};
 /// Annotation of the claim that begins with a VolumeSnapshot: the uid of the cluster that it was made for. Another one of its name
 /// must not take it over.
 pub(crate) const ANNOTATION_OWNER: &str = "borealis.dev/owner";
+/// Annotations of objects that outlive their cluster. They have its instance label and no owner, so an Argo CD Application of
+/// the same name would otherwise prune them.
+pub(crate) const NO_PRUNING: [(&str, &str); 2] = [
+    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+];
 /// What is on the archive's volume.
 const ARCHIVE: &str = "/data/archive";
 
@@ -22,7 +28,9 @@ fn lasting(want: &ValidatedCluster, owner: &Owner, name: &str, snapshot: Option<
     let mut metadata = metadata(owner, &want.name, name, &[]);
     if let Some(fields) = metadata.as_object_mut() {
         fields.remove("ownerReferences");
-        fields.extend(snapshot.map(|name| ("annotations".to_owned(), json!({ ANNOTATION_SNAPSHOT: name }))));
+    }
+    for (key, value) in NO_PRUNING.into_iter().chain(snapshot.map(|name| (ANNOTATION_SNAPSHOT, name))) {
+        metadata["annotations"][key] = json!(value);
     }
     metadata
 }

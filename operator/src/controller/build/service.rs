@@ -9,13 +9,16 @@ use crds::node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
+use super::beginning::LABEL_BACKTRACK;
 use super::{Kept, Object, Owner, metadata, object};
 use crate::children::Kind;
 
 /// By it instances and storage nodes find storage nodes, ready or not.
 pub(super) fn headless_storage(want: &ValidatedCluster, owner: &Owner, kept: &Kept) -> Object {
     let ports = json!([port("storage", STORAGE_PORT), port("http", HTTP_PORT)]);
-    let part = (Component::Storage.label(), want.name.selector(Component::Storage));
+    let mut selector = want.name.selector(Component::Storage);
+    selector.extend(kept.storage_fence.clone().map(|value| (LABEL_BACKTRACK.to_owned(), value)));
+    let part = (Component::Storage.label(), selector);
     let mut service = headless(want, owner, part, &want.name.storage(), ports);
     if kept.parked {
         service.body["metadata"]["annotations"] = kept.storage.annotation();

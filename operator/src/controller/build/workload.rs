@@ -23,7 +23,7 @@ pub(super) fn storage(want: &ValidatedCluster, owner: &Owner, settings: &Setting
         claim["spec"]["storageClassName"] = json!(class);
     }
     let mut set = set(want, owner, settings, Component::Storage, kept.storage.clone());
-    beginning::equip(&mut set.body["spec"]["template"]["spec"], kept.beginning.as_ref());
+    beginning::equip(&mut set.body["spec"]["template"], kept.beginning.as_ref());
     let runs = Runs::of(want, kept).storage;
     set.body["spec"]["replicas"] = json!(if runs { want.storage_nodes } else { 0 });
     set.body["spec"]["serviceName"] = json!(name);

@@ -54,6 +54,7 @@ fn recover(want: &ValidatedCluster, seen: &Observed, source: &Source) -> First {
             moment,
             name: format!("{moment} of {}", seen.owner.uid),
             replaces: false,
+            formed: false,
         }),
     }
 }
@@ -79,7 +80,8 @@ pub(crate) fn choose(want: &ValidatedCluster, seen: &Observed) -> First {
         let moment = moment.and_then(|moment| u64::try_from(moment.as_millisecond()).ok());
         let Some(moment) = moment else { return First::Wait(format!("{time} is no time")) };
         let (between_nodes, name_of) = (origin.between_nodes, format!("{cluster}@{moment}"));
-        let beginning = Beginning { cluster: name, between_nodes, moment, name: name_of, replaces: false };
+        let beginning =
+            Beginning { cluster: name, between_nodes, moment, name: name_of, replaces: false, formed: false };
         return First::From(beginning);
     }
     if !origin.is_there {

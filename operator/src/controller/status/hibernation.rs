@@ -7,6 +7,7 @@ use kube::runtime::events::EventType;
 
 use super::{Draft, Facts, Note};
 use crate::controller::observe::Observed;
+use crate::controller::plan::backtrack::progress;
 
 fn asleep(seen: &Observed) -> bool {
     seen.kept.no_instance && seen.storage.iter().all(|node| node.pod.is_none())
@@ -24,9 +25,7 @@ pub(super) fn conditions(facts: &Facts, seen: &Observed) -> Vec<Condition> {
     let done = asleep(seen);
     let back = seen.status.requested_backtrack.as_ref().filter(|_| seen.kept.backtracks.is_some());
     let (reason, message) = match back {
-        Some(request) => {
-            (Reason::Backtracking, format!("the cluster goes back to {} ({:?})", request.to, request.stage))
-        }
+        Some(request) => (Reason::Backtracking, progress(seen, request)),
         None if done => (Reason::Hibernated, "nothing runs; the volumes stay".to_owned()),
         None => (Reason::Hibernated, "pods are ending".to_owned()),
     };
