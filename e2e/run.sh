@@ -444,6 +444,18 @@ chart_cluster() { # the chart gives the same resource as a manifest
   "$helm" template --kube-version 1.29.0 chart "$root/charts/aurora-cluster" -n "$namespace" | k apply --dry-run=server -f -
 }
 
+name_conflict() { # an application's Service has a name that the cluster needs
+  local version
+  k create service clusterip taken-storage --clusterip=None >/dev/null || return 1
+  version=$(k get service taken-storage -o jsonpath='{.metadata.resourceVersion}')
+  k apply -f - <<<"$(manifest taken '{instances: 1, storage: {nodes: 3, size: 1Gi}}')" >/dev/null
+  named() { [[ $(condition_of taken Ready message) == *"Service taken-storage"* ]]; }
+  wait_until 30 "the condition Ready names the Service" named || return 1
+  [ -z "$(k get statefulsets,secrets -l app.kubernetes.io/instance=taken -o name)" ] || return 1
+  k delete auroracluster taken --timeout=60s >/dev/null
+  [ "$(k get service taken-storage -o jsonpath='{.metadata.resourceVersion}')" = "$version" ] && k delete service taken-storage
+}
+
 manifests() {
   k apply -f - <<<"$(manifest fixed '{instances: 1, storage: {nodes: 3, size: 1Gi}}')" >/dev/null
   expect "no instances are refused" refused "instances must be 1 to 16" "$(manifest wrong '{instances: 0}')"
@@ -456,6 +468,7 @@ manifests() {
   expect "an unknown field is refused" refused 'unknown field "spec.replicas"' "$(manifest wrong '{replicas: 3}')"
   expect "an unknown mode is refused" refused 'supported values: "SingleMaster", "MultiMaster"' "$(manifest wrong '{mode: Multi}')"
   expect "the cluster's chart is accepted" chart_cluster
+  expect "another application's object is left alone" name_conflict
   k delete auroracluster fixed --timeout=60s >/dev/null
 }
 
@@ -499,6 +512,8 @@ small() {
     k delete auroracluster small --timeout=60s >/dev/null && apply_example small small && from_pod small ping small-cluster:3306
   }
   expect "small: deleted and at once applied again it is Ready, with the password of its new Secret" again
+  protected() { [[ $(k get pvc data-small-storage-0 -o jsonpath='{.metadata.annotations}') == *Prune=false* ]]; }
+  expect "small: its claims are protected from pruning" wait_until 20 "the claim is annotated" protected
   expect "small: deletion leaves only the volumes" delete_cluster small
 }
 

@@ -102,6 +102,8 @@ pub enum Reason {
     SnapshotInTheMaking,
     /// One cannot be made, or not now.
     SnapshotTrouble,
+    /// An object that the cluster does not own has a name that the cluster needs.
+    NameConflict,
 }
 
 /// The one word for the state of a cluster.
@@ -176,6 +178,8 @@ pub enum EventReason {
     Unprotected,
     /// A manifest names a backtrack that an earlier manifest has already requested.
     BacktrackIgnored,
+    /// An object that the cluster does not own has a name that the cluster needs.
+    NameConflict,
 }
 
 macro_rules! display_as_variant {

@@ -6,6 +6,7 @@ pub(crate) mod build;
 pub(crate) mod claims;
 pub(crate) mod observe;
 mod origin;
+pub(crate) mod ownership;
 mod peers;
 pub(crate) mod plan;
 pub(crate) mod status;
@@ -30,6 +31,7 @@ use tracing::{error, instrument};
 
 use crate::children::{ClusterRef, GuardedCluster, WATCH_SECONDS};
 use crate::context::Context;
+use plan::Step;
 use plan::beginnings::First;
 use storage_copies::Given;
 
@@ -147,16 +149,21 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     started.parameters = plan::settings::accepted(&want, &seen); // pure
     let objects = build::objects(&started, &seen.owner, &context.settings, &seen.kept); // pure, cannot fail
     let instead = plan::backtrack::resume(&want, &seen).or_else(|| first.instead(&want, &seen));
-    if seen.new_credentials.is_some() && (instead.is_some() || seen.paused) {
-        // It is not made in this pass, so the next one has to look for it again.
-        seen.known.secret = None;
-    }
-    let plan = match instead {
+    let mut plan = match instead {
         _ if seen.paused => plan::endpoints(&want, &seen),
         Some(first) => first,
         None => plan::plan(&want, &seen, objects),
     }; // pure, cannot fail
+    let conflicts =
+        ownership::restrict(&context, &at, &want, &seen, &mut plan).await.map_err(Error::Observe)?; // IO
+    let creates_secret =
+        |step: &Step| matches!(step, Step::Create(object) if object.child.name == want.secret_name);
+    if seen.new_credentials.is_some() && !plan.steps.iter().any(creates_secret) {
+        // It is not made in this pass, so the next one has to look for it again.
+        seen.known.secret = None;
+    }
     let done = apply::apply(&context, &at, plan, &seen).await.map_err(Error::Apply)?; // IO
+    let done = apply::Done { conflicts, ..done };
     let status = status::next(&want, &seen, &done, &context.settings.image); // pure
     status::write(&context, &at, cluster, &seen, &done, &status)
         .await
@@ -172,11 +179,13 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
         || passing.contains(&status.phase);
     let copies = plan::snapshots::is_copying(&want, &seen);
     let grows = seen.volumes.is_some() && seen.known.volumes.is_none() && done.growth_refused.is_none();
+    // Objects of other owners are not watched.
+    let conflicts = !done.conflicts.is_empty();
     context.remember(&at, &seen.owner.uid, done.applied, seen.known, done.refused.is_none());
     if let Some(refused) = done.refused {
         return Err(Error::Apply(refused));
     }
-    Ok(Action::requeue(match (under_way, grows || copies) {
+    Ok(Action::requeue(match (under_way, grows || copies || conflicts) {
         (true, _) => FAILOVER_POLL,
         (false, true) => GROWTH_POLL,
         (false, false) => RESYNC,
@@ -208,7 +217,9 @@ async fn refuse(
     let Some(want) = essentials(&at.name, &cluster.spec) else { return Ok(Action::await_change()) };
     let seen = observe::observe(context, at, cluster, &want).await.map_err(Error::Observe)?;
     if seen.settled {
-        let done = apply::apply(context, at, plan::endpoints(&want, &seen), &seen).await;
+        let mut plan = plan::endpoints(&want, &seen);
+        ownership::restrict(context, at, &want, &seen, &mut plan).await.map_err(Error::Observe)?;
+        let done = apply::apply(context, at, plan, &seen).await;
         let done = done.map_err(Error::Apply)?;
         context.remember(at, &seen.owner.uid, done.applied, seen.known, true);
     }

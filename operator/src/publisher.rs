@@ -31,6 +31,7 @@ use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, o
 use crate::context::{Context, FIELD_MANAGER};
 use crate::controller::build::{Backend, Object, Owner, slice};
 use crate::controller::observe::{InstanceSeen, newest_writer};
+use crate::controller::ownership::is_owned;
 use crate::controller::status::{Note, publish};
 
 /// How long the API server may take for one answer: a connection that died without a sound is not waited for. Each time
@@ -193,6 +194,10 @@ fn is_behind(there: Option<&EndpointSlice>, wanted: &Wanted) -> bool {
     let Some(there) = there else { return true };
     if owner_uid(there, &wanted.owner.name).is_some_and(|owner| owner != wanted.owner.uid) {
         // Of a former cluster of the same name: Kubernetes is about to delete it, and that wakes us.
+        return false;
+    }
+    if !is_owned(there, &wanted.owner.name) {
+        // The controller reports the conflict.
         return false;
     }
     let epoch = there.labels().get(LABEL_EPOCH).and_then(|epoch| epoch.parse::<u64>().ok()).unwrap_or(0);

@@ -53,7 +53,7 @@ rules:
     verbs: [create]                         # to replace pods in an upgrade
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list, create, patch]            # create: one that begins with a VolumeSnapshot. patch: to let volumes grow
+    verbs: [list, create, patch]            # create: one that begins with a VolumeSnapshot. patch: to grow and annotate them
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshots]
     verbs: [get, list, create, delete]      # for spec.backup.volumeSnapshots

@@ -23,6 +23,7 @@ use tracing::warn;
 
 use super::build::Object;
 use super::observe::{ObserveError, Observed};
+use super::ownership::is_owned;
 use super::plan::backtrack::refuse;
 use super::plan::rollout::Rollout;
 use super::plan::{Plan, Step};
@@ -57,6 +58,8 @@ pub(crate) struct Done {
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
     pub(crate) rollout: Option<Rollout>,
     pub(crate) notes: Vec<Note>,
+    /// Objects of other owners that have names which the cluster needs.
+    pub(crate) conflicts: Vec<ChildRef>,
     /// Instances were told what to go by, and have yet to say that they do.
     pub(crate) told: bool,
     /// The first label, image or replacement that was refused. Nothing else depends on them, so the rest was done all the
@@ -121,7 +124,7 @@ pub(crate) async fn apply(
             }
             Step::Create(object) => create(context, at, &object).await?,
             Step::Delete(child) => {
-                delete(context, at, &child).await?;
+                delete(context, at, &child, DeleteParams::background()).await?;
                 done.applied.remove(&child);
             }
             Step::Take(annotation) => {
@@ -189,10 +192,7 @@ pub(crate) async fn apply(
                 let refused = annotate_claim(context, at, &claim, annotations).await.err();
                 done.refused = done.refused.or(refused);
             }
-            Step::Release(child) => {
-                let deleted = api(context, at, child.kind).delete(&child.name, &DeleteParams::orphan()).await;
-                ignore_absent(deleted.map(|_| ())).map_err(failed("release", &child.name))?;
-            }
+            Step::Release(child) => delete(context, at, &child, DeleteParams::orphan()).await?,
             Step::Tell(note) => done.notes.push(note),
         }
     }
@@ -211,7 +211,7 @@ fn ignore_absent(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
     }
 }
 
-fn api(context: &Context, at: &ClusterRef, kind: Kind) -> Api<DynamicObject> {
+pub(super) fn api(context: &Context, at: &ClusterRef, kind: Kind) -> Api<DynamicObject> {
     let resource = match kind {
         Kind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
         Kind::Service => ApiResource::erase::<Service>(&()),
@@ -255,9 +255,21 @@ async fn apply_object(
     Ok(())
 }
 
-async fn delete(context: &Context, at: &ClusterRef, child: &ChildRef) -> Result<(), ApplyError> {
-    let deleted = api(context, at, child.kind).delete(&child.name, &DeleteParams::background()).await;
-    ignore_absent(deleted.map(|_| ())).map_err(failed("delete", &child.name))
+/// Deletes the object if it belongs to the cluster.
+async fn delete(
+    context: &Context,
+    at: &ClusterRef,
+    child: &ChildRef,
+    how: DeleteParams,
+) -> Result<(), ApplyError> {
+    let objects = api(context, at, child.kind);
+    let found = objects.get_metadata_opt(&child.name).await.map_err(failed("delete", &child.name))?;
+    let Some(found) = found.filter(|found| is_owned(found, &at.name)) else { return Ok(()) };
+    let how = how.preconditions(Preconditions { uid: found.metadata.uid, resource_version: None });
+    match objects.delete(&child.name, &how).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+        deleted => deleted.map(|_| ()).map_err(failed("delete", &child.name)),
+    }
 }
 
 async fn create(context: &Context, at: &ClusterRef, object: &Object) -> Result<(), ApplyError> {
@@ -443,7 +455,7 @@ async fn forget(
     if let Some(copy) = copy {
         // First: by the snapshot that is left the next pass knows that it has to go.
         let child = ChildRef { kind: Kind::VolumeSnapshot, name: copy };
-        delete(context, at, &child).await.map_err(OrderError::Copy)?;
+        delete(context, at, &child, DeleteParams::background()).await.map_err(OrderError::Copy)?;
     }
     snapshot(context, at, archive, &SnapshotRequest { name, remove: true }, seen).await
 }

@@ -61,6 +61,12 @@ pub(crate) enum ObserveError {
         #[source]
         source: Box<kube::Error>,
     },
+    #[error("failed to look up the owner of {name}")]
+    Owner {
+        name: String,
+        #[source]
+        source: Box<kube::Error>,
+    },
     #[error("the resource has no uid")]
     NoUid,
 }
@@ -231,6 +237,11 @@ impl Observed {
             return None;
         }
         newest_writer(self.instances.iter())
+    }
+
+    /// Whether the watches show this very resource as the object's controller.
+    pub(crate) fn owns(&self, child: &ChildRef) -> bool {
+        self.children.get(child).is_some_and(|child| child.owner.as_ref() == Some(&self.owner.uid))
     }
 
     /// Whether nothing shall run, and no instance does.

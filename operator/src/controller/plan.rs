@@ -169,7 +169,7 @@ fn orphans(seen: &Observed, objects: &[Object], want: &ValidatedCluster) -> Vec<
             objects.iter().any(|object| object.child == *child)
         }
     };
-    seen.children.keys().filter(|child| !wanted(child)).cloned().collect()
+    seen.children.keys().filter(|child| seen.owns(child) && !wanted(child)).cloned().collect()
 }
 
 #[cfg(test)]

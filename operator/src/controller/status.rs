@@ -4,6 +4,7 @@
 mod backtrack;
 mod backup;
 pub(crate) mod bootstrap;
+mod conflicts;
 mod hibernation;
 mod protection;
 mod snapshots;
@@ -72,6 +73,7 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
     if want.hibernated {
         conditions = hibernation::conditions(&facts, seen);
     }
+    conflicts::report(&mut conditions, seen, &done.conflicts);
     let updating = if seen.paused { paused() } else { updating(done.rollout.as_ref(), &refused(want, seen)) };
     conditions.push(updating.finish(old, seen.generation, seen.now));
     conditions.push(volumes::resizing(want, seen, done).finish(old, seen.generation, seen.now));
@@ -454,6 +456,7 @@ pub(crate) fn notes(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Vec
     }
     update_notes(old, new, &mut tell);
     volumes::tell(old, new, &mut tell);
+    conflicts::tell(old, new, &mut tell);
     protection::tell(old, new, &mut tell);
     if let (false, true) = changed(ConditionType::Ready) {
         let text = format!("{} instances are ready, {} storage nodes vote", new.ready, new.storage.ready);

@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
+use super::ownership::is_owned;
 use crate::children::ClusterRef;
 use crate::context::Context;
 
@@ -128,7 +129,8 @@ pub(crate) async fn look(
         return Ok(None);
     }
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &at.namespace);
-    let Some(set) = sets.get_opt(&want.name.storage()).await? else { return Ok(None) };
+    let set = sets.get_opt(&want.name.storage()).await?;
+    let Some(set) = set.filter(|set| is_owned(set, &at.name)) else { return Ok(None) };
     let templates = set.spec.volume_claim_templates.unwrap_or_default();
     let template = templates.first().map(|claim| Claim::of(claim).asked).unwrap_or_default();
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);

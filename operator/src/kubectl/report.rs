@@ -9,6 +9,7 @@ use crds::names::LABEL_INSTANCE;
 use serde_json::Value;
 
 use super::client::{Failure, Kubectl, items, name_of, say, start};
+use crate::children::selector_of;
 
 pub(super) fn report(
     kubectl: &Kubectl,
@@ -24,12 +25,15 @@ pub(super) fn report(
     let directory = std::env::temp_dir().join(format!("{title}.{}", std::process::id()));
     let files = Files { root: directory.join(&title) };
 
-    let own = format!("{LABEL_INSTANCE}={name}");
-    let kinds = "statefulsets,services,endpointslices,poddisruptionbudgets,networkpolicies,persistentvolumeclaims,pods";
+    // The instance label alone also matches other applications of a Helm release with this name.
+    let own = selector_of(name);
+    let kinds = "statefulsets,services,endpointslices,poddisruptionbudgets,persistentvolumeclaims,pods";
     files.keep("versions.txt", kubectl, &["version"])?;
     files.keep("machines.txt", kubectl, &["get", "nodes", "-o", "wide", "--show-labels"])?;
     files.keep("cluster.yaml", kubectl, &["get", "auroraclusters.borealis.dev", name, "-o", "yaml"])?;
     files.keep("objects.yaml", kubectl, &["get", kinds, "-l", &own, "-o", "yaml"])?;
+    let policies = format!("{LABEL_INSTANCE}={name}");
+    files.keep("policies.yaml", kubectl, &["get", "networkpolicies", "-l", &policies, "-o", "yaml"])?;
     files.keep("events.txt", kubectl, &["get", "events", "--sort-by=.lastTimestamp"])?;
     for pod in pods(kubectl, &own)? {
         for page in ["v1/status", "metrics"] {

@@ -316,8 +316,9 @@ fn objects_that_are_as_applied_are_not_applied_again() {
 fn services_of_instances_that_were_scaled_away_are_deleted() {
     let mut seen = seen("W");
     let child = |name: &str| ChildRef { kind: Kind::Service, name: name.to_owned() };
-    seen.children.insert(child("shop-0"), ChildSeen::default());
-    seen.children.insert(child("shop-1"), ChildSeen::default());
+    let owned = ChildSeen { owner: Some(owner().uid), ..ChildSeen::default() };
+    seen.children.insert(child("shop-0"), owned.clone());
+    seen.children.insert(child("shop-1"), owned);
     let mut want = specified();
     want.instances = 1;
     let said =
