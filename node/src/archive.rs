@@ -72,7 +72,7 @@ pub(crate) async fn begin(args: BeginArgs) -> Result<(), RoleError> {
         moment: Moment(args.moment),
         name: args.name,
         replaces: args.replace,
-        formed: false,
+        formed: args.formed,
     };
     beginning.place(&args.data_dir).await.map_err(|error| RoleError::Role(Box::new(error)))
 }

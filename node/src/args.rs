@@ -204,6 +204,9 @@ pub(crate) struct BeginArgs {
     /// What the disk holds goes.
     #[arg(long)]
     pub(crate) replace: bool,
+    /// The other disks have already formed the volume. With --replace, an old disk is only erased, and gets a copy from them.
+    #[arg(long, env = "BOREALIS_VOLUME_FORMED")]
+    pub(crate) formed: bool,
     #[command(flatten)]
     pub(crate) peers: PeerArgs,
 }
