@@ -192,16 +192,28 @@ impl Chunk {
     }
 }
 
+/// Why reading a chunk stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The summary was reached, and it agrees with the entries.
+    Complete,
+    /// The bytes ran out: the chunk is still being written, or it was truncated.
+    Open,
+    /// A checksum is wrong, or the summary disagrees with the entries.
+    Damaged,
+}
+
 /// What a chunk holds.
 #[derive(Clone, Debug)]
 pub struct Content {
     pub entries: Vec<Entry>,
     /// Where one that is not complete goes on.
     pub chunk: Chunk,
+    pub end: End,
 }
 
 impl Content {
-    /// Reads a chunk; of one that is not complete everything that is whole.
+    /// Reads a chunk up to the first frame that is incomplete or damaged. The caller must decide by `end` whether that is enough.
     pub fn read(mut bytes: Bytes) -> Result<Content, ChunkError> {
         let (HEAD, head) = next(&mut bytes).ok_or(ChunkError::Damaged)? else {
             return Err(ChunkError::Damaged);
@@ -219,13 +231,24 @@ impl Content {
             let entry = match tag {
                 ITEMS => Entry::Items(Wire::get(&mut payload)?),
                 MARK => Entry::Mark(get_mark(&mut payload)?),
-                SUMMARY => return Ok(Content { entries, chunk }),
+                SUMMARY => {
+                    let agrees = Summary::get(&mut payload)? == chunk.summary;
+                    let tail = (length as u32).to_le_bytes();
+                    let end = match agrees && tail.starts_with(&bytes) {
+                        true if bytes.len() == TAIL_BYTES => End::Complete,
+                        true => End::Open,
+                        false => End::Damaged,
+                    };
+                    return Ok(Content { entries, chunk, end });
+                }
                 _ => return Err(ChunkError::Damaged),
             };
             chunk.summary.count(&entry);
             chunk.summary.bytes += length;
             entries.push(entry);
         }
-        Ok(Content { entries, chunk })
+        let length = bytes.first_chunk().map(|length| u32::from_le_bytes(*length) as usize);
+        let whole_frame = length.is_some_and(|length| length.saturating_add(FRAME_HEAD_BYTES) <= bytes.len());
+        Ok(Content { entries, chunk, end: if whole_frame { End::Damaged } else { End::Open } })
     }
 }

@@ -1,35 +1,31 @@
 //! An archive as whoever goes back in time reads it.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use node_core::ids::RecordId;
 use node_seed::Seed;
 
-use crate::{ArchiveError, Base, ChunkError, Content, Entry, Known, Mark, Moment, Summary, vector};
+use crate::integrity::read_chunk;
+use crate::{ArchiveError, Base, Content, Fault, Known, Moment, Summary, vector};
 
 /// A seed that waits for its first mark.
 pub(crate) const NEW: &str = "new";
+/// A file by which a reader that found damage asks the writer for a new seed.
+pub(crate) const SEED_REQUEST: &str = "seed-request";
+
+/// Whether a name is the id of a volume: 16 hexadecimal digits.
+pub fn is_volume(name: &str) -> bool {
+    name.len() == 16 && name.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
 
 /// The archives of a cluster: one of each volume that it has had.
 #[derive(Clone, Debug)]
 pub struct Archive {
     root: PathBuf,
-}
-
-/// How a volume was at a moment.
-#[derive(Debug)]
-pub struct Found {
-    /// The last one that is no later than what was asked for.
-    pub mark: Mark,
-    pub seed: Seed,
-    /// What has happened since, in order.
-    pub chunks: Vec<PathBuf>,
-    /// Where the bulk records are.
-    pub records: PathBuf,
-    /// Nothing goes while this is held.
-    _held: File,
 }
 
 impl Archive {
@@ -62,11 +58,15 @@ impl Archive {
     /// What there is of a volume. What was known before is not read again. `open`: it is written to, and the chunk in the making is
     /// left out.
     pub fn look(&self, volume: &str, before: &Known, open: bool) -> Result<Known, ArchiveError> {
-        look(&self.root.join(volume), before, open)
+        scan(&self.root.join(volume), before, open).map(|scan| scan.known)
+    }
+    /// Asks the writer of a volume for a new seed, so that the present no longer depends on the history so far.
+    pub fn request_seed(&self, volume: &str) {
+        request_seed(&self.root.join(volume));
     }
     /// Those of all volumes.
     pub(crate) fn volumes(&self) -> Result<Vec<PathBuf>, ArchiveError> {
-        let dirs = names(&self.root)?.into_iter().filter(|name| name.len() == 16);
+        let dirs = names(&self.root)?.into_iter().filter(|name| is_volume(name));
         Ok(dirs.map(|name| self.root.join(name)).collect())
     }
     fn lock(&self) -> Result<File, ArchiveError> {
@@ -74,7 +74,7 @@ impl Archive {
         let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
         opened.map_err(ArchiveError::io("open", &path))
     }
-    fn lock_shared(&self) -> Result<File, ArchiveError> {
+    pub(crate) fn lock_shared(&self) -> Result<File, ArchiveError> {
         let lock = self.lock()?;
         lock.lock_shared().map_err(ArchiveError::io("lock", &self.root))?;
         Ok(lock)
@@ -97,43 +97,15 @@ impl Archive {
         spans.sort();
         Ok(spans)
     }
-    /// How to come to a moment.
-    pub fn find(&self, wanted: Moment) -> Result<Found, ArchiveError> {
-        let absent = || -> Result<ArchiveError, ArchiveError> {
-            let spans = self.spans()?;
-            let before = spans.iter().map(|(_, end)| *end).filter(|end| *end < wanted).max();
-            let after = spans.iter().map(|(begin, _)| *begin).filter(|begin| *begin > wanted).min();
-            Ok(ArchiveError::Absent { before, after })
-        };
-        if !self.exists() {
-            return Err(absent()?);
-        }
-        let lock = self.lock_shared()?;
-        let mut newest: Option<(Mark, usize, Known, PathBuf)> = None;
-        for dir in self.volumes()? {
-            let known = known(&dir)?;
-            let begun =
-                |(_, chunk): &(u64, Summary)| chunk.first.as_ref().is_some_and(|mark| mark.asked <= wanted);
-            let Some(chunk) = known.chunks.iter().rposition(begun) else { continue };
-            let marks = content(&chunk_path(&dir, known.chunks[chunk].0))?.entries.into_iter();
-            let marks = marks.filter_map(|entry| match entry {
-                Entry::Mark(mark) if mark.asked <= wanted => Some(mark),
-                Entry::Mark(_) | Entry::Items(_) => None,
-            });
-            let Some(mark) = marks.last() else { continue };
-            if newest.as_ref().is_none_or(|(other, ..)| other.asked < mark.asked) {
-                newest = Some((mark, chunk, known, dir));
-            }
-        }
-        let near = |mark: &Mark| !mark.asked.is_long_before(wanted);
-        let Some((mark, chunk, known, dir)) = newest.filter(|(mark, ..)| near(mark)) else {
-            return Err(absent()?);
-        };
-        let Some(way) = known.way(mark.asked, chunk) else { return Err(absent()?) };
-        let seed = Seed::open(&seed_path(&dir, known.seeds[way.seed].since))?;
-        let chunks = known.chunks[way.chunks].iter().map(|(number, _)| chunk_path(&dir, *number)).collect();
-        Ok(Found { mark, seed, chunks, records: dir.join("records"), _held: lock })
-    }
+}
+
+pub(crate) fn request_seed(dir: &Path) {
+    // The request is only a hint: on a full or read-only disk the next scheduled seed serves as well.
+    let _ = fs::write(dir.join(SEED_REQUEST), "");
+}
+
+pub(crate) fn record_path(dir: &Path, record: RecordId) -> PathBuf {
+    dir.join("records").join(format!("{record}.rec"))
 }
 
 pub(crate) fn seed_path(dir: &Path, since: Moment) -> PathBuf {
@@ -158,39 +130,49 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>, ArchiveError> {
 
 /// What is in a volume's archive. Damaged seeds and chunks are left out: what is behind them is behind a gap.
 pub(crate) fn known(dir: &Path) -> Result<Known, ArchiveError> {
-    look(dir, &Known::default(), false)
+    scan(dir, &Known::default(), false).map(|scan| scan.known)
 }
 
-fn look(dir: &Path, before: &Known, open: bool) -> Result<Known, ArchiveError> {
-    let mut known = Known::default();
+/// A volume's directory, judged by the descriptions of its seeds and the summaries of its chunks.
+#[derive(Default)]
+pub(crate) struct Scan {
+    pub(crate) known: Known,
+    /// The numbers of chunks without a valid summary.
+    pub(crate) unfinished: Vec<u64>,
+    pub(crate) bad_seeds: BTreeMap<Moment, Fault>,
+}
+
+pub(crate) fn scan(dir: &Path, before: &Known, open: bool) -> Result<Scan, ArchiveError> {
+    let mut scan = Scan::default();
     for name in names(&dir.join("seeds"))? {
         let Ok(since) = name.parse().map(Moment) else { continue };
         if let Some(seed) = before.seeds.iter().find(|seed| seed.since == since) {
-            known.seeds.push(seed.clone());
-        } else if let Ok(seed) = Seed::open(&seed_path(dir, since)) {
-            known.seeds.push(Base { since, at: vector(seed.about()) });
+            scan.known.seeds.push(seed.clone());
+            continue;
+        }
+        let path = seed_path(dir, since);
+        match Seed::open(&path) {
+            Ok(seed) => scan.known.seeds.push(Base { since, at: vector(seed.about()) }),
+            Err(error) => drop(scan.bad_seeds.insert(since, Fault::of_seed(&path, &error))),
         }
     }
     for name in names(&dir.join("chunks"))? {
         let Ok(number) = name.parse() else { continue };
         if let Ok(index) = before.chunks.binary_search_by_key(&number, |(number, _)| *number) {
-            known.chunks.push(before.chunks[index].clone());
+            scan.known.chunks.push(before.chunks[index].clone());
             continue;
         }
         let path = chunk_path(dir, number);
-        let found = match summary(&path) {
-            Err(_) if open => continue,
-            // One that is not complete has to be read.
-            Err(_) => content(&path).map(|content| content.chunk.summary().clone()),
-            found => found,
-        };
-        match found {
-            Ok(summary) => known.chunks.push((number, summary)),
-            Err(ArchiveError::Chunk { source: ChunkError::Damaged | ChunkError::Unreadable(_), .. }) => {}
-            Err(error) => return Err(error),
+        if let Ok(summary) = summary(&path) {
+            scan.known.chunks.push((number, summary));
+            continue;
+        }
+        scan.unfinished.push(number);
+        if !open && let Some(content) = read_chunk(&path)? {
+            scan.known.chunks.push((number, content.chunk.summary().clone()));
         }
     }
-    Ok(known)
+    Ok(scan)
 }
 
 /// Reads a chunk.
@@ -215,11 +197,4 @@ pub(crate) fn summary(path: &Path) -> Result<Summary, ArchiveError> {
     };
     let end = read().map_err(ArchiveError::io("read", path))?;
     Summary::of_end(&end).map_err(|source| ArchiveError::Chunk { path: path.to_owned(), source })
-}
-
-impl Found {
-    /// What a chunk holds, in order.
-    pub fn entries(&self, chunk: &Path) -> Result<Vec<Entry>, ArchiveError> {
-        content(chunk).map(|content| content.entries)
-    }
 }

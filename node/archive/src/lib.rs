@@ -6,6 +6,8 @@
 //! DIR/VOLUME/seeds/new/       one that waits for its first mark
 //! DIR/VOLUME/chunks/NUMBER    history and marks
 //! DIR/VOLUME/records/         what large transactions wrote, as storage nodes keep it
+//! DIR/VOLUME/head             the number of the newest complete chunk, and its last mark
+//! DIR/VOLUME/seed-request     a reader found damage: the writer is to get a new seed
 //! DIR/lock                    held by the only writer
 //! DIR/readers                 whoever reads has it shared: nothing goes meanwhile
 //! ```
@@ -15,8 +17,10 @@
 
 mod chunk;
 mod directory;
+mod integrity;
 mod recorder;
 mod rules;
+mod search;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -25,10 +29,12 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use chunk::{Chunk, ChunkError, Content, Entry, FORMAT, Mark, Summary};
-pub use directory::{Archive, Found};
+pub use chunk::{Chunk, ChunkError, Content, End, Entry, FORMAT, Mark, Summary};
+pub use directory::{Archive, is_volume};
+pub use integrity::{Fault, Head, Problem, is_record_intact, read_chunk, seal, unseal};
 pub use recorder::Recorder;
 pub use rules::{Base, Known, Unneeded, Way};
+pub use search::Found;
 pub use writer::Writer;
 
 use jiff::Timestamp;
@@ -56,6 +62,16 @@ pub fn nearest(before: Option<Moment>, after: Option<Moment>) -> String {
     }
 }
 
+/// Tells the user which earlier point in time can be restored instead.
+pub fn fallback(before: Option<Moment>) -> String {
+    match before {
+        Some(before) => {
+            format!("The latest restorable point before it is {before}: ask for that time to restore it")
+        }
+        None => "No earlier point is restorable".to_owned(),
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     #[error("cannot {action} {path:?}")]
@@ -67,6 +83,11 @@ pub enum ArchiveError {
     /// The moments around the one that was asked for, which are there.
     #[error("the archive does not have that moment")]
     Absent { before: Option<Moment>, after: Option<Moment> },
+    /// The moment was recorded, but a file that it needs is unusable. `before` has been verified.
+    #[error("cannot restore {wanted}: {fault}. {}", fallback(*before))]
+    Blocked { wanted: Moment, fault: Fault, before: Option<Moment> },
+    #[error("{0}")]
+    File(Fault),
 }
 
 impl ArchiveError {
@@ -81,7 +102,11 @@ impl ArchiveError {
         match self {
             ArchiveError::Io { source, .. } => full(source),
             ArchiveError::Seed(SeedError::Full { .. }) => true,
-            ArchiveError::Seed(_) | ArchiveError::Chunk { .. } | ArchiveError::Absent { .. } => false,
+            ArchiveError::Seed(_)
+            | ArchiveError::Chunk { .. }
+            | ArchiveError::Absent { .. }
+            | ArchiveError::Blocked { .. }
+            | ArchiveError::File(_) => false,
         }
     }
 }

@@ -58,15 +58,16 @@ pub struct Unneeded {
 }
 
 impl Known {
-    fn follows(&self, index: usize) -> bool {
+    /// Whether the chunk at this index continues the one before it.
+    pub fn follows(&self, index: usize) -> bool {
         index > 0 && self.chunks[index - 1].1.to.covers(&self.chunks[index].1.from)
     }
     /// Where the unbroken row begins to which a chunk belongs.
-    fn begin_of_row(&self, chunk: usize) -> usize {
+    pub(crate) fn begin_of_row(&self, chunk: usize) -> usize {
         (0..=chunk).rev().find(|index| !self.follows(*index)).unwrap_or(0)
     }
     /// Which chunk whoever begins from the seed needs first, to come to what is in `last`.
-    fn first_for(&self, seed: &Base, last: usize) -> Option<usize> {
+    pub(crate) fn first_for(&self, seed: &Base, last: usize) -> Option<usize> {
         let row = self.begin_of_row(last)..=last;
         row.rev().find(|index| seed.at.covers(&self.chunks[*index].1.from))
     }

@@ -1,4 +1,4 @@
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -57,11 +57,10 @@ fn of_a_chunk_that_ends_anywhere_everything_before_is_there() {
     for flipped in 0..whole.len() {
         let mut damaged = whole.clone();
         damaged[flipped] ^= 4;
-        // Whatever is given is what was written.
-        if let Ok(content) = Content::read(damaged.into()) {
-            assert!(content.entries.len() <= 2);
-        }
+        let end = Content::read(damaged.into()).map(|content| content.end);
+        assert_ne!(end, Ok(End::Complete), "byte {flipped}");
     }
+    assert_eq!(Content::read(whole.into()).map(|content| content.end), Ok(End::Complete));
 }
 
 /// Makes a seed without any rows for a volume's archive.
@@ -204,4 +203,107 @@ fn old_history_goes_with_its_seed_and_not_while_somebody_reads() {
     drop(reader);
     assert!(writer.make_room().expect("removed") && !writer.make_room().expect("removed"));
     assert!(archive.spans().expect("read").is_empty());
+}
+
+/// Three complete chunks, with the marks 1 to 3, 4 to 6 and 7 to 9.
+fn three_chunks(root: &Path) -> (Archive, Writer) {
+    let (archive, mut writer) = begin(root);
+    history(&archive, &mut writer, 3);
+    for seq in 4..=9 {
+        if seq % 3 == 1 {
+            writer.complete().expect("written");
+        }
+        writer.take(vec![commit(seq)]).expect("written");
+        writer.mark(mark(1_000 * seq, seq)).expect("written");
+    }
+    writer.complete().expect("written");
+    (archive, writer)
+}
+
+fn chunk_file(archive: &Archive, number: u64) -> PathBuf {
+    archive.place_of_chunk(&format!("{:016x}", 7), number)
+}
+
+fn refusal(archive: &Archive, wanted: u64) -> (Fault, Option<Moment>) {
+    match archive.find_verified(Moment(wanted)) {
+        Err(ArchiveError::Blocked { fault, before, .. }) => (fault, before),
+        other => panic!("{wanted}: {other:?}"),
+    }
+}
+
+#[test]
+fn no_flipped_bit_in_a_chunk_drops_a_transaction() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (archive, _writer) = three_chunks(dir.path());
+    let path = chunk_file(&archive, 2);
+    let intact = std::fs::read(&path).expect("read");
+    let commits = |found: Found| {
+        let entries = found.chunks.iter().flat_map(|chunk| found.entries(chunk).expect("verified"));
+        let count = |entry| if let Entry::Items(items) = entry { found.mark.of(items).len() } else { 0 };
+        entries.map(count).sum::<usize>() as u64
+    };
+    let mut refused = 0;
+    for byte in 0..intact.len() {
+        let mut damaged = intact.clone();
+        damaged[byte] ^= 1 << (byte % 8);
+        std::fs::write(&path, damaged).expect("written");
+        match archive.find_verified(Moment(9_000)) {
+            Ok(found) => assert_eq!(commits(found), 9, "byte {byte}"),
+            Err(ArchiveError::Blocked { fault, before: Some(before), .. }) => {
+                assert_eq!(fault, Fault { file: path.clone(), problem: Problem::Damaged });
+                assert!((3_000..=5_000).contains(&before.0), "byte {byte}: {before}");
+                assert_eq!(commits(archive.find_verified(before).expect("it was named")), before.0 / 1_000);
+                refused += 1;
+            }
+            Err(error) => panic!("byte {byte}: {error}"),
+        }
+        assert_eq!(archive.verify().expect("read"), [Fault::of(&path)], "byte {byte}");
+    }
+    assert!(refused > intact.len() / 3, "{refused} of {}", intact.len());
+}
+
+#[test]
+fn a_missing_chunk_is_named_and_no_earlier_mark_takes_its_place() {
+    for (number, wanted, before) in [(1, 2_000, None), (2, 4_500, Some(3_000)), (3, 9_000, Some(6_000))] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (archive, _writer) = three_chunks(dir.path());
+        let file = chunk_file(&archive, number);
+        std::fs::remove_file(&file).expect("removed");
+        assert_eq!(
+            refusal(&archive, wanted),
+            (Fault { file, problem: Problem::Missing }, before.map(Moment))
+        );
+    }
+}
+
+#[test]
+fn after_damage_a_new_seed_makes_the_present_restorable_again() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (archive, writer) = three_chunks(dir.path());
+    drop(writer);
+    let path = chunk_file(&archive, 3);
+    std::fs::write(&path, &std::fs::read(&path).expect("read")[..20]).expect("truncated");
+    assert_eq!(refusal(&archive, 9_000), (Fault::of(&path), Some(Moment(6_000))));
+    let mut writer = Writer::open(&archive, 7).expect("again");
+    writer.take((7..=10).map(commit).collect()).expect("written");
+    assert!(writer.look_for_seed(Moment(10_000), WINDOW_MS).expect("read"), "the reader asked for one");
+    place_seed(&archive, 7, 10);
+    writer.look_for_seed(Moment(10_000), WINDOW_MS).expect("read");
+    writer.mark(mark(10_000, 10)).expect("written");
+    assert_eq!(archive.find_verified(Moment(10_000)).expect("restorable").chunks, [chunk_file(&archive, 5)]);
+    assert_eq!(refusal(&archive, 9_000).0, Fault::of(&path));
+    assert!(
+        !writer.look_for_seed(Moment(10_000), WINDOW_MS).expect("read"),
+        "old damage needs no other seed"
+    );
+}
+
+#[test]
+fn pruning_leaves_a_directory_alone_whose_name_is_as_long_as_a_volume_id() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (_archive, mut writer) = three_chunks(dir.path());
+    let markers = dir.path().join("stored-snapshots");
+    std::fs::create_dir(&markers).expect("made");
+    writer.prune(Moment(5_000)).expect("pruned");
+    assert!(markers.exists());
 }

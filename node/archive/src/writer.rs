@@ -4,12 +4,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use node_core::ids::{RecordId, Vector};
+use node_core::ids::Vector;
 use node_core::wire::FeedItem;
 use node_seed::Seed;
 
-use crate::directory::{self, NEW, chunk_path, seed_path};
-use crate::{Archive, ArchiveError, Base, Chunk, Entry, Known, Mark, Moment, Recorder, Summary, vector};
+use crate::directory::{self, NEW, SEED_REQUEST, chunk_path, record_path, seed_path};
+use crate::{
+    Archive, ArchiveError, Base, Chunk, Entry, Head, Known, Mark, Moment, Recorder, Summary, vector,
+};
 
 /// A chunk is complete when it is so long.
 const CHUNK_BYTES: u64 = 16 << 20;
@@ -24,6 +26,10 @@ pub struct Writer {
     chunk: Option<(File, Chunk)>,
     /// There is a seed that waits for a mark which has all of it.
     pending: Option<Vector>,
+    /// The number of the last chunk that was completed, even if its file has since been damaged or removed.
+    completed: u64,
+    /// A reader has asked for a new seed, and the chunk that was open then has been completed.
+    seed_requested: bool,
 }
 
 impl Writer {
@@ -43,8 +49,17 @@ impl Writer {
             remove_dir(&seed_path(&dir, lost.since))?;
         }
         let recorder = Recorder::new(at, last);
-        let mut writer =
-            Writer { archive: archive.clone(), dir, recorder, known, chunk: None, pending: None };
+        let (archive, completed) = (archive.clone(), Head::read(&dir).map_or(0, |head| head.number));
+        let mut writer = Writer {
+            archive,
+            dir,
+            recorder,
+            known,
+            chunk: None,
+            pending: None,
+            completed,
+            seed_requested: false,
+        };
         writer.go_on()?;
         Ok(writer)
     }
@@ -52,7 +67,8 @@ impl Writer {
     fn go_on(&mut self) -> Result<(), ArchiveError> {
         let Some((number, _)) = self.known.chunks.last() else { return Ok(()) };
         let path = chunk_path(&self.dir, *number);
-        if directory::summary(&path).is_ok() {
+        // A chunk that was completed is never changed again, because a store may have a copy of it.
+        if *number <= self.completed || directory::summary(&path).is_ok() {
             return Ok(());
         }
         let chunk = directory::content(&path)?.chunk;
@@ -72,6 +88,13 @@ impl Writer {
     pub fn spans(&self) -> Vec<(Moment, Moment)> {
         self.known.spans()
     }
+    /// What the newest restorable point consists of: the vector of the last mark, and the newest seed.
+    pub fn restorable(&self) -> (Option<Vector>, Option<Moment>) {
+        (self.last_mark().map(|mark| mark.at.clone()), self.known.seeds.last().map(|seed| seed.since))
+    }
+    fn last_mark(&self) -> Option<&Mark> {
+        self.known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.as_ref())
+    }
     /// Whether every mark is recorded.
     pub fn is_marked(&self) -> bool {
         self.recorder.is_marked()
@@ -87,8 +110,7 @@ impl Writer {
     /// The history goes on here, and what is between is gone.
     pub fn skip_to(&mut self, at: Vector) -> Result<(), ArchiveError> {
         self.complete()?;
-        self.recorder =
-            Recorder::new(at, self.known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone()));
+        self.recorder = Recorder::new(at, self.last_mark().cloned());
         self.forget_new()
     }
     /// Records what is new of these. The bulk records that they name are there.
@@ -118,13 +140,16 @@ impl Writer {
                 let place = seed_path(&self.dir, since);
                 fs::rename(&new, &place).map_err(ArchiveError::io("rename", &new))?;
                 self.known.seeds.extend(self.pending.take().map(|at| Base { since, at }));
+                if std::mem::take(&mut self.seed_requested) {
+                    remove_file(&self.dir.join(SEED_REQUEST))?;
+                }
             }
         }
         Ok(())
     }
     fn write(&mut self, from: &Vector, entry: &Entry) -> Result<(), ArchiveError> {
         if self.chunk.is_none() {
-            let number = self.known.chunks.last().map_or(1, |(number, _)| number + 1);
+            let number = self.known.chunks.last().map_or(0, |(number, _)| *number).max(self.completed) + 1;
             let path = chunk_path(&self.dir, number);
             let (chunk, bytes) = Chunk::begin(from.clone());
             let file = File::create(&path).and_then(|mut file| file.write_all(&bytes).map(|()| file));
@@ -142,16 +167,29 @@ impl Writer {
     /// Completes the chunk in the making: the next one begins with what comes next.
     pub fn complete(&mut self) -> Result<(), ArchiveError> {
         let Some((mut file, chunk)) = self.chunk.take() else { return Ok(()) };
-        let path = chunk_path(&self.dir, self.known.chunks.last().expect("it is the last one").0);
+        let number = self.known.chunks.last().expect("it is the last one").0;
+        let path = chunk_path(&self.dir, number);
         let written = file.write_all(&chunk.end()).and_then(|()| file.sync_all());
-        written.map_err(ArchiveError::io("write", &path))
+        // The chunk's name must be durable before the head refers to it.
+        let written = written.and_then(|()| File::open(self.dir.join("chunks"))?.sync_all());
+        written.map_err(ArchiveError::io("write", &path))?;
+        self.completed = number;
+        Head { number, last: self.last_mark().map_or(Moment::default(), |mark| mark.asked) }.write(&self.dir)
     }
 
     // ---- seeds ----
 
     /// Looks for a seed that somebody has made for this archive. Whether one is wanted still.
     pub fn look_for_seed(&mut self, now: Moment, window_ms: u64) -> Result<bool, ArchiveError> {
-        if self.pending.is_some() || !self.known.wants_seed(now, window_ms) {
+        if self.pending.is_some() {
+            return Ok(false);
+        }
+        if !self.seed_requested && self.dir.join(SEED_REQUEST).exists() {
+            // The damage may be in the open chunk, so the new seed must not need that one.
+            self.complete()?;
+            self.seed_requested = true;
+        }
+        if !self.seed_requested && !self.known.wants_seed(now, window_ms) {
             return Ok(false);
         }
         let new = self.dir.join("seeds").join(NEW);
@@ -217,6 +255,8 @@ impl Writer {
         self.chunk = None;
         let at = self.recorder.at().clone();
         self.known = Known::default();
+        self.completed = 0;
+        remove_file(&Head::path(&self.dir))?;
         self.recorder = Recorder::new(at, None);
         self.forget_new()?;
         for inner in ["seeds", "chunks", "records"] {
@@ -235,14 +275,14 @@ fn remove_dir(path: &Path) -> Result<(), ArchiveError> {
     }
 }
 
-fn remove_chunk(dir: &Path, number: u64, chunk: &Summary) -> Result<(), ArchiveError> {
-    let record = |record: &RecordId| dir.join("records").join(format!("{record}.rec"));
-    let files = chunk.records.iter().map(record).chain([chunk_path(dir, number)]);
-    for path in files {
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            removed => removed.map_err(ArchiveError::io("remove", &path))?,
-        }
+fn remove_file(path: &Path) -> Result<(), ArchiveError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(ArchiveError::io("remove", path)),
     }
-    Ok(())
+}
+
+fn remove_chunk(dir: &Path, number: u64, chunk: &Summary) -> Result<(), ArchiveError> {
+    let records = chunk.records.iter().map(|record| record_path(dir, *record));
+    records.chain([chunk_path(dir, number)]).try_for_each(|path| remove_file(&path))
 }

@@ -37,6 +37,7 @@ pub(crate) fn find(layout: &Layout, when: When) -> Result<Moment, Error> {
     match Archive::of(&layout.archive_dir()).find(wanted) {
         Ok(found) => Ok(found.mark.asked),
         Err(ArchiveError::Absent { before, after }) => Err(Error::Refused(absent(wanted, before, after))),
+        Err(error @ ArchiveError::Blocked { .. }) => Err(Error::Refused(error.to_string())),
         Err(error) => Err(Error::Archive(error)),
     }
 }
@@ -52,7 +53,11 @@ pub(crate) fn rebuild(layout: &Layout, when: When) -> Result<(String, Moment), E
     let ended = rebuild.stdin(Stdio::null()).output().map_err(system("read the archive"))?;
     if !ended.status.success() {
         shelf.forget(&hidden)?;
-        return Err(Error::Refused(String::from_utf8_lossy(&ended.stderr).trim().to_owned()));
+        return Err(Error::Refused(String::from_utf8_lossy(&ended.stderr).trim().replacen(
+            "borealis-node: ",
+            "",
+            1,
+        )));
     }
     let record = layout.record()?.ok_or_else(|| LayoutError::Absent { path: layout.root().to_path_buf() })?;
     let (manifest, _) = manifest::read(None, Some(&record))?;

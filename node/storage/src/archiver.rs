@@ -208,8 +208,8 @@ async fn record(
 struct Done {
     pruned: Instant,
     completed: Instant,
-    /// What was recorded by then.
-    at: Vector,
+    /// What could be restored by then.
+    restorable: (Option<Vector>, Option<Moment>),
 }
 
 struct Archiver {
@@ -260,7 +260,8 @@ impl Archiver {
             copying.recording.send_replace(Some(volume));
         }
         let (mut asked, mut marks): (Option<Asked>, u64) = (None, 0);
-        let mut done = Done { pruned: Instant::now(), completed: Instant::now(), at: writer.at().clone() };
+        let mut done =
+            Done { pruned: Instant::now(), completed: Instant::now(), restorable: writer.restorable() };
         let mut ending: Option<Instant> = None;
         loop {
             let ask = tokio::select! {
@@ -304,9 +305,10 @@ impl Archiver {
     /// Does now and then what need not be done each second.
     fn tidy(&self, writer: &mut Writer, done: &mut Done) -> Result<(), Left> {
         let copying = self.config.copying.as_ref();
-        let every = if *writer.at() == done.at { IDLE_CHUNK_EVERY } else { CHUNK_EVERY };
+        // A write counts once a mark covers it: before that, completing the chunk would not make it restorable.
+        let every = if writer.restorable() == done.restorable { IDLE_CHUNK_EVERY } else { CHUNK_EVERY };
         if copying.is_some() && done.completed.elapsed() >= every {
-            (done.completed, done.at) = (Instant::now(), writer.at().clone());
+            (done.completed, done.restorable) = (Instant::now(), writer.restorable());
             writer.complete()?;
         }
         if done.pruned.elapsed() >= PRUNE_EVERY {

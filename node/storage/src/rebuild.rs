@@ -36,9 +36,9 @@ pub fn moment_of(seed: &Path) -> Option<Moment> {
 }
 
 /// Makes a seed of the last marked moment that is no later than the wanted one. `into`: an empty directory, on the disk of the
-/// archive where that is to take no room.
+/// archive where that is to take no room. Every file is verified first: the seed is complete, or there is none.
 pub fn rebuild(archive: &Path, wanted: Moment, into: &Path) -> Result<Mark, RebuildError> {
-    let found = Archive::of(archive).find(wanted)?;
+    let found = Archive::of(archive).find_verified(wanted)?;
     let work = into.with_added_extension("work");
     let built = build(&found, &work, into);
     removed(std::fs::remove_dir_all(&work)).map_err(|error| RebuildError::Dir(work, error))?;
