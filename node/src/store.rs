@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use node_archive::Moment;
 use node_storage::{Copying, moment_of};
-use node_store::{Bucket, Copier, Keys, Place, StoreStatus, fetch, fetch_snapshot};
+use node_store::{Access, Bucket, Copier, Keys, Place, StoreError, StoreStatus, fetch, fetch_snapshot};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +36,12 @@ pub(crate) struct StoreArgs {
     /// How long ago a moment may be, at least, to which the store can take a cluster back; a week if nothing is said.
     #[arg(long, value_name = "N", requires = "store_bucket")]
     store_retention_seconds: Option<u64>,
+    /// Never writes to the store: the cluster is a restore drill.
+    #[arg(long, requires = "store_bucket")]
+    store_drill: bool,
+    /// Takes the prefix from the cluster that owns it, at once.
+    #[arg(long, requires = "store_bucket", conflicts_with = "store_drill")]
+    store_take_over: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -78,6 +84,12 @@ impl StoreArgs {
         })
     }
 
+    /// The cluster's prefix; nothing if no store is named.
+    pub(crate) fn bucket(&self, cluster: &str) -> Result<Option<Bucket>, StoreError> {
+        let Some(place) = self.place() else { return Ok(None) };
+        Bucket::open(&place, &Keys::read(self.store_keys.as_deref())?, cluster).map(Some)
+    }
+
     /// What copies an archive until `stop`, what the archive is to know of that, and how it is doing; nothing without a store.
     pub(crate) fn copy(
         &self,
@@ -92,6 +104,11 @@ impl StoreArgs {
             archive: archive.to_owned(),
             snapshots: snapshots.map_or_else(|| archive.join("snapshots"), Path::to_owned),
             retention: self.store_retention_seconds.map_or(RETENTION, Duration::from_secs),
+            access: match (self.store_drill, self.store_take_over) {
+                (true, _) => Access::Drill,
+                (false, true) => Access::TakeOver,
+                (false, false) => Access::Write,
+            },
         };
         let (recording, recorded) = watch::channel(None);
         let (status_in, status) = watch::channel(StoreStatus::default());
@@ -166,15 +183,19 @@ fn leave_one(
 
 async fn rebuild(args: &RecoverArgs, archive: &Path) -> Result<Moment, RoleError> {
     let failed = |error| RoleError::Role(Box::new(error));
-    let keys = Keys::read(args.store.store_keys.as_deref()).map_err(failed)?;
-    let place =
-        args.store.place().ok_or_else(|| RoleError::Argument("--store-bucket is missing".to_owned()))?;
-    let bucket = Bucket::open(&place, &keys, &args.cluster).map_err(failed)?;
+    let bucket = args.store.bucket(&args.cluster).map_err(failed)?;
+    let bucket = bucket.ok_or_else(|| RoleError::Argument("--store-bucket is missing".to_owned()))?;
     let (volume, wanted) = (args.volume.as_deref(), args.moment.map(Moment));
     if let Some(name) = &args.snapshot {
         return fetch_snapshot(&bucket, &args.cluster, volume, name, &args.into).await.map_err(failed);
     }
-    let moment = fetch(&bucket, &args.cluster, volume, wanted, archive).await.map_err(failed)?;
-    let mark = node_storage::rebuild(archive, moment, &args.into);
+    let fetched = fetch(&bucket, &args.cluster, volume, wanted, archive).await.map_err(failed)?;
+    if !fetched.other_volumes.is_empty() {
+        let (volume, others) = (&fetched.volume, fetched.other_volumes.join("\n  "));
+        eprintln!(
+            "Restoring volume {volume}. The store also has these, which a time or a volume id selects:\n  {others}"
+        );
+    }
+    let mark = node_storage::rebuild(archive, fetched.moment, &args.into);
     Ok(mark.map_err(|error| RoleError::Role(Box::new(error)))?.asked)
 }

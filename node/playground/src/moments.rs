@@ -25,7 +25,9 @@ pub(crate) fn restorable(layout: &Layout) -> Result<Option<String>, Error> {
     Ok(Some(match spans.is_empty() {
         true => "No moment can be reached yet.".to_owned(),
         false => format!(
-            "Every moment can be reached, by `backtrack --to` and `clone --at`:\n{}",
+            "Every moment can be reached, by {} and {}:\n{}",
+            layout.hint("backtrack --to TIME"),
+            layout.hint("clone --at TIME --to DIR"),
             spans.join("\n")
         ),
     }))

@@ -1,6 +1,8 @@
 //! The store that has a copy of the history: how processes are told where it is, and how a cluster begins from it.
 
 use std::ffi::OsString;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -18,6 +20,8 @@ use crate::process;
 
 /// Where what has come from the store is until the disks have it.
 const RECOVERED: &str = "recovered";
+/// A file in the archive's directory that makes a drill stay one across restarts.
+const DRILL: &str = "drill";
 
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct StoreArgs {
@@ -33,6 +37,12 @@ pub(crate) struct StoreArgs {
     /// Which volume, where two clusters of one name have used the store.
     #[arg(long, value_name = "ID", requires = "from_store")]
     pub(crate) volume: Option<String>,
+    /// Restores only to try the backup: this cluster never writes to the store.
+    #[arg(long, requires = "from_store")]
+    pub(crate) drill: bool,
+    /// Makes this cluster the owner of the backup prefix at once. The cluster that owned it stops writing there.
+    #[arg(long, conflicts_with = "drill")]
+    pub(crate) take_over_store: bool,
     /// A file with lines for AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, for the store that the manifest names. Without it they
     /// are in the environment.
     #[arg(long, value_name = "FILE", env = "BOREALIS_STORE_KEYS")]
@@ -45,6 +55,26 @@ pub(crate) fn words(backup: &Backup, keys: Option<&Path>) -> Vec<OsString> {
     backup.s3.arguments().into_iter().map(OsString::from).chain(keys).collect()
 }
 
+/// The flag that tells the archive process whether it may write to the store.
+pub(crate) fn access(args: &StoreArgs, layout: &Layout) -> Option<&'static str> {
+    if args.take_over_store {
+        // If the file stays, the cluster is a drill again at its next start, and its status says so.
+        let _ = mark_drill(layout, false);
+        return Some("--store-take-over");
+    }
+    layout.archive_dir().join(DRILL).exists().then_some("--store-drill")
+}
+
+fn mark_drill(layout: &Layout, drill: bool) -> io::Result<()> {
+    let (dir, path) = (layout.archive_dir(), layout.archive_dir().join(DRILL));
+    if drill {
+        std::fs::create_dir_all(&dir)?;
+        File::create(path)?.sync_all()?;
+        return File::open(dir)?.sync_all();
+    }
+    if path.exists() { std::fs::remove_file(path) } else { Ok(()) }
+}
+
 /// Gives every disk of a new cluster what the store has.
 pub(crate) fn begin(args: &StoreArgs, layout: &Layout, cluster: &ValidatedCluster) -> Result<(), Error> {
     let Some(backup) = &cluster.backup else {
@@ -53,8 +83,21 @@ pub(crate) fn begin(args: &StoreArgs, layout: &Layout, cluster: &ValidatedCluste
     };
     let into = layout.root().join(RECOVERED);
     let begun = recover(args, backup, cluster.name.as_str(), &into).and_then(|moment| {
+        mark_drill(layout, args.drill).map_err(system("record whether this is a drill"))?;
         clusters::begin_from(&into, true, layout, cluster)?;
         say(&format!("It begins with everything that there was at {moment}."));
+        match (args.drill, args.take_over_store) {
+            (true, _) => say("This is a drill: the cluster never writes to the store."),
+            (false, true) => say("Backups resume now."),
+            (false, false) => say(&format!(
+                "Backups resume once the original cluster is gone and has been silent for five minutes: see {}. To only try a \
+                 backup, pass --drill.",
+                layout.hint("status")
+            )),
+        }
+        if cluster.parameters.get("event_scheduler").is_none_or(|value| value == "OFF") {
+            say("Events are off, also after restarts. To run them, set the parameter event_scheduler to ON in the manifest.");
+        }
         Ok(())
     });
     let _ = std::fs::remove_dir_all(&into);
@@ -74,7 +117,10 @@ fn recover(args: &StoreArgs, backup: &Backup, cluster: &str, into: &Path) -> Res
     let ended = command.stdin(Stdio::null()).output().map_err(system("read the store"))?;
     let said = |text: &[u8]| String::from_utf8_lossy(text).trim().to_owned();
     match said(&ended.stdout).parse() {
-        Ok(moment) if ended.status.success() => Ok(Moment(moment)),
+        Ok(moment) if ended.status.success() => {
+            said(&ended.stderr).lines().for_each(say);
+            Ok(Moment(moment))
+        }
         // It says its name, as this program does.
         _ => Err(Error::Refused(said(&ended.stderr).replacen("borealis-node: ", "", 1))),
     }

@@ -50,7 +50,7 @@ pub use beginning::{Beginning, BeginningError};
 pub use config::StorageConfig;
 pub use node::{StorageError, run, run_on};
 pub use reads::chain;
-pub use rebuild::{RebuildError, moment_of, rebuild};
+pub use rebuild::{RebuildError, moment_of, read_rows, rebuild};
 #[doc(hidden)]
 pub use rows::falsify;
 pub use rows::{ExportError, ExportFilter, export};

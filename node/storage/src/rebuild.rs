@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use node_archive::{Archive, ArchiveError, Entry, Found, Mark, Moment};
-use node_core::wire::FeedItem;
+use node_core::wire::{FeedItem, ReadBlock};
 use node_seed::{Seed, SeedError};
 
 use crate::applier;
@@ -14,6 +14,9 @@ use crate::records::{RecordError, Records};
 use crate::rows::{RowStore, RowsError};
 use crate::seed;
 
+/// How much of a seed's rows is in memory at once while they are read.
+const READ_BYTES: u32 = 1 << 20;
+
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
     #[error(transparent)]
@@ -22,7 +25,7 @@ pub enum RebuildError {
     Seed(#[from] SeedError),
     #[error("the rows of the archive have a format that this build does not read")]
     Format(#[from] FormatError),
-    #[error("the history cannot be applied")]
+    #[error("the rows cannot be read or written")]
     Rows(#[from] RowsError),
     #[error("the records of large transactions cannot be used")]
     Records(#[from] RecordError),
@@ -65,6 +68,33 @@ fn build(found: &Found, work: &Path, into: &Path) -> Result<(), RebuildError> {
     let files = writer.hand_out()?;
     let about = seed::about(&files.at, about.cluster.clone(), about.volume.clone(), found.mark.asked);
     Ok(seed::write(files, about, into)?)
+}
+
+/// Verifies a seed, opens it as a storage node would, and passes every live key and its value to `visit`. `work`: a directory for
+/// temporary files, which is removed afterwards.
+pub fn read_rows(seed: &Seed, work: &Path, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), RebuildError> {
+    let clear =
+        || removed(std::fs::remove_dir_all(work)).map_err(|error| RebuildError::Dir(work.to_owned(), error));
+    formats::check_newer(seed.dir(), u64::from(seed.about().rows_format), ROWS_FORMAT)?;
+    seed.verify()?;
+    clear()?;
+    let mut read = || -> Result<(), RebuildError> {
+        seed.lay(work)?;
+        let (store, _writer) = RowStore::open(&work.join("rows"))?;
+        let mut request = ReadBlock { bytes_max: READ_BYTES, newest: true, ..ReadBlock::default() };
+        loop {
+            let block = store.read_block(&request)?;
+            for row in &block.rows {
+                if let Some(value) = row.versions.first().and_then(|newest| newest.value.as_ref()) {
+                    visit(&row.key, value);
+                }
+            }
+            let Some(end) = block.end else { return Ok(()) };
+            request.start = end;
+        }
+    };
+    let read = read();
+    clear().and(read)
 }
 
 /// Gives the archive's records to nobody else: whoever opens some may remove what is not whole.

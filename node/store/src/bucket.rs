@@ -11,14 +11,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use node_archive::Moment;
+use node_archive::{Fault, Moment, Problem, is_volume};
+use node_seed::{ABOUT, About};
 use object_store::aws::AmazonS3Builder;
 use object_store::path::Path as Key;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::http::Web;
-use crate::names::{Held, Object};
+use crate::names::{Contents, FolderHead, Held, Object};
+use crate::owner::Owner;
 use crate::{Reason, StoreError, file};
 
 /// Files go up in pieces of this size: S3 takes no smaller ones.
@@ -28,6 +31,7 @@ const SILENCE: Duration = Duration::from_secs(30);
 /// What is not there after so long is tried again later, by whoever wants it.
 const PATIENCE: Duration = Duration::from_secs(15);
 const RETRIES: usize = 3;
+const OWNER: &str = "owner";
 
 /// Where the store is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -128,6 +132,35 @@ impl Bucket {
         parts.split('/').fold(self.root.clone().join(volume), |key, part| key.join(part))
     }
 
+    /// The prefix, for messages.
+    pub fn url(&self) -> String {
+        format!("s3://{}/{}", self.name, self.root)
+    }
+
+    /// The fault of an object, by its name within a volume's folder.
+    pub(crate) fn fault(&self, volume: &str, object: impl fmt::Display, problem: Problem) -> Fault {
+        Fault { file: format!("{}/{volume}/{object}", self.url()).into(), problem }
+    }
+
+    /// The cluster that may write. An unreadable record counts as absent.
+    pub(crate) async fn owner(&self) -> Result<Option<Owner>, StoreError> {
+        let bytes = self.read_key(&self.root.clone().join(OWNER)).await?;
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+    }
+
+    pub(crate) async fn set_owner(&self, owner: &Owner) -> Result<(), StoreError> {
+        let bytes = serde_json::to_vec(owner).expect("plain data becomes JSON");
+        self.store.put(&self.root.clone().join(OWNER), bytes.into()).await.map(drop).map_err(self.failed())
+    }
+
+    pub(crate) async fn set_head(&self, volume: &str, head: &FolderHead) -> Result<(), StoreError> {
+        self.store
+            .put(&self.key(volume, &Object::Head), head.encode().into())
+            .await
+            .map(drop)
+            .map_err(self.failed())
+    }
+
     fn failed(&self) -> impl Fn(object_store::Error) -> StoreError {
         use object_store::Error;
         |error| {
@@ -148,7 +181,7 @@ impl Bucket {
     pub(crate) async fn volumes(&self) -> Result<Vec<String>, StoreError> {
         let listed = self.store.list_with_delimiter(Some(&self.root)).await.map_err(self.failed())?;
         let names = listed.common_prefixes.iter().filter_map(|folder| folder.filename().map(str::to_owned));
-        Ok(names.filter(|name| name.len() == 16).collect())
+        Ok(names.filter(|name| is_volume(name)).collect())
     }
 
     /// Whether history of a volume has come since then.
@@ -162,7 +195,9 @@ impl Bucket {
     /// What there is of a volume.
     pub(crate) async fn held(&self, volume: &str) -> Result<Held, StoreError> {
         let root = self.root.clone().join(volume);
-        let mut held = Held::default();
+        // The head is read first, so that the listing includes what it names even while the owner uploads.
+        let head = self.read(volume, &Object::Head).await?.and_then(|bytes| FolderHead::decode(&bytes));
+        let mut held = Held { head, ..Held::default() };
         let mut listed = self.store.list(Some(&root));
         while let Some(one) = listed.try_next().await.map_err(self.failed())? {
             let within = one
@@ -170,16 +205,52 @@ impl Bucket {
                 .prefix_match(&root)
                 .map(|parts| parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/"));
             if let Some(object) = within.and_then(|name| Object::parse(&name)) {
+                held.sizes.insert(object.clone(), one.size);
                 held.add(object);
             }
         }
         Ok(held)
     }
 
+    /// Reads the descriptions of the listed seeds and snapshots, except those that are unchanged since `before`. A file with the
+    /// wrong size then counts as missing.
+    pub(crate) async fn describe(
+        &self,
+        volume: &str,
+        held: &mut Held,
+        before: Option<&Held>,
+    ) -> Result<(), StoreError> {
+        let seeds = held.seeds.keys().copied().map(Object::Seed);
+        for object in seeds.chain(held.snapshots.keys().cloned().map(Object::Snapshot)).collect::<Vec<_>>() {
+            let unchanged = before.filter(|before| before.sizes.get(&object) == held.sizes.get(&object));
+            let contents = match unchanged.and_then(|before| before.contents(&object)) {
+                Some(contents) => Some(contents.clone()),
+                None => {
+                    let text = self.read(volume, &object).await?;
+                    text.and_then(|text| About::read(Path::new(ABOUT), &text).ok()).as_ref().map(Contents::of)
+                }
+            };
+            contents.iter().for_each(|contents| held.forget_wrong_sizes(contents));
+            held.describe(&object, contents);
+        }
+        Ok(())
+    }
+
+    /// Uploads a file. A file of a seed is refused unless it has the checksum that names it.
     pub(crate) async fn put(&self, volume: &str, object: &Object, from: &Path) -> Result<(), StoreError> {
         let key = self.key(volume, object);
         let mut from_file = File::open(from).map_err(file("open", from))?;
-        let mut next = || piece(&mut from_file).map_err(file("read", from));
+        let mut hasher = Xxh3Default::new();
+        let mut next = || {
+            let bytes = piece(&mut from_file).map_err(file("read", from))?;
+            hasher.update(&bytes);
+            match object {
+                Object::File(checksum) if bytes.len() < PIECE_BYTES && hasher.digest128() != *checksum => {
+                    Err(StoreError::Damaged(Fault::of(from)))
+                }
+                _ => Ok(bytes),
+            }
+        };
         let first = next()?;
         if first.len() < PIECE_BYTES {
             return self.store.put(&key, first.into()).await.map(drop).map_err(self.failed());
@@ -201,20 +272,54 @@ impl Bucket {
         sent
     }
 
-    pub(crate) async fn read(&self, volume: &str, object: &Object) -> Result<Bytes, StoreError> {
-        let got = self.store.get(&self.key(volume, object)).await.map_err(self.failed())?;
-        let all = time::timeout(SILENCE, got.bytes()).await;
-        all.unwrap_or_else(|_| Err(silent())).map_err(self.failed())
+    /// `None`: there is no such object.
+    pub(crate) async fn read(&self, volume: &str, object: &Object) -> Result<Option<Bytes>, StoreError> {
+        self.read_key(&self.key(volume, object)).await
     }
 
-    pub(crate) async fn get(&self, volume: &str, object: &Object, into: &Path) -> Result<(), StoreError> {
-        let got = self.store.get(&self.key(volume, object)).await.map_err(self.failed())?;
-        let (mut bytes, write) = (got.into_stream(), || file("write", into));
-        let mut to = File::create(into).map_err(write())?;
+    async fn read_key(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        let mut all = Vec::new();
+        let collect = |piece: &[u8]| {
+            all.extend_from_slice(piece);
+            Ok(())
+        };
+        Ok(self.stream_key(key, collect).await?.then(|| all.into()))
+    }
+
+    /// Downloads into a file. False: there is no such object, and no file.
+    pub(crate) async fn get(&self, volume: &str, object: &Object, into: &Path) -> Result<bool, StoreError> {
+        let mut to = File::create(into).map_err(file("write", into))?;
+        let found =
+            self.stream(volume, object, |piece| to.write_all(piece).map_err(file("write", into))).await?;
+        if !found {
+            std::fs::remove_file(into).map_err(file("remove", into))?;
+        }
+        Ok(found)
+    }
+
+    /// Passes an object to `take` piece by piece. False: there is no such object.
+    pub(crate) async fn stream(
+        &self,
+        volume: &str,
+        object: &Object,
+        take: impl FnMut(&[u8]) -> Result<(), StoreError>,
+    ) -> Result<bool, StoreError> {
+        self.stream_key(&self.key(volume, object), take).await
+    }
+
+    async fn stream_key(
+        &self,
+        key: &Key,
+        mut take: impl FnMut(&[u8]) -> Result<(), StoreError>,
+    ) -> Result<bool, StoreError> {
+        let mut bytes = match self.store.get(key).await {
+            Err(object_store::Error::NotFound { .. }) => return Ok(false),
+            got => got.map_err(self.failed())?.into_stream(),
+        };
         loop {
             let next = time::timeout(SILENCE, bytes.next()).await.unwrap_or_else(|_| Some(Err(silent())));
-            let Some(piece) = next else { return to.flush().map_err(write()) };
-            to.write_all(&piece.map_err(self.failed())?).map_err(write())?;
+            let Some(piece) = next else { return Ok(true) };
+            take(&piece.map_err(self.failed())?)?;
         }
     }
 

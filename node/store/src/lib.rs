@@ -2,38 +2,43 @@
 //! (`docs/rfcs/0014-object-stores.md`).
 //!
 //! ```text
+//! PREFIX/CLUSTER/owner                         the cluster that may write
+//! PREFIX/CLUSTER/VOLUME/head                   the names of the newest chunk and seed
 //! PREFIX/CLUSTER/VOLUME/files/CHECKSUM         a file of seeds: each once, however many seeds have it
 //! PREFIX/CLUSTER/VOLUME/seeds/MOMENT.CHUNK     what a seed says of itself; since MOMENT it serves, from CHUNK on
 //! PREFIX/CLUSTER/VOLUME/snapshots/NAME         what a snapshot says of itself, which is a seed that stays
 //! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/history   a chunk
 //! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/ID.rec    what its large transactions wrote
 //! ```
-//! Objects are written once. What names others comes after them and goes before them, so that whatever is there is whole.
+//! An object that names others is uploaded after them and deleted before them. Only `owner` and `head` change.
 //!
 //! [`Copier`] follows an archive's directory, and nobody waits for it; [`fetch`] brings back what one moment needs. What goes
 //! where, and when it goes, [`rules`] decides without IO.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
+mod audit;
 mod bucket;
 mod copier;
 mod fetch;
 mod http;
 mod names;
+mod owner;
 mod rules;
 mod snapshots;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 use std::path::PathBuf;
 
+pub use audit::{Audit, audit};
 pub use bucket::{Bucket, Keys, Place};
-pub use copier::{Copier, StoreStatus};
-pub use fetch::fetch;
-pub use snapshots::fetch_snapshot;
+pub use copier::{Access, Copier, StoreStatus};
+pub use fetch::{Fetched, fetch, fetch_snapshot};
+pub use owner::Conflict;
 
-use node_archive::{ArchiveError, Moment};
-use node_seed::SeedError;
+use node_archive::{ArchiveError, Fault, Moment, fallback};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -57,13 +62,22 @@ pub enum StoreError {
     File { action: &'static str, path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    #[error(transparent)]
-    Seed(#[from] SeedError),
+    #[error("{0}")]
+    Damaged(Fault),
     #[error(
-        "another cluster with the name {0} has just written to this part of the store: give this one another prefix, or wait until \
-         that one has been silent for five minutes"
+        "this cluster is not backed up, because another cluster ({owner}) owns {prefix}. {why}. You can also set another prefix, or \
+         start a playground with `up --take-over-store`"
     )]
-    Occupied(String),
+    Occupied { prefix: String, owner: String, why: Conflict },
+    #[error("this cluster is a restore drill, so it never writes to the store")]
+    Drill,
+    #[error(
+        "cannot restore the latest point in the store, {latest}: no seed and unbroken history lead to it. {}",
+        fallback(*before)
+    )]
+    Incomplete { latest: Moment, before: Option<Moment> },
+    #[error("two copies of one cluster wrote different histories into the store, for example {}. {}", object.display(), fallback(*before))]
+    Mixed { object: PathBuf, before: Option<Moment> },
     #[error("the store has nothing of a cluster {0}")]
     Nothing(String),
     #[error("the store has no snapshot {name} of {cluster}: {}", if others.is_empty() { "there is none at all".to_owned() } else { format!("the names are {}", others.join(", ")) })]
@@ -72,8 +86,7 @@ pub enum StoreError {
     #[error("{wanted} is not in the store: {}", node_archive::nearest(*before, *after))]
     Absent { wanted: Moment, before: Option<Moment>, after: Option<Moment> },
     #[error(
-        "what is wanted of {cluster} is there twice, of two clusters of that name or of one that has lost its history: say which \
-         volume, {} or {}",
+        "the store has this twice, because two clusters named {cluster} wrote to it: say which volume to restore, {} or {}",
         volumes.0, volumes.1
     )]
     Ambiguous { cluster: String, volumes: (String, String) },

@@ -1,140 +1,123 @@
-//! A cluster's snapshots in the store. What is there follows what is kept here, by what this archive has put there: one that has lost
-//! its disk removes nothing.
+//! A cluster's snapshots in the store. The listing of the store decides what is uploaded. A snapshot is deleted there only if this
+//! archive has a marker for it, so an archive that has lost its disk deletes nothing.
 //!
 //! ```text
 //! ARCHIVE/stored-snapshots/NAME    the volume, and the moment that it is of
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::path::PathBuf;
 
-use node_archive::Moment;
-use node_seed::{ABOUT, About, Seed};
+use node_archive::{Fault, is_volume};
+use node_seed::{ABOUT, Seed};
 
-use crate::copier::{Work, names};
+use crate::copier::{Work, create_marker, names};
 use crate::names::Object;
-use crate::{Bucket, StoreError, fetch, file};
+use crate::{StoreError, file};
 
 const STORED: &str = "stored-snapshots";
 
-/// What tells a snapshot from another one of its name.
-fn mark(about: &About) -> String {
-    format!("{} {}", about.volume, about.made)
-}
-
-fn read(marker: &Path) -> Result<Option<String>, StoreError> {
-    match fs::read_to_string(marker) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(file("read", marker)),
-    }
+/// Distinguishes snapshots of one name.
+struct Marker {
+    name: String,
+    volume: String,
+    made: u64,
 }
 
 impl Work<'_> {
-    fn marker(&self, name: &str) -> PathBuf {
+    fn marker_path(&self, name: &str) -> PathBuf {
         self.copier.archive.join(STORED).join(name)
     }
 
-    /// When a snapshot was made here; nothing if there is none.
-    fn made(&self, name: &str) -> Option<SystemTime> {
-        let about = self.copier.snapshots.join(name).join(ABOUT);
-        fs::metadata(about).and_then(|found| found.modified()).ok()
+    fn markers(&self) -> Result<Vec<Marker>, StoreError> {
+        let mut markers = Vec::new();
+        for name in names(&self.copier.archive.join(STORED))? {
+            let path = self.marker_path(&name);
+            let text = String::from_utf8_lossy(&fs::read(&path).map_err(file("read", &path))?).into_owned();
+            let fields = text.split_once(' ').filter(|(volume, _)| is_volume(volume));
+            match fields.and_then(|(volume, made)| Some((volume.to_owned(), made.parse().ok()?))) {
+                Some((volume, made)) => markers.push(Marker { name, volume, made }),
+                // A crash has left it empty. It is written again if the snapshot exists.
+                None => fs::remove_file(&path).map_err(file("remove", &path))?,
+            }
+        }
+        Ok(markers)
     }
 
-    /// Those that the store does not have. What was there once is not opened again.
-    pub(crate) fn new_snapshots(&mut self) -> Result<Vec<(String, Seed)>, StoreError> {
-        let mut new = Vec::new();
+    /// The volumes of all snapshots that are to be uploaded, kept or deleted.
+    pub(crate) fn snapshot_volumes(&self) -> Result<BTreeSet<String>, StoreError> {
+        let local = self.snapshots.values().map(|(_, seed)| seed.about().volume.clone());
+        Ok(self.markers()?.into_iter().map(|marker| marker.volume).chain(local).collect())
+    }
+
+    /// Opens the local snapshots that are new. Returns those that cannot be opened.
+    pub(crate) fn read_snapshots(&mut self) -> Result<Vec<(String, Fault)>, StoreError> {
+        let (mut before, mut unreadable) = (std::mem::take(&mut self.snapshots), Vec::new());
         for name in names(&self.copier.snapshots)?.into_iter().filter(|name| !name.starts_with('.')) {
-            let made = self.made(&name);
-            if made.is_none() || self.snapshots.get(&name) == made.as_ref() {
+            let dir = self.copier.snapshots.join(&name);
+            let Ok(modified) = fs::metadata(dir.join(ABOUT)).and_then(|found| found.modified()) else {
+                continue;
+            };
+            let cached = before.remove(&name).filter(|(then, _)| *then == modified);
+            match cached.map_or_else(|| Seed::open(&dir), |(_, seed)| Ok(seed)) {
+                Ok(seed) => drop(self.snapshots.insert(name, (modified, seed))),
+                Err(error) => unreadable.push((name, Fault::of_seed(&dir, &error))),
+            }
+        }
+        Ok(unreadable)
+    }
+
+    /// Uploads the snapshots that are not complete in the store. Returns a message if one of them is damaged here.
+    pub(crate) async fn put_snapshots(
+        &mut self,
+        mut failed: Vec<(String, Fault)>,
+    ) -> Result<Option<String>, StoreError> {
+        // A damaged snapshot is no concern of the backup while the store has a complete copy.
+        failed.retain(|(name, _)| {
+            !self.folders.values().any(|folder| folder.held.complete_snapshot(name).is_some())
+        });
+        for name in self.snapshots.keys().cloned().collect::<Vec<_>>() {
+            let seed = &self.snapshots[&name].1;
+            let (volume, made) = (seed.about().volume.clone(), seed.about().made);
+            create_marker(&self.marker_path(&name), &format!("{volume} {made}"))?;
+            if self.folders.get(&volume).and_then(|folder| folder.held.complete_snapshot(&name)) != Some(made)
+            {
+                let seed = seed.clone();
+                let uploaded = self.put_seed(&volume, Object::Snapshot(name.clone()), &seed).await;
+                failed.extend(self.tolerate(uploaded)?.map(|fault| (name, fault)));
+            }
+        }
+        let failed =
+            failed.into_iter().find(|(name, _)| self.copier.snapshots.join(name).join(ABOUT).exists());
+        Ok(failed.map(|(name, fault)| {
+            format!("the snapshot {name} cannot be uploaded, because {fault}: delete it")
+        }))
+    }
+
+    /// Deletes the snapshots that were deleted or replaced here. The copy of a snapshot that is damaged here stays.
+    pub(crate) async fn remove_snapshots(&mut self) -> Result<(), StoreError> {
+        for Marker { name, volume, made } in self.markers()? {
+            let local =
+                self.snapshots.get(&name).map(|(_, seed)| (seed.about().volume.clone(), seed.about().made));
+            let obsolete = match &local {
+                Some((new_volume, new_made)) => (new_volume, *new_made) != (&volume, made),
+                None => !self.copier.snapshots.join(&name).exists(),
+            };
+            if !obsolete {
                 continue;
             }
-            let Ok(seed) = Seed::open(&self.copier.snapshots.join(&name)) else { continue };
-            match read(&self.marker(&name))?.is_some_and(|there| there == mark(seed.about())) {
-                true => self.snapshots.extend(made.map(|made| (name, made))),
-                false => new.push((name, seed)),
+            let stored = self.held(&volume).snapshots.get(&name);
+            if stored.is_some_and(|stored| stored.as_ref().is_none_or(|stored| stored.made == made)) {
+                self.confirm_owner().await?;
+                self.remove(&volume, &Object::Snapshot(name.clone())).await?;
             }
-        }
-        Ok(new)
-    }
-
-    /// Those that are not kept here any more go there as well.
-    pub(crate) async fn remove_snapshots(&mut self) -> Result<(), StoreError> {
-        for name in names(&self.copier.archive.join(STORED))? {
-            if self.made(&name).is_none() {
-                self.remove_snapshot(&name).await?;
+            let path = self.marker_path(&name);
+            fs::remove_file(&path).map_err(file("remove", &path))?;
+            if let Some((volume, made)) = local {
+                create_marker(&path, &format!("{volume} {made}"))?;
             }
         }
         Ok(())
     }
-
-    async fn remove_snapshot(&mut self, name: &str) -> Result<(), StoreError> {
-        let marker = self.marker(name);
-        let Some(there) = read(&marker)? else { return Ok(()) };
-        let (volume, object) =
-            (there.split(' ').next().unwrap_or_default(), Object::Snapshot(name.to_owned()));
-        self.list(volume).await?;
-        self.bucket().remove(volume, &object).await?;
-        self.held(volume).remove(&object);
-        self.snapshots.remove(name);
-        fs::remove_file(&marker).map_err(file("remove", &marker))
-    }
-
-    pub(crate) async fn put_snapshot(
-        &mut self,
-        name: &str,
-        seed: &Seed,
-        open: bool,
-    ) -> Result<(), StoreError> {
-        let (volume, object) = (seed.about().volume.clone(), Object::Snapshot(name.to_owned()));
-        self.put_files(&volume, seed, open).await?;
-        // One of that name may have been there before.
-        self.remove_snapshot(name).await?;
-        self.bucket().put(&volume, &object, &seed.dir().join(ABOUT)).await?;
-        let files = seed.about().files.iter().map(|part| part.checksum).collect();
-        self.held(&volume).snapshots.insert(name.to_owned(), Some(files));
-        // Its volume is looked after for as long as it is there.
-        for marker in [self.copier.markers().join(&volume), self.marker(name)] {
-            let dir = marker.parent().expect("it is in a directory");
-            let written = fs::create_dir_all(dir).and_then(|()| fs::write(&marker, mark(seed.about())));
-            written.map_err(file("write", &marker))?;
-        }
-        Ok(())
-    }
-}
-
-/// Brings a snapshot back, into an empty directory, which is a seed then. The moment that it is of. `volume`: of two that have one
-/// of that name.
-pub async fn fetch_snapshot(
-    bucket: &Bucket,
-    cluster: &str,
-    volume: Option<&str>,
-    name: &str,
-    into: &Path,
-) -> Result<Moment, StoreError> {
-    let (mut found, mut others) = (Vec::new(), Vec::new());
-    for one in bucket.volumes().await?.into_iter().filter(|one| volume.is_none_or(|volume| volume == one)) {
-        let held = bucket.held(&one).await?;
-        others.extend(held.snapshots.keys().cloned());
-        found.extend(held.snapshots.contains_key(name).then_some(one));
-    }
-    let object = Object::Snapshot(name.to_owned());
-    let volume = match found.as_slice() {
-        [] => {
-            let (cluster, name) = (cluster.to_owned(), name.to_owned());
-            return Err(StoreError::NoSnapshot { cluster, name, others });
-        }
-        [volume] => volume,
-        [one, other, ..] => {
-            let volumes = (one.clone(), other.clone());
-            return Err(StoreError::Ambiguous { cluster: cluster.to_owned(), volumes });
-        }
-    };
-    let text = bucket.read(volume, &object).await?;
-    let about = About::read(&into.join(ABOUT), &text)?;
-    fetch::get_all(bucket, volume, fetch::files(&about, into)?).await?;
-    fs::write(into.join(ABOUT), &text).map_err(file("write", into))?;
-    Seed::open(into)?.verify()?;
-    Ok(Moment(about.made))
 }

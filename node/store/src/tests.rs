@@ -1,24 +1,36 @@
+mod damage;
+mod ownership;
+mod repair;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use node_archive::{Archive, Mark, Moment, Writer};
+use futures::TryStreamExt;
+use node_archive::{Archive, ArchiveError, Mark, Moment, Writer};
 use node_core::ids::{Epoch, Position, Seat, Seq, TxnId, Vector};
 use node_core::txn::{Txn, Write};
 use node_core::wire::FeedItem;
 use node_seed::{About, Maker};
 use object_store::memory::InMemory;
+use object_store::path::Path as Key;
+use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::sync::watch;
 
 use crate::copier::Work;
-use crate::names::{ChunkName, Held, Object, SeedName};
+use crate::names::{ChunkName, Contents, Held, Object, SeedName};
 use crate::*;
 
 const DAY_MS: u64 = 86_400_000;
 
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as u64
+}
+
+/// In memory where that is possible, because a restore syncs every file.
+fn temporary() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a temporary directory")
 }
 
 fn up_to(seq: u64) -> Vector {
@@ -37,9 +49,17 @@ struct Recorded {
 
 impl Recorded {
     fn new(volume: u64, begin: u64) -> Recorded {
-        let dir = tempfile::tempdir().expect("a temporary directory");
+        let dir = temporary();
         let writer = Writer::open(&Archive::of(dir.path()), volume).expect("new");
         Recorded { dir, volume, begin, writer }
+    }
+    /// With a seed at 2, and chunks that end at 2 and 4.
+    fn seeded(volume: u64, begin: u64) -> Recorded {
+        let mut recorded = Recorded::new(volume, begin);
+        recorded.write(1..=2);
+        recorded.seed(2);
+        recorded.write(3..=4);
+        recorded
     }
     fn write(&mut self, seqs: std::ops::RangeInclusive<u64>) {
         for seq in seqs {
@@ -90,13 +110,40 @@ impl Recorded {
             archive: self.dir.path().to_owned(),
             snapshots: self.dir.path().join("snapshots"),
             retention: Duration::from_secs(86_400),
+            access: Access::Write,
         }
     }
     async fn copy(&self, store: &Arc<InMemory>) -> Result<(), StoreError> {
-        let copier = self.copier();
-        let mut work = Work::new(&copier, Some(bucket(store)), watch::channel(StoreStatus::default()).0);
-        work.copy(Some(self.volume)).await
+        work(&self.copier(), store).copy(Some(self.volume)).await
     }
+    /// One round of a run that goes on, with a new listing of the store. The status after it.
+    async fn round(&self, work: &mut Work<'_>, store: &Arc<InMemory>) -> StoreStatus {
+        work.folders.values_mut().for_each(|folder| folder.listed = None);
+        work.bucket = Some(bucket(store));
+        let done = work.copy(Some(self.volume)).await;
+        work.tell(done);
+        work.status.borrow().clone()
+    }
+}
+
+fn work<'a>(copier: &'a Copier, store: &Arc<InMemory>) -> Work<'a> {
+    Work::new(copier, Some(bucket(store)), watch::channel(StoreStatus::default()).0)
+}
+
+/// The objects whose names contain a text, in order.
+async fn keys(store: &InMemory, part: &str) -> Vec<Key> {
+    let all: Vec<_> = store.list(None).try_collect().await.expect("listed");
+    all.into_iter().map(|object| object.location).filter(|key| key.as_ref().contains(part)).collect()
+}
+
+async fn bytes_of(store: &InMemory, key: &Key) -> Bytes {
+    store.get(key).await.expect("there").bytes().await.expect("read")
+}
+
+/// Makes the owner's claim as old as the history of the tests.
+async fn age_claim(store: &Arc<InMemory>) {
+    let owner = bucket(store).owner().await.expect("read").expect("there is one");
+    bucket(store).set_owner(&owner::Owner { claimed: 0, ..owner }).await.expect("written");
 }
 
 fn bucket(store: &Arc<InMemory>) -> Bucket {
@@ -104,8 +151,8 @@ fn bucket(store: &Arc<InMemory>) -> Bucket {
 }
 
 async fn back(store: &Arc<InMemory>, wanted: Option<Moment>) -> Result<Moment, StoreError> {
-    let into = tempfile::tempdir().expect("a temporary directory");
-    let found = fetch(&bucket(store), "shop", None, wanted, into.path()).await?;
+    let into = temporary();
+    let found = fetch(&bucket(store), "shop", None, wanted, into.path()).await?.moment;
     assert_eq!(Archive::of(into.path()).find(found)?.mark.asked, found);
     Ok(found)
 }
@@ -127,8 +174,7 @@ async fn what_an_archive_has_comes_back_at_every_moment() {
     assert!(said.contains("the first moment is"), "{said}");
     let said = back(&store, Some(Moment(now() + DAY_MS))).await.expect_err("to come").to_string();
     assert!(said.contains("the last moment is"), "{said}");
-    let (other, into) =
-        (Bucket::on(store, "backups", "", "shop"), tempfile::tempdir().expect("a temporary directory"));
+    let (other, into) = (Bucket::on(store, "backups", "", "shop"), temporary());
     assert!(matches!(fetch(&other, "shop", None, None, into.path()).await, Err(StoreError::Nothing(_))));
 }
 
@@ -165,7 +211,7 @@ async fn snapshots_are_there_for_as_long_as_they_are_kept_here_whatever_becomes_
     let held = async || bucket(&store).held(&format!("{:016x}", 7)).await.expect("listed");
     assert_eq!((held().await.snapshots.len(), held().await.files.len()), (2, 3), "they share a file");
     let back = async |name: &str| {
-        let into = tempfile::tempdir().expect("a temporary directory");
+        let into = temporary();
         fetch_snapshot(&bucket(&store), "shop", None, name, into.path()).await
     };
     assert_eq!(back("monday").await.expect("there"), recorded.at(2));
@@ -178,32 +224,12 @@ async fn snapshots_are_there_for_as_long_as_they_are_kept_here_whatever_becomes_
     let said = back("monday").await.expect_err("it is gone").to_string();
     assert_eq!(said, "the store has no snapshot monday of shop: the names are tuesday");
     // A disk that was lost says nothing of what was there.
+    let tuesday = recorded.at(4);
+    drop(recorded);
+    age_claim(&store).await;
     let new = Recorded::new(7, now() - 9 * DAY_MS);
     new.copy(&store).await.expect("copied");
-    assert_eq!(back("tuesday").await.expect("there"), recorded.at(4));
-}
-
-#[tokio::test]
-async fn two_clusters_of_one_name_are_not_mixed() {
-    let store = Arc::new(InMemory::new());
-    let volume = |number, begin| {
-        let mut recorded = Recorded::new(number, begin);
-        recorded.write(1..=2);
-        recorded.seed(2);
-        recorded.write(3..=4);
-        recorded
-    };
-    volume(7, now() - 5_000).copy(&store).await.expect("copied");
-    let second = volume(8, now() - 5_000);
-    assert!(matches!(second.copy(&store).await, Err(StoreError::Occupied(_))));
-    assert!(back(&store, None).await.is_ok());
-    // Both were there at one time, as if the first had only been away.
-    let store = Arc::new(InMemory::new());
-    let begin = now() - 3_600_000;
-    volume(7, begin).copy(&store).await.expect("copied");
-    volume(8, begin).copy(&store).await.expect("the other one is silent");
-    let said = back(&store, None).await.expect_err("whose moment?").to_string();
-    assert!(said.contains("0000000000000007") && said.contains("0000000000000008"), "{said}");
+    assert_eq!(back("tuesday").await.expect("there"), tuesday);
 }
 
 #[test]
@@ -215,11 +241,14 @@ fn without_knowing_what_a_seed_has_no_file_goes() {
         held.add(object);
     }
     (0..5).for_each(|number| held.add(Object::Chunk(chunk(10 * number))));
+    assert!(rules::unneeded(&held, Moment(30), false).is_empty(), "an unreadable seed replaces no other");
+    held.seeds.insert(seed(30, 20), Some(Contents { made: 0, files: [(3, 1)].into() }));
+    assert!(rules::unneeded(&held, Moment(30), false).is_empty(), "nor does one that lacks a file");
+    held.seeds.insert(seed(30, 20), Some(Contents { made: 0, files: [(2, 1)].into() }));
     assert!(rules::unneeded(&held, Moment(29), false).is_empty(), "the first seed is needed");
-    let goes = [Object::Seed(seed(10, 0)), Object::Chunk(chunk(0)), Object::Chunk(chunk(10))];
+    let goes =
+        [Object::Seed(seed(10, 0)), Object::Chunk(chunk(0)), Object::Chunk(chunk(10)), Object::File(1)];
     assert_eq!(rules::unneeded(&held, Moment(30), false), goes);
-    held.seeds.insert(seed(30, 20), Some([2].into()));
-    assert_eq!(rules::unneeded(&held, Moment(30), false).last(), Some(&Object::File(1)));
     assert_eq!(
         rules::unneeded(&held, Moment(46), true).len(),
         9,

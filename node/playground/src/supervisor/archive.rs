@@ -125,6 +125,7 @@ fn command(setup: &Setup, recording: &Recording) -> Command {
         .arg(layout.archive_dir());
     if let Some(backup) = &cluster.backup {
         command.args(store::words(backup, setup.args.store.store_keys.as_deref()));
+        command.args(store::access(&setup.args.store, layout));
         command.arg("--snapshots").arg(layout.snapshots_dir());
         command.args(["--store-retention-seconds", &backup.retention.as_secs().to_string()]);
     }
