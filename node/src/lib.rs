@@ -16,6 +16,7 @@ mod storage;
 mod store;
 mod telemetry;
 
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -53,7 +54,8 @@ pub fn main() -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("borealis-node: {}", node_storage::chain(&error));
+            // The exit code must be right even if standard error is a file on a full disk.
+            let _ = writeln!(std::io::stderr(), "borealis-node: {}", node_storage::chain(&error));
             ExitCode::from(error.exit_code())
         }
     }

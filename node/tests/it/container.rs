@@ -168,3 +168,13 @@ fn a_first_start_without_a_word_about_roots_password_is_refused() {
     assert!(said.contains("MYSQL_ROOT_PASSWORD"), "{said}");
     assert!(!dir.path().join("data").exists(), "nothing was begun");
 }
+
+#[test]
+fn a_log_on_a_full_disk_does_not_crash_the_process() {
+    let dir = folder();
+    let full = std::fs::File::options().write(true).open("/dev/full").expect("Linux has it");
+    // It logs a warning about the option, and then refuses to start without a password.
+    let status =
+        command(dir.path(), &[], &["--unheard-of"]).stderr(full).status().expect("the binary starts");
+    assert_eq!(status.code(), Some(2));
+}
