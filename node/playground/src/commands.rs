@@ -200,6 +200,7 @@ pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<(), Error> {
     match order(layout, &Order::Down) {
         // Where nothing runs, what is on the disk can be removed all the same.
         Ok(_) | Err(Error::Control(ControlError::NotRunning { .. })) => {}
+        Err(Error::Layout(LayoutError::Absent { .. })) if layout.is_unstarted() => {}
         Err(error) => return Err(error),
     }
     let held = layout.hold_after_its_end()?;

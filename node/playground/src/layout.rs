@@ -254,6 +254,14 @@ impl Layout {
         Ok(entries.iter().any(used))
     }
 
+    /// Whether the directory holds only what an `up` or a `clone` has left that was interrupted before the first start.
+    pub(crate) fn is_unstarted(&self) -> bool {
+        self.lock_file().exists()
+            && !self.has_record()
+            && matches!(self.has_volume(), Ok(false))
+            && self.hold().is_ok()
+    }
+
     /// Removes the seeds that an interrupted `clone` or `up --seed` has left, so that a new cluster does not begin with them.
     pub(crate) fn discard_seeds(&self) -> Result<(), LayoutError> {
         let (disks, ..) = self.disks();

@@ -86,7 +86,9 @@ async fn make(shared: &Arc<Shared>, into: PathBuf) -> Result<(), String> {
     let waited = begun.elapsed();
     let (answer, files) = oneshot::channel();
     shared.rows_queue.hand_out(answer);
-    let files = files.await.map_err(stops)?.map_err(|error| chain(&error))?;
+    let files = files.await.map_err(stops)?;
+    let files =
+        files.map_err(|error| if error.is_full() { shared.describe_full() } else { chain(&error) })?;
     let Membership::Member(volume) = *shared.membership.lock() else {
         return Err("the storage node has just lost its disk".to_owned());
     };

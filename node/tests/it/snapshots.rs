@@ -192,6 +192,9 @@ fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
     // A new, empty cluster in that directory does not inherit the leftovers.
     clone.playground(&["down"]);
     interrupt();
+    clone.playground(&["down"]);
+    assert!(!clone.data().exists(), "`down` removes the leftovers");
+    interrupt();
     clone.up_again();
     assert_eq!(code(&clone.connect("cluster").query_drop(ROWS)), Some(1146));
 }

@@ -19,6 +19,7 @@ use super::http::ask_for_body;
 use super::{Event, Supervisor};
 use crate::control::{Answer, Asker, Order, Verb};
 use crate::layout::Layout;
+use crate::member::State;
 use crate::snapshots::{Shelf, SnapshotError, UNDO_KEPT};
 use crate::status::ProcessState;
 
@@ -33,8 +34,8 @@ pub(super) struct Source {
     manifest: String,
     /// Storage nodes that serve.
     nodes: Vec<(String, SocketAddr)>,
-    /// Why storage nodes take no writes, such as a full disk.
-    refusals: Vec<String>,
+    /// Why a storage node takes no writes, such as a full disk. All nodes share one disk, so one reason is enough.
+    refusal: Option<String>,
 }
 
 impl Source {
@@ -48,7 +49,7 @@ impl Supervisor {
     /// What a snapshot is made of.
     pub(super) fn source(&self) -> Source {
         let storage = self.setup.members.iter().filter(|member| member.part == Component::Storage);
-        let refusals = storage.clone().filter_map(|member| match &member.running()?.status {
+        let refusal = storage.clone().find_map(|member| match &member.running()?.status {
             Some(NodeStatus::Storage(status)) => status.refusing.clone(),
             _ => None,
         });
@@ -56,7 +57,7 @@ impl Supervisor {
         Source {
             layout: self.setup.layout.clone(),
             manifest: self.setup.manifest.clone(),
-            refusals: refusals.collect(),
+            refusal,
             nodes: ready.map(|member| (member.name.clone(), member.http_address())).collect(),
         }
     }
@@ -83,7 +84,7 @@ impl Supervisor {
             archive: archive.collect(),
             running: members
                 .iter()
-                .filter(|one| one.running().is_some())
+                .filter(|one| !matches!(one.state, State::Ended(_)))
                 .map(|one| one.name.clone())
                 .collect(),
             patience: Duration::from_secs(self.setup.args.wait),
@@ -126,7 +127,7 @@ async fn make_in(source: &Source, shelf: &Shelf, hidden: &str) -> Result<(), Str
         warn!(node, reason, "this storage node cannot make a snapshot");
         reasons.push(format!("{node} makes no snapshot: {reason}"));
     }
-    reasons.extend(source.refusals.iter().cloned());
+    reasons.extend(source.refusal.clone());
     if reasons.is_empty() {
         let (status, start) = (source.layout.hint("status"), source.layout.hint("start NAME"));
         reasons.push(format!("no storage node is ready: see {status}, and start stopped ones with {start}"));
@@ -165,7 +166,7 @@ struct WayBack {
     storage: Vec<String>,
     /// What records the history, if it runs.
     archive: Vec<String>,
-    /// Instances and storage nodes that ran at first.
+    /// Instances and storage nodes that ran at first, or were about to be restarted.
     running: Vec<String>,
     /// How long the cluster may take to be ready again.
     patience: Duration,
