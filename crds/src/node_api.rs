@@ -442,6 +442,9 @@ pub struct SettingsStatus {
     pub at_restart: BTreeSet<String>,
     /// Parameters that no start would take either, and why.
     pub refused: BTreeMap<String, String>,
+    /// Parameters that were accepted but have no effect, or only a part of it, each with a warning for the user.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ineffective: BTreeMap<String, String>,
 }
 
 fn post(what: &str, body: &impl Serialize, host: &str, authorization: &str) -> String {

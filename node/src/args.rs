@@ -243,6 +243,9 @@ pub(crate) struct InstanceArgs {
     /// Where it speaks the MySQL protocol. Port 0: any free one.
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:3306")]
     pub(crate) listen: SocketAddr,
+    /// The port that @@port reports, if clients reach the instance through another port than that of --listen.
+    #[arg(long, value_name = "PORT")]
+    pub(crate) advertised_port: Option<u16>,
     /// Also serves connections that the process which started this one has accepted. They come through a Unix socket
     /// that must be this one's standard input: the playground's endpoints use it.
     #[arg(long, hide = true)]

@@ -64,8 +64,10 @@ pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
     let administrator = read.clone();
     let (login, followed_files) =
         files.follow(begun_as, move |user, password| administrator.set_administrator(user, password));
-    let settings =
-        Arc::new(Kept::new(begun, set_parameter, Box::new(move |tier| volume_of_tier.set_tier(tier))));
+    let server = read.clone();
+    let ineffective = Box::new(move || server.ineffective_parameters());
+    let set_tier = Box::new(move |tier| volume_of_tier.set_tier(tier));
+    let settings = Arc::new(Kept::new(begun, set_parameter, ineffective, set_tier));
     let asked = http::Instance { resign, login, next_write, arrival, conflicts, settings };
     let figures = Arc::new(move || figures(&read));
     let work = async {
@@ -109,6 +111,7 @@ fn configure(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
         storage: args.storage,
         zone: args.common.zone.filter(|zone| !zone.is_empty()),
         listen: args.listen.to_string(),
+        advertised_port: args.advertised_port,
         side_door,
         user,
         password,

@@ -52,6 +52,8 @@ pub struct InstanceConfig {
     pub zone: Option<String>,
     /// Address of the MySQL protocol; port 0 for any free one.
     pub listen: String,
+    /// `@@port`, if clients connect to another port than that of `listen`.
+    pub advertised_port: Option<u16>,
     /// Where another process passes client connections that it has accepted.
     pub side_door: Option<SideDoor>,
     pub user: String,
@@ -123,6 +125,10 @@ impl InstanceFigures {
     /// Gives a parameter another value, or its default; `None` before there is a server.
     pub fn set_parameter(&self, name: &str, value: Option<&str>) -> Option<ParameterSet> {
         Some(self.server.get()?.set_parameter(name, value))
+    }
+    /// The parameters that have no effect, each with a warning. Empty before there is a server.
+    pub fn ineffective_parameters(&self) -> std::collections::BTreeMap<String, String> {
+        self.server.get().map(|server| server.ineffective_parameters()).unwrap_or_default()
     }
     /// The cluster's configuration names another administrator, or another password. False before there is a server.
     pub fn set_administrator(&self, user: &str, password: &str) -> bool {

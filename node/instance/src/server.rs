@@ -3,6 +3,7 @@
 //! [`start`] binds the protocol server of `node-mysql` and gives every connection that logs in a session of
 //! `node-sql` over the instance's rows. A statement runs on the thread that has read it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::atomic::Ordering;
@@ -21,7 +22,7 @@ use node_sql::error::{SqlError, SqlResult};
 use node_sql::forward::Door;
 use node_sql::store::Store;
 use node_sql::types::Value;
-use node_sql::variables::{GlobalVariables, InstanceInfo};
+use node_sql::variables::{GlobalVariables, InstanceInfo, needs_restart};
 
 mod backend;
 mod forward;
@@ -59,18 +60,13 @@ pub enum ServerError {
 /// What became of a parameter that was changed while the server runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParameterSet {
-    /// It counts: for sessions that begin from now on, where sessions have it.
+    /// It applies to sessions that begin from now on, or the instance reports it as ineffective.
     Now,
     /// It counts from the next start on.
     AtRestart,
     /// No server would start with it.
     Refused(String),
 }
-
-/// Variables that are read when the server starts, and not again.
-const READ_AT_START: &[&str] = &["connect_timeout", "net_read_timeout", "net_write_timeout"];
-/// Variables whose default is the instance's own, found when it starts.
-const FOUND_AT_START: &[&str] = &["auto_increment_increment", "auto_increment_offset", "server_id"];
 
 pub(crate) struct MysqlServer {
     server: Server,
@@ -107,15 +103,17 @@ pub(crate) fn start(
     let variables = GlobalVariables::new(&InstanceInfo {
         server_id: config.name.clone(),
         hostname: config.name.clone(),
-        port,
+        port: config.advertised_port.unwrap_or(port),
         number: u32::from(config.ordinal) + 1,
         multi_master,
         auto_increment: store.auto_increment_step(),
         parameters: config.parameters.clone(),
     })?;
+    for (parameter, warning) in variables.ineffective_parameters() {
+        tracing::warn!(parameter, "{warning}");
+    }
     variables.set_read_only(!store.writable());
     let protocol = Config {
-        connect_timeout: Duration::from_secs(number(&variables, "connect_timeout", 10)),
         net_read_timeout: Duration::from_secs(number(&variables, "net_read_timeout", 30)),
         net_write_timeout: Duration::from_secs(number(&variables, "net_write_timeout", 60)),
         tls: Some(tls::configuration(config)?),
@@ -177,26 +175,20 @@ impl MysqlServer {
     }
     /// Gives one of the cluster's parameters another value, or its default.
     pub(crate) fn set_parameter(&self, name: &str, value: Option<&str>) -> ParameterSet {
-        let given = value.map(|value| (name.to_owned(), value.to_owned()));
-        let start = InstanceInfo { parameters: given.into_iter().collect(), ..InstanceInfo::default() };
-        if let Err(error) = GlobalVariables::new(&start) {
-            return ParameterSet::Refused(error.to_string());
-        }
-        if READ_AT_START.contains(&name) || (value.is_none() && FOUND_AT_START.contains(&name)) {
-            return ParameterSet::AtRestart;
-        }
-        let value = match value {
-            None => "DEFAULT".to_owned(),
-            Some(number) if number.parse::<i64>().is_ok() => number.to_owned(),
-            Some(text) => format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''")),
+        let variables = &self.backend.instance.variables;
+        let applied = match needs_restart(name) {
+            true => {
+                value.map_or(Ok(()), |value| check_parameter(name, value)).map(|()| ParameterSet::AtRestart)
+            }
+            false => variables.set_parameter(name, value).map(|()| ParameterSet::Now),
         };
-        match self.backend.execute_alone(&format!("SET GLOBAL `{name}` = {value}")) {
-            Ok(()) => ParameterSet::Now,
-            Err(error) if error.code == 1238 => ParameterSet::AtRestart,
-            // A start takes it as well, and nothing comes of it there either.
-            Err(error) if error.code == 1235 => ParameterSet::Now,
-            Err(error) => ParameterSet::Refused(error.to_string()),
+        if let Some(warning) = variables.ineffective_parameters().get(name) {
+            tracing::warn!(parameter = name, "{warning}");
         }
+        applied.unwrap_or_else(|error| ParameterSet::Refused(error.to_string()))
+    }
+    pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
+        self.backend.instance.variables.ineffective_parameters()
     }
     pub(crate) fn realism(&self) -> Realism {
         Realism::of(&self.backend.instance.variables)

@@ -58,7 +58,7 @@ impl Drop for Connection {
 impl Connection {
     pub(crate) fn greet(shared: &Shared, entry: Arc<Entry>) -> io::Result<Box<Self>> {
         let mut connection = Box::new(Self {
-            transport: Transport::new(entry),
+            transport: Transport::new(entry, &shared.config),
             registry: Arc::clone(&shared.registry),
             reader: PacketReader::new(LOGIN_PACKET_MAX),
             writer: PacketWriter::default(),
@@ -68,7 +68,6 @@ impl Connection {
         let client = (entry.host(), entry.socket.local_addr().ok());
         let login = Login::greet(&shared.config, entry.id, client, &mut connection.writer)?;
         connection.phase = Phase::Login(Box::new(login), None);
-        connection.transport.entry.socket.set_write_timeout(Some(shared.config.net_write_timeout))?;
         connection.send()?;
         Ok(connection)
     }
@@ -179,11 +178,7 @@ impl Connection {
                 self.login_step(login, client, step, shared)?;
             }
             Phase::Commands(mut client) => {
-                let incoming = Incoming {
-                    transport: &mut self.transport,
-                    reader: &mut self.reader,
-                    timeout: shared.config.net_read_timeout,
-                };
+                let incoming = Incoming { transport: &mut self.transport, reader: &mut self.reader };
                 match client.command(payload, shared, incoming, &mut self.writer) {
                     Next::Command => self.phase = Phase::Commands(client),
                     Next::Close => {}

@@ -59,6 +59,10 @@ pub trait Backend: Send + Sync + 'static {
     fn max_allowed_packet(&self) -> usize {
         64 << 20
     }
+    /// How long a login may take.
+    fn connect_timeout(&self) -> Duration {
+        Duration::from_secs(10)
+    }
     /// The answer to COM_STATISTICS.
     fn statistics(&self) -> String {
         String::new()
@@ -128,6 +132,8 @@ pub trait ResultWriter {
     /// Asks the client for its file of this name, and returns the next part of it: between results only, `None` at the end of
     /// the file. 3948 if the client gives none away.
     fn part_of_file(&mut self, name: &str) -> Result<Option<Bytes>, MysqlError>;
+    /// Sets how long the client may pause from now on: while it sends a file, and while it receives results.
+    fn set_timeouts(&mut self, read: Duration, write: Duration);
 }
 
 /// What is known of a statement before it is executed.

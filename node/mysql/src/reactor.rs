@@ -86,7 +86,7 @@ impl Reactor {
             }
             if last_sweep.elapsed() >= SWEEP_EVERY {
                 last_sweep = Instant::now();
-                self.shared.registry.sweep(self.shared.config.connect_timeout);
+                self.shared.registry.sweep(self.shared.backend.connect_timeout());
             }
         }
     }

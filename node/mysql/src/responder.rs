@@ -76,8 +76,6 @@ enum State {
 pub(crate) struct Incoming<'a> {
     pub(crate) transport: &'a mut Transport,
     pub(crate) reader: &'a mut PacketReader,
-    /// How long it may be silent.
-    pub(crate) timeout: Duration,
 }
 
 impl Incoming<'_> {
@@ -90,7 +88,7 @@ impl Incoming<'_> {
                 return Ok(payload);
             }
             scratch.resize(RECEIVE_BYTES, 0);
-            match self.transport.read(&mut scratch, self.timeout) {
+            match self.transport.read(&mut scratch, self.transport.net_read_timeout) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.reader.extend(&scratch[..count]),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -300,5 +298,9 @@ impl ResultWriter for Responder<'_> {
             self.receives = true;
         }
         self.receive()
+    }
+
+    fn set_timeouts(&mut self, read: Duration, write: Duration) {
+        self.client.transport.set_timeouts(read, write);
     }
 }

@@ -25,11 +25,9 @@ pub struct Config {
     pub server_version: String,
     /// What a client that wants TLS gets; without it TLS is not offered.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// How long a login may take.
-    pub connect_timeout: Duration,
-    /// How long a client may be silent in the middle of a file.
+    /// How long a client may be silent in the middle of a file, until its session sets another timeout.
     pub net_read_timeout: Duration,
-    /// How long a client may refuse to take output.
+    /// How long a client may refuse to take output, until its session sets another timeout.
     pub net_write_timeout: Duration,
     /// With more connections than this, those that are silent soon give up their thread.
     pub park_above: usize,
@@ -40,7 +38,6 @@ impl Default for Config {
         Self {
             server_version: "8.0.39".to_owned(),
             tls: None,
-            connect_timeout: Duration::from_secs(10),
             net_read_timeout: Duration::from_secs(30),
             net_write_timeout: Duration::from_secs(60),
             park_above: 200,

@@ -1,29 +1,96 @@
 //! A connection's bytes: in the clear, or through TLS.
 
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use rustls::{ServerConfig, ServerConnection, Stream};
 
 use crate::registry::Entry;
+use crate::shared::Config;
 
 /// How long a client that is told to go away may take to read that.
 const LINGER: Duration = Duration::from_secs(5);
+/// How often a blocked write tries again. `poll` reports a socket only when a third of its buffer is free, and a client that
+/// reads slowly must not count as stalled.
+const WRITE_RETRY: Duration = Duration::from_millis(250);
+
+/// A client's socket, with a timeout for writes.
+///
+/// `SO_SNDTIMEO` is not enough: a write that has queued a few bytes succeeds after the timeout, and the next one waits again.
+struct Socket {
+    entry: Arc<Entry>,
+    write_timeout: Duration,
+    /// A write has timed out. Later writes fail at once, because TLS retries a write that has failed.
+    stalled: bool,
+}
+
+impl Read for Socket {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (&self.entry.socket).read(buffer)
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        let mut deadline = None;
+        while !self.stalled {
+            let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+            match sendmsg(&self.entry.socket, parts, &mut SendAncillaryBuffer::default(), flags) {
+                Err(Errno::AGAIN) => {}
+                sent => return Ok(sent?),
+            }
+            let now = Instant::now();
+            let left = deadline.get_or_insert(now + self.write_timeout).saturating_duration_since(now);
+            if left.is_zero() {
+                tracing::info!(connection = self.entry.id, "closing a connection after net_write_timeout");
+                self.stalled = true;
+            }
+            let wait = Timespec::try_from(left.min(WRITE_RETRY)).expect("less than a second fits");
+            match poll(&mut [PollFd::new(&self.entry.socket, PollFlags::OUT)], Some(&wait)) {
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Err(io::ErrorKind::ConnectionAborted.into())
+    }
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// A blocking, two-way stream of bytes.
 pub(crate) struct Transport {
     pub(crate) entry: Arc<Entry>,
+    socket: Socket,
     tls: Option<Box<ServerConnection>>,
     /// The socket's.
     read_timeout: Duration,
+    /// How long the client may be silent in the middle of a file.
+    pub(crate) net_read_timeout: Duration,
 }
 
 impl Transport {
-    pub(crate) fn new(entry: Arc<Entry>) -> Self {
-        Self { entry, tls: None, read_timeout: Duration::ZERO }
+    pub(crate) fn new(entry: Arc<Entry>, config: &Config) -> Self {
+        let socket = Socket { entry: entry.clone(), write_timeout: config.net_write_timeout, stalled: false };
+        Self {
+            entry,
+            socket,
+            tls: None,
+            read_timeout: Duration::ZERO,
+            net_read_timeout: config.net_read_timeout,
+        }
+    }
+    pub(crate) fn set_timeouts(&mut self, read: Duration, write: Duration) {
+        (self.net_read_timeout, self.socket.write_timeout) = (read, write);
     }
     /// Version and cipher suite, if the connection is encrypted.
     pub(crate) fn encryption(&self) -> Option<Encryption> {
@@ -51,10 +118,10 @@ impl Transport {
             self.entry.socket.set_read_timeout(Some(timeout))?;
             self.read_timeout = timeout;
         }
-        let mut socket = &self.entry.socket;
+        let socket = &mut self.socket;
         let result = match &mut self.tls {
             None => socket.read(buffer),
-            Some(tls) => Stream::new(tls.as_mut(), &mut socket).read(buffer),
+            Some(tls) => Stream::new(tls.as_mut(), socket).read(buffer),
         };
         match result {
             // The other side left without TLS's goodbye.
@@ -73,7 +140,7 @@ impl Transport {
         if let Some(tls) = &mut self.tls {
             tls.send_close_notify();
             // Whoever does not hear it sees the end of the connection.
-            let _ = tls.write_tls(&mut socket);
+            let _ = tls.write_tls(&mut self.socket);
         }
         if socket.shutdown(Shutdown::Write).is_err() {
             return;
@@ -96,19 +163,19 @@ impl Transport {
 
 impl Write for Transport {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut socket = &self.entry.socket;
+        let socket = &mut self.socket;
         let written = match &mut self.tls {
             None => socket.write(bytes),
-            Some(tls) => Stream::new(tls.as_mut(), &mut socket).write(bytes),
+            Some(tls) => Stream::new(tls.as_mut(), socket).write(bytes),
         }?;
         self.entry.traffic.sent.fetch_add(written as u64, Ordering::Relaxed);
         Ok(written)
     }
     fn flush(&mut self) -> io::Result<()> {
-        let mut socket = &self.entry.socket;
+        let socket = &mut self.socket;
         match &mut self.tls {
             None => Ok(()),
-            Some(tls) => Stream::new(tls.as_mut(), &mut socket).flush(),
+            Some(tls) => Stream::new(tls.as_mut(), socket).flush(),
         }
     }
 }

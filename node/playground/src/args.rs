@@ -235,6 +235,9 @@ pub(crate) struct UpArgs {
     /// The manifest as the foreground half has read it.
     #[arg(long, hide = true, value_name = "FILE", requires = "supervise")]
     pub(crate) accepted_manifest: Option<PathBuf>,
+    /// A container's server options that are not parameters, each with a warning for the status.
+    #[arg(skip)]
+    pub(crate) ignored_options: Vec<(String, String)>,
 }
 
 impl UpArgs {

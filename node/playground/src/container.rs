@@ -147,6 +147,7 @@ fn start(
         Some(_) => None,
         None => Some(FirstStart::of(environment).map_err(ContainerError::from)?),
     };
+    let ignored_options = options.warnings();
     let (manifest, origin) = wanted(last.as_ref(), first.as_ref(), options, environment)?;
     let wanted = manifest::accept(manifest, origin)?;
     let up = UpArgs {
@@ -170,6 +171,7 @@ fn start(
         wait: START_SECONDS,
         supervise: true,
         accepted_manifest: None,
+        ignored_options,
     };
     let cluster = wanted.cluster.name.as_str().to_owned();
     let taken = Taken::take(&up, layout, wanted)?;

@@ -158,12 +158,29 @@ impl Member {
         }
     }
 
+    /// The parameters that a running instance reports as having no effect, each with a warning.
+    pub(crate) fn ineffective_parameters(&self) -> BTreeMap<String, String> {
+        match self.running().and_then(|running| running.status.as_ref()) {
+            Some(NodeStatus::Instance(status)) => {
+                status.settings.as_ref().map(|settings| settings.ineffective.clone()).unwrap_or_default()
+            }
+            Some(NodeStatus::Storage(_) | NodeStatus::Archive(_)) | None => BTreeMap::new(),
+        }
+    }
+
     /// Takes what the process says of itself; true if that changes anything for others.
     pub(crate) fn hear(&mut self, status: Option<NodeStatus>) -> bool {
+        let reported = self.ineffective_parameters();
         let State::Running(running) = &mut self.state else { return false };
         running.was_ready |= is_ready(status.as_ref());
         let changed = running.status != status;
         running.status = status;
+        // A container shows only the supervisor's log.
+        for (parameter, warning) in self.ineffective_parameters() {
+            if reported.get(&parameter) != Some(&warning) {
+                tracing::warn!(instance = self.name, parameter, "{warning}");
+            }
+        }
         changed
     }
 

@@ -1,6 +1,6 @@
 //! What a playground consists of, where all of it listens, and how its processes are run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -169,22 +169,15 @@ impl Setup {
                 if args.iam && std::env::var_os(IAM_KEYS).is_none() {
                     command.env(IAM_KEYS, "test:test");
                 }
-                for (name, value) in self.parameters(member) {
+                if member.public != member.address {
+                    command.args(["--advertised-port", &member.public.port().to_string()]);
+                }
+                for (name, value) in &cluster.parameters {
                     command.args(["--parameter", &format!("{name}={value}")]);
                 }
             }
         }
         command
-    }
-
-    /// The server variables of an instance.
-    pub(crate) fn parameters(&self, of: &Member) -> BTreeMap<String, String> {
-        let mut all = self.cluster.parameters.clone();
-        if of.public != of.address {
-            // `@@port` is where clients come in.
-            all.entry("port".to_owned()).or_insert_with(|| of.public.port().to_string());
-        }
-        all
     }
 
     /// The storage nodes' addresses as a member is to use them: through its links where the network can be cut.

@@ -1,5 +1,6 @@
 //! What `status` shows: the JSON that programs rely on, and tables for people.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 pub(crate) use console::view::State as ProcessState;
@@ -35,6 +36,9 @@ pub(crate) struct Report {
     /// What records its history, if the manifest asks for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) archive: Option<ArchiveReport>,
+    /// Parameters and container options that have no effect, each with a warning.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) ineffective_parameters: BTreeMap<String, String>,
 }
 
 /// All times are in milliseconds since 1970.
@@ -124,7 +128,7 @@ impl Report {
         storage.chain(instances).filter(|(_, state)| *state != ProcessState::Ready).collect()
     }
 
-    /// The endpoints, each with a line to paste into a shell.
+    /// The endpoints, each with a line to paste into a shell, followed by the warnings about parameters.
     pub(crate) fn endpoints(&self) -> String {
         let mut rows = vec![["ENDPOINT", "ADDRESS", "CONNECT"].map(str::to_owned)];
         let mut add = |name: String, host: &str, port: u16| {
@@ -139,7 +143,9 @@ impl Report {
         for instance in &self.instances {
             add(format!("{} ({})", instance.name, word(&instance.role)), &instance.host, instance.port);
         }
-        table(&rows)
+        let warnings: String =
+            self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n")).collect();
+        format!("{}{}{warnings}", table(&rows), if warnings.is_empty() { "" } else { "\n" })
     }
 
     pub(crate) fn table(&self) -> String {
@@ -267,6 +273,7 @@ mod tests {
             hosts: Vec::new(),
             customs: Vec::new(),
             archive: None,
+            ineffective_parameters: BTreeMap::new(),
         }
     }
 

@@ -263,7 +263,7 @@ impl Supervisor {
         };
         self.runs += 1;
         let run = self.runs;
-        let goes_by = self.setup.parameters(&self.setup.members[index]);
+        let goes_by = self.setup.cluster.parameters.clone();
         let member = &mut self.setup.members[index];
         member.run = run;
         let (child, usher) = match started {

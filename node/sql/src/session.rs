@@ -97,6 +97,8 @@ pub trait ResultSink {
     fn part_of_file(&mut self, _name: &str) -> SqlResult<Option<Vec<u8>>> {
         Err(SqlError::no_local_files())
     }
+    /// `@@net_read_timeout` and `@@net_write_timeout`, before each statement.
+    fn set_timeouts(&mut self, _read: Duration, _write: Duration) {}
 }
 
 /// A statement that has been prepared.

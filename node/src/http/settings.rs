@@ -1,6 +1,6 @@
 //! `POST /v1/settings`: what an instance goes by, changed while it runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use axum::Json;
@@ -15,6 +15,8 @@ use super::{Node, unknown};
 
 /// Gives a parameter a value, or its default; `None` before there is a server.
 pub(crate) type SetParameter = Box<dyn Fn(&str, Option<&str>) -> Option<ParameterSet> + Send + Sync>;
+/// Lists the parameters that have no effect, each with a warning.
+pub(crate) type ListIneffective = Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>;
 /// Sets the promotion tier.
 pub(crate) type SetTier = Box<dyn Fn(u8) + Send + Sync>;
 
@@ -25,18 +27,31 @@ pub(crate) struct Kept {
     changing: Mutex<()>,
     status: Mutex<SettingsStatus>,
     set_parameter: SetParameter,
+    ineffective: ListIneffective,
     set_tier: SetTier,
 }
 
 impl Kept {
     /// `begun`: those that it was started with.
-    pub(crate) fn new(begun: Settings, set_parameter: SetParameter, set_tier: SetTier) -> Kept {
+    pub(crate) fn new(
+        begun: Settings,
+        set_parameter: SetParameter,
+        ineffective: ListIneffective,
+        set_tier: SetTier,
+    ) -> Kept {
         let status = SettingsStatus { told: begun.clone(), ..SettingsStatus::default() };
-        Kept { begun, changing: Mutex::default(), status: Mutex::new(status), set_parameter, set_tier }
+        Kept {
+            begun,
+            changing: Mutex::default(),
+            status: Mutex::new(status),
+            set_parameter,
+            ineffective,
+            set_tier,
+        }
     }
 
     pub(super) fn now(&self) -> SettingsStatus {
-        lock(&self.status).clone()
+        SettingsStatus { ineffective: (self.ineffective)(), ..lock(&self.status).clone() }
     }
 
     /// Changes what differs. `None`: there is no server yet, and nothing has changed.
@@ -63,7 +78,7 @@ impl Kept {
         if status.told.tier != to.tier {
             (self.set_tier)(to.tier);
         }
-        let status = SettingsStatus { told: to, at_restart, refused };
+        let status = SettingsStatus { told: to, at_restart, refused, ineffective: (self.ineffective)() };
         lock(&self.status).clone_from(&status);
         Some(status)
     }

@@ -69,7 +69,8 @@ fn serve_all(
         Arc::new(|| Box::pin(async { Some(WriteFollowed { rows: 2, ..Default::default() }) }));
     let arrival = Arc::new(|position: &SeatPosition| (position.seq == 7).then_some(1.5));
     let conflicts = Arc::new(|after| vec![Conflict { number: after + 1, ..Default::default() }]);
-    let settings = Arc::new(Kept::new(Settings::default(), Box::new(set), Box::new(|_| {})));
+    let settings =
+        Arc::new(Kept::new(Settings::default(), Box::new(set), Box::new(Default::default), Box::new(|_| {})));
     let instance = Some(Instance { resign, login, next_write, arrival, conflicts, settings });
     let node = Node { status: receiver, figures: Arc::new(Vec::new), instance, seeds, archive: None };
     let listener = StdListener::bind("127.0.0.1:0").expect("a port");

@@ -30,3 +30,4 @@ mod storage;
 mod sysbench;
 #[path = "../../storage/tests/nodes/tmpfs.rs"]
 mod tmpfs;
+mod variables;

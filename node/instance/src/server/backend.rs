@@ -153,6 +153,9 @@ impl Backend for SqlBackend {
     fn max_allowed_packet(&self) -> usize {
         number(&self.instance.variables, "max_allowed_packet", 64 << 20) as usize
     }
+    fn connect_timeout(&self) -> Duration {
+        Duration::from_secs(number(&self.instance.variables, "connect_timeout", 10))
+    }
     fn statistics(&self) -> String {
         self.instance.counters.summary(self.instance.host.processes().len())
     }

@@ -160,6 +160,9 @@ fn outcome(completion: &Completion) -> Outcome {
 }
 
 impl ResultSink for Sink<'_> {
+    fn set_timeouts(&mut self, read: Duration, write: Duration) {
+        self.out.set_timeouts(read, write);
+    }
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
         let described: Vec<Column<'_>> = columns.iter().map(|meta| column(meta, self.collation)).collect();
         self.rows = true;

@@ -16,6 +16,7 @@ pub(crate) struct TestBackend {
     pub(crate) max_connections: usize,
     pub(crate) max_allowed_packet: usize,
     pub(crate) wait_timeout: Duration,
+    pub(crate) connect_timeout: Duration,
     pub(crate) held: Mutex<bool>,
     pub(crate) released: Condvar,
     pub(crate) open: Mutex<usize>,
@@ -28,6 +29,7 @@ impl Default for TestBackend {
             max_connections: 1000,
             max_allowed_packet: 64 << 20,
             wait_timeout: Duration::from_secs(1000),
+            connect_timeout: Duration::from_secs(10),
             held: Mutex::default(),
             released: Condvar::new(),
             open: Mutex::default(),
@@ -106,6 +108,9 @@ impl Backend for SharedBackend {
     }
     fn max_allowed_packet(&self) -> usize {
         self.0.max_allowed_packet
+    }
+    fn connect_timeout(&self) -> Duration {
+        self.0.connect_timeout
     }
     fn statistics(&self) -> String {
         "Uptime: 1".to_owned()

@@ -143,8 +143,8 @@ fn close_all_closes_every_connection_and_accepts_new_ones() {
 #[test]
 fn silence_beyond_the_timeout_ends_a_connection() {
     let limit = Duration::from_millis(100);
-    let config = Config { connect_timeout: limit, ..Config::default() };
-    let (server, backend) = serve_with(config, TestBackend { wait_timeout: limit, ..TestBackend::default() });
+    let backend = TestBackend { connect_timeout: limit, wait_timeout: limit, ..TestBackend::default() };
+    let (server, backend) = serve_with(Config::default(), backend);
     let mut client = Raw::login(server.local_addr());
     assert_eq!(client.read_error().1, 4031);
     let mut stranger = Raw::connect(server.local_addr());

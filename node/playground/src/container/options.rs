@@ -61,7 +61,10 @@ pub(crate) fn of_file(text: &str) -> Vec<Written> {
     for line in text.lines().map(str::trim) {
         if let Some(section) = line.strip_prefix('[') {
             counts = section.strip_suffix(']').is_some_and(|name| SECTIONS.contains(&name.trim()));
-        } else if counts && !line.is_empty() && !line.starts_with(['#', ';', '!']) {
+        } else if line.starts_with('!') {
+            // `!include` and `!includedir` are not followed. As unknown options they are reported.
+            all.extend(line.split_whitespace().next().map(|directive| (directive.to_owned(), None)));
+        } else if counts && !line.is_empty() && !line.starts_with(['#', ';']) {
             all.push(written(line.split(" #").next().unwrap_or(line)));
         }
     }
@@ -141,6 +144,12 @@ impl Options {
         }
         Ok(options)
     }
+
+    /// The options that are left out, each with a warning.
+    pub(crate) fn warnings(&self) -> Vec<(String, String)> {
+        let warning = |name| format!("The option '{name}' has no effect: Borealis does not implement it");
+        self.left_out.iter().map(|name| (name.clone(), warning(name))).collect()
+    }
 }
 
 /// `16M` as a number of bytes.
@@ -202,6 +211,11 @@ mod tests {
     fn of_an_option_file_only_the_servers_part_counts() {
         let file = "[client]\nmax_connections=1\n[mysqld]\n# no\nmax_connections = 7 # seven\nsql-mode='A,B'\n[mysql]\nkey_buffer_size=1\n";
         assert_eq!(options(of_file(file)).0, ["max_connections=7", "sql_mode=A,B"]);
+    }
+
+    #[test]
+    fn an_include_is_reported() {
+        assert_eq!(options(of_file("!includedir /etc/more\n[mysqld]\n")).1, ["!includedir"]);
     }
 
     #[test]

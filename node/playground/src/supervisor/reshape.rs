@@ -49,6 +49,7 @@ impl Supervisor {
         let members = self.setup.members.iter();
         members
             .flat_map(|member| [member.http, member.address.port()])
+            .chain(self.setup.endpoints.iter().chain(&self.setup.places).map(SocketAddr::port))
             .chain(self.setup.archive_port)
             .collect()
     }
@@ -175,7 +176,7 @@ impl Supervisor {
         let Credentials { user, password, .. } = &self.setup.credentials;
         let login = basic_authorization(user.as_bytes(), password.as_bytes());
         let told = self.instances().filter(|member| of(member)).map(|member| {
-            let mut parameters = self.setup.parameters(member);
+            let mut parameters = self.setup.cluster.parameters.clone();
             for name in self.setup.at_restart.iter().filter(|_| member.running().is_some()) {
                 match member.running().and_then(|running| running.goes_by.get(name)) {
                     Some(value) => parameters.insert(name.clone(), value.clone()),

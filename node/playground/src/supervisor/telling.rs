@@ -118,6 +118,7 @@ impl Supervisor {
             hosts: self.hosts(),
             customs: Vec::new(),
             archive: self.recording.as_ref().map(Recording::report),
+            ineffective_parameters: self.setup.args.ignored_options.iter().cloned().collect(),
         };
         report.customs.extend(
             self.setup
@@ -139,6 +140,7 @@ impl Supervisor {
                     let (zone, tier) = (member.zone(), member.tier);
                     let instance = InstanceReport { name, role, state, host, port, http, pid, zone, tier };
                     report.instances.push(instance);
+                    report.ineffective_parameters.extend(member.ineffective_parameters());
                 }
                 Component::Storage => {
                     report.storage.push(StorageReport { name, zone: member.zone(), state, pid });

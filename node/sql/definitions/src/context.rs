@@ -206,6 +206,14 @@ impl Kill {
         let _turn = self.turn.lock();
         self.changed.notify_all();
     }
+    /// Whether the statement is to end. Cheap enough for each iteration of a loop.
+    pub fn is_set(&self) -> bool {
+        self.flag.load(Ordering::Relaxed)
+    }
+    /// Fails with 1317 if the statement is to end.
+    pub fn check(&self) -> SqlResult<()> {
+        if self.is_set() { Err(SqlError::interrupted()) } else { Ok(()) }
+    }
     /// A new command begins.
     pub fn clear(&self) {
         self.flag.store(false, Ordering::SeqCst);
@@ -317,6 +325,9 @@ impl SessionState {
     pub fn set_variable(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<()> {
         if let Some(warning) = self.variables.set(scope, name, to)? {
             self.note(Level::Warning, &warning);
+        }
+        if name.eq_ignore_ascii_case("last_insert_id") {
+            self.last_insert_id = self.variables.get(name)?.text().parse().unwrap_or(0);
         }
         Ok(())
     }

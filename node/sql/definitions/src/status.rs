@@ -77,9 +77,13 @@ impl Counter {
 const WORDS_BYTES: usize = 256;
 
 /// In lower case, and as the counters call them.
-fn first_words(sql: &str) -> Vec<String> {
+fn first_words<'s>(sql: &'s str) -> Vec<String> {
     let mut rest = sql.trim_start();
-    while let Some((_, after)) = rest.strip_prefix("/*").and_then(|comment| comment.split_once("*/")) {
+    let after_comment = |text: &'s str| match text.strip_prefix("/*") {
+        Some(comment) => comment.split_once("*/"),
+        None => text.strip_prefix('#').or_else(|| text.strip_prefix("--"))?.split_once('\n'),
+    };
+    while let Some((_, after)) = after_comment(rest) {
         rest = after.trim_start();
     }
     // One of them may be a text of megabytes.

@@ -1,9 +1,10 @@
 //! System variables: the values of the instance and of each session.
 
 mod definitions;
+mod effects;
 mod programs;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,11 +19,8 @@ use node_sql_values::zone::Zone;
 use crate::plan::{IsolationLevel, Scope};
 use crate::store::{Freshness, TransactionLimit};
 use definitions::{Definition, Effect, Kind, Reach, check, definition, display, flags};
+pub use effects::{NO_EFFECT, needs_restart};
 use programs::Running;
-
-/// Modes of which nothing would come.
-const WITHOUT_EFFECT: &[&str] =
-    &["ALLOW_INVALID_DATES", "PAD_CHAR_TO_FULL_LENGTH", "TIME_TRUNCATE_FRACTIONAL"];
 
 /// Variables that translations depend on, but for those that a plan is looked up by.
 const PLANNED_WITH: &[&str] = &[
@@ -36,13 +34,6 @@ const PLANNED_WITH: &[&str] = &[
     "sql_safe_updates",
     "sql_select_limit",
     "time_zone",
-];
-/// Manners of failovers and replicas: where every instance writes there are none.
-const OF_SINGLE_MASTER: &[&str] = &[
-    "borealis_max_failover_seconds",
-    "borealis_min_failover_seconds",
-    "borealis_replica_lag_milliseconds",
-    "borealis_stale_endpoint_seconds",
 ];
 
 /// What an assignment gives.
@@ -84,6 +75,9 @@ pub struct GlobalVariables {
     /// Looked at with each statement.
     pub logging: Logging,
     multi_master: bool,
+    /// Defaults that differ between instances, such as `server_id`.
+    instance_defaults: Values,
+    ineffective_parameters: RwLock<BTreeMap<String, String>>,
 }
 
 /// Which logs of queries are written, and where to.
@@ -102,32 +96,49 @@ impl GlobalVariables {
     ///
     /// 1193 and 1231 for parameters that are not known or wrong.
     pub fn new(info: &InstanceInfo) -> SqlResult<Self> {
+        let hostname = if info.hostname.is_empty() { &info.server_id } else { &info.hostname };
+        let positive = |value: u64| Value::from(i64::try_from(value.max(1)).unwrap_or(1));
+        let mut instance_defaults = Values::from([
+            ("aurora_server_id", info.server_id.as_str().into()),
+            ("hostname", hostname.as_str().into()),
+            ("server_id", i64::from(info.number).into()),
+            ("auto_increment_increment", positive(info.auto_increment.0)),
+            ("auto_increment_offset", positive(info.auto_increment.1)),
+        ]);
+        if info.port != 0 {
+            instance_defaults.insert("port", i64::from(info.port).into());
+        }
         let all = Self {
             of_sessions: RwLock::default(),
             of_instance: RwLock::default(),
             transaction_limit: TransactionLimit::default(),
             logging: Logging::default(),
             multi_master: info.multi_master,
+            instance_defaults,
+            ineffective_parameters: RwLock::default(),
         };
         for known in definitions::all().iter().filter(|known| known.meant(|meant| meant.name == known.name)) {
-            all.put(known.name, check(known, &known.default.into())?);
+            all.put(known.name, all.default_of(known)?);
         }
-        let hostname = if info.hostname.is_empty() { &info.server_id } else { &info.hostname };
-        all.put("aurora_server_id", info.server_id.as_str().into());
-        all.put("hostname", hostname.as_str().into());
-        all.put("server_id", i64::from(info.number).into());
-        if info.port != 0 {
-            all.put("port", i64::from(info.port).into());
-        }
-        let (increment, offset) = info.auto_increment;
-        for (name, value) in [("auto_increment_increment", increment), ("auto_increment_offset", offset)] {
-            all.put(name, i64::try_from(value.max(1)).unwrap_or(1).into());
-        }
-        for (name, value) in &info.parameters {
-            let found = definition(name)?;
-            all.put(found.name, check(found, &value.as_str().into())?);
+        // In the order of their names, so that a collation comes after its character set.
+        let mut parameters: Vec<_> = info.parameters.iter().collect();
+        parameters.sort_by_key(|(name, _)| name.to_ascii_lowercase());
+        for (name, value) in parameters {
+            all.set_parameter(name, Some(value))?;
         }
         Ok(all)
+    }
+    /// The cluster's parameters that have no effect, or only a part of it, each with a warning.
+    pub fn ineffective_parameters(&self) -> BTreeMap<String, String> {
+        self.ineffective_parameters.read().clone()
+    }
+    fn default_of(&self, variable: &Definition) -> SqlResult<Value> {
+        let own = self.instance_defaults.get(variable.name).cloned();
+        own.map_or_else(|| check(variable, &variable.default.into()), Ok)
+    }
+    fn put_with_partner(&self, name: &'static str, value: Value) {
+        let partner = partner(name, &value);
+        [(name, value)].into_iter().chain(partner).for_each(|(name, value)| self.put(name, value));
     }
     /// Whether the instance refuses writes: `@@innodb_read_only`, and `@@read_only` as in Aurora.
     pub fn set_read_only(&self, read_only: bool) {
@@ -199,6 +210,12 @@ pub struct Variables {
     profiles: bool,
     /// `@@max_execution_time`.
     time_limit: Option<Duration>,
+    /// `@@max_allowed_packet`: functions ask for it with every long result.
+    packet_bytes: usize,
+    /// `@@net_read_timeout` and `@@net_write_timeout`.
+    net_timeouts: (Duration, Duration),
+    /// `@@auto_increment_increment` and `@@auto_increment_offset`.
+    auto_increment: (u64, u64),
     charsets: Charsets,
     /// `@@collation_connection`.
     connection: Collation,
@@ -226,6 +243,9 @@ impl Variables {
             read_only: false,
             profiles: false,
             time_limit: None,
+            packet_bytes: 0,
+            net_timeouts: (Duration::ZERO, Duration::ZERO),
+            auto_increment: (1, 1),
             charsets: (None, None),
             connection: Collation::default(),
             results: (0, 0),
@@ -250,6 +270,13 @@ impl Variables {
         let results = if same { self.connection } else { charset_named(&results).unwrap_or_default() };
         self.results = (results.info().id, results.character_bytes());
         self.time_limit = (limit > 0).then(|| Duration::from_millis(limit));
+        self.packet_bytes = usize::try_from(self.number("max_allowed_packet")).unwrap_or(usize::MAX);
+        let positive = |name| self.number(name).max(1).unsigned_abs();
+        let seconds = |name| Duration::from_secs(positive(name));
+        (self.net_timeouts, self.auto_increment) = (
+            (seconds("net_read_timeout"), seconds("net_write_timeout")),
+            (positive("auto_increment_increment"), positive("auto_increment_offset")),
+        );
         self.fixed_time = match self.own.get("timestamp") {
             Some(Value::Double(seconds)) if *seconds > 0.0 => Some((seconds * 1e6).round() as i64),
             _ => None,
@@ -315,14 +342,14 @@ impl Variables {
     pub fn get_global(&self, name: &str) -> SqlResult<Value> {
         self.globals.get(name)
     }
-    /// Assigns a value; returns the warning that a number outside the variable's bounds gives.
+    /// Assigns a value; returns the warning about a number outside the variable's bounds, or about a value without effect.
     ///
     /// # Errors
     ///
     /// 1193, 1231, 1238.
     pub fn set(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<Option<SqlError>> {
         let found = definition(name)?;
-        if found.effect == Effect::Fixed {
+        if matches!(found.effect, Effect::Fixed | Effect::Startup) {
             return Err(SqlError::read_only_variable(found.name));
         }
         let refused = match (scope, found.reach) {
@@ -338,7 +365,7 @@ impl Variables {
             return Err(SqlError::new(code, format!("Variable '{}' is {why}", found.name)));
         }
         let mut warning = None;
-        let value = match (to, scope) {
+        let mut value = match (to, scope) {
             (SetTo::Value(given), scope) if matches!(found.kind, Kind::Flags) => {
                 let global = scope == Scope::Global;
                 let before = if global { self.globals.value(found.name) } else { self.value(found.name) };
@@ -349,7 +376,7 @@ impl Variables {
                 warning = self.out_of_bounds(found, &given)?;
                 value
             }
-            (SetTo::Default, Scope::Global) => check(found, &found.default.into())?,
+            (SetTo::Default, Scope::Global) => self.globals.default_of(found)?,
             (SetTo::Default, Scope::Session) => {
                 self.planned_with += u64::from(PLANNED_WITH.contains(&found.name));
                 self.lend(found.name);
@@ -363,34 +390,19 @@ impl Variables {
                 return Ok(None);
             }
         };
-        if found.effect == Effect::State {
-            let is_so = value == self.globals.value(found.name);
-            return if is_so { Ok(None) } else { Err(SqlError::read_only_variable(found.name)) };
+        if let Some(ineffective) = self.globals.ineffective(found, &value)? {
+            if let Some(refusal) = ineffective.refusal {
+                return Err(refusal);
+            }
+            warning = Some(SqlError::new(NO_EFFECT, ineffective.message));
+            value = ineffective.stored;
         }
-        let default = || check(found, &found.default.into());
-        if found.effect == Effect::Refused && value != default()? {
-            return Err(SqlError::unsupported(format!("{} = {}", found.name, display(found, &value))));
-        }
-        if self.globals.multi_master && OF_SINGLE_MASTER.contains(&found.name) && value != default()? {
-            let text = format!("{} = {} in multi-master mode", found.name, display(found, &value));
-            return Err(SqlError::unsupported(text));
-        }
-        let mode = |mode: &&&str| found.name == "sql_mode" && value.text().contains(**mode);
-        if let Some(mode) = WITHOUT_EFFECT.iter().find(mode) {
-            return Err(SqlError::unsupported(format!("sql_mode = {mode}")));
-        }
-        if found.name == "transaction_isolation"
-            && value.text() == "SERIALIZABLE"
-            && self.globals.multi_master
-        {
-            return Err(SqlError::not_serializable());
-        }
-        let partner = partner(found.name, &value);
         self.planned_with += u64::from(PLANNED_WITH.contains(&found.name));
-        for (name, value) in [(found.name, value)].into_iter().chain(partner) {
-            if scope == Scope::Global {
-                self.globals.put(name, value);
-            } else {
+        if scope == Scope::Global {
+            self.globals.put_with_partner(found.name, value);
+        } else {
+            let partner = partner(found.name, &value);
+            for (name, value) in [(found.name, value)].into_iter().chain(partner) {
                 self.lend(name);
                 self.own.insert(name, value);
             }
@@ -495,6 +507,18 @@ impl Variables {
     /// How long a SELECT may take.
     pub fn time_limit(&self) -> Option<Duration> {
         self.time_limit
+    }
+    /// The size of the largest string that a function may build.
+    pub fn packet_bytes(&self) -> usize {
+        self.packet_bytes
+    }
+    /// How long the client may pause while it sends a file, and while it receives a result.
+    pub fn net_timeouts(&self) -> (Duration, Duration) {
+        self.net_timeouts
+    }
+    /// The increment and the offset of generated AUTO_INCREMENT values.
+    pub fn auto_increment(&self) -> (u64, u64) {
+        self.auto_increment
     }
     /// A statement that takes longer is slow.
     pub fn long_query_time(&self) -> Duration {

@@ -7,6 +7,7 @@ use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, Event, 
 use node_sql_definitions::convert::{counted, implicit_default, integer_value};
 use node_sql_definitions::load::FileRows;
 use node_sql_definitions::plan::{Bind, Cell, Insert, InsertKind, InsertRow, InsertSource, OnDuplicate};
+use node_sql_definitions::store::StoreError;
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{ColumnType, Value};
 
@@ -242,7 +243,6 @@ impl Change<'_> {
         if !value.is_null() && (!zero || self.zero_is_a_value) {
             return Ok(value);
         }
-        let (step, _) = self.store.auto_increment_step();
         if state.reserved == 0 {
             if let Some(next) = table.auto_increment {
                 // ALTER TABLE may have said so after the first values were given out.
@@ -253,13 +253,8 @@ impl Change<'_> {
             let count = state.reservation();
             let at_least = state.explicit;
             let mut last_used = || writer.largest(ordinal).map(|largest| largest.max(at_least));
-            state.next = self.store.auto_increment(table.id, count, &mut last_used)?;
+            (state.next, state.step) = self.reserve_ids(table.id, count, &mut last_used)?;
             state.reserved = count;
-            let reserved = &mut self.engine.context.session.lock().reserved;
-            // Triggers may reserve some for every row.
-            if reserved.len() < RESERVATIONS_KEPT {
-                reserved.push((table.id, state.next, count));
-            }
         }
         // The last value there is comes again and again, but for that of BIGINT UNSIGNED.
         let last = match column.ty {
@@ -270,10 +265,39 @@ impl Change<'_> {
         if generated == u64::MAX {
             return Err(read_failed());
         }
-        state.next = state.next.saturating_add(step);
+        state.next = state.next.saturating_add(state.step);
         state.reserved -= 1;
         state.generated = Some(generated);
         self.fit(integer_value(generated.into()), column, row, true).map_err(|_| read_failed())
+    }
+
+    /// Reserves `count` AUTO_INCREMENT values. Returns the first one and the step to the next.
+    fn reserve_ids(
+        &self,
+        table: u32,
+        count: u64,
+        last_used: &mut dyn FnMut() -> Result<u64, StoreError>,
+    ) -> SqlResult<(u64, u64)> {
+        let session = &self.engine.context.session;
+        // In multi-master mode the store has the step, and sessions cannot change it.
+        let (store_step, _) = self.store.auto_increment_step();
+        let (step, offset) = if store_step == 1 { session.lock().variables.auto_increment() } else { (1, 1) };
+        // Any `count * step` consecutive numbers contain `count` values of the session's series.
+        let mut span = count.saturating_mul(step);
+        let start = self.store.auto_increment(table, span, last_used)?;
+        let first = start.saturating_add((offset % step + step - start % step) % step);
+        let end = first.saturating_add(span - step).saturating_add(1);
+        let unused = start.saturating_add(span).saturating_sub(end);
+        if unused > 0 {
+            self.store.auto_increment_back(table, end, unused);
+            span -= unused;
+        }
+        let reserved = &mut session.lock().reserved;
+        // Triggers may reserve some for every row.
+        if reserved.len() < RESERVATIONS_KEPT {
+            reserved.push((table, start, span));
+        }
+        Ok((first, step * store_step))
     }
 
     pub(super) fn insert_row(
@@ -304,7 +328,7 @@ impl Change<'_> {
             };
             state.duplicates += 1;
             if insert.kind != InsertKind::Replace {
-                state.give_back(self.store.auto_increment_step().0);
+                state.give_back();
             }
             if let Some(on_duplicate) = &insert.on_duplicate {
                 return self.update_duplicate(insert, on_duplicate, &writer, &duplicate, &row, state);
@@ -403,6 +427,8 @@ pub(super) struct InsertState {
     last_reservation: u64,
     /// The next AUTO_INCREMENT value of those reserved.
     next: u64,
+    /// The distance between reserved values.
+    step: u64,
     reserved: u64,
     /// The largest value given explicitly.
     explicit: u64,
@@ -435,8 +461,10 @@ impl InsertState {
         }
     }
     /// The next row gets the value that was made for this one.
-    fn give_back(&mut self, step: u64) {
-        if let Some(value) = self.generated.take().filter(|value| value + step == self.next) {
+    fn give_back(&mut self) {
+        if let Some(value) =
+            self.generated.take().filter(|value| value.saturating_add(self.step) == self.next)
+        {
             self.next = value;
             self.reserved += 1;
         }

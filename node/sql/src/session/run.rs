@@ -7,6 +7,7 @@ use node_locks::large;
 use node_sql_definitions::again::TRIES_MAX;
 use node_sql_definitions::context::Level;
 use node_sql_definitions::plan::Translated;
+use node_sql_definitions::status::Counter;
 use node_sql_translation::{TranslateContext, no_parameters, out_of_range_expression, translate};
 use node_sql_values::error::{Again, SqlError, SqlResult};
 use node_sql_values::types::Value;
@@ -32,6 +33,8 @@ impl Session {
         let profiled = {
             let mut session = self.context.session.lock();
             session.count_warnings();
+            let (read, write) = session.variables.net_timeouts();
+            sink.set_timeouts(read, write);
             session.variables.profiles().then(Instant::now)
         };
         let result = self.run_fresh(sql, parameters, sink).map_err(|error| self.with_expression(error, sql));
@@ -191,9 +194,6 @@ impl Session {
 
 /// What shows them is none of them.
 fn shows_profiles(sql: &str) -> bool {
-    let mut words = sql.split_whitespace();
-    let is = |word: Option<&str>, known: &str| {
-        word.and_then(|word| word.get(..known.len())).is_some_and(|word| word.eq_ignore_ascii_case(known))
-    };
-    is(words.next(), "SHOW") && is(words.next(), "PROFILE")
+    let event = Counter::of_statement(sql, false).map(Counter::event);
+    matches!(event, Some("statement/sql/show_profile" | "statement/sql/show_profiles"))
 }

@@ -50,8 +50,16 @@ pub(super) enum Reach {
 /// What comes of an assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// The value counts, or is at least kept.
-    Kept,
+    /// The value takes effect.
+    Acts,
+    /// The value of a parameter takes effect when the instance starts; SET gets 1238.
+    Startup,
+    /// Every value is honoured, because it only allows the server to skip work.
+    Permits,
+    /// The value is stored and shown, with a warning that it has no effect.
+    Tunes,
+    /// Another value gives a warning and is not stored.
+    Ignored,
     /// Only the value that it has is taken.
     Refused,
     /// 1238 for another value than it has.
@@ -101,7 +109,11 @@ fn read(line: &'static str) -> Option<Definition> {
         _ => return None,
     };
     let effect = match effect {
-        "acts" | "tunes" => Effect::Kept,
+        "acts" => Effect::Acts,
+        "startup" => Effect::Startup,
+        "permits" => Effect::Permits,
+        "tunes" => Effect::Tunes,
+        "ignored" => Effect::Ignored,
         "refused" => Effect::Refused,
         "state" => Effect::State,
         "fixed" => Effect::Fixed,

@@ -91,3 +91,104 @@ fn set_names_moves_the_whole_connection() {
     assert_eq!(all.get("collation_connection").expect("known"), "utf8mb3_general_ci".into());
     assert_eq!(all.set_names(Some("klingon"), None, true).map_err(|e| e.code), Err(1115));
 }
+
+fn started_with(multi_master: bool, parameters: &[(&str, &str)]) -> Arc<GlobalVariables> {
+    let parameters = parameters.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    let auto_increment = if multi_master { (16, 3) } else { (1, 1) };
+    let info = InstanceInfo { multi_master, auto_increment, parameters, ..InstanceInfo::default() };
+    Arc::new(GlobalVariables::new(&info).expect("the instance starts"))
+}
+
+/// A valid value that differs from the default, if the variable has one.
+fn other_value(variable: &Definition) -> Option<String> {
+    let first_flag = variable.default.split('=').next().unwrap_or_default();
+    let mut candidates: Vec<String> = match &variable.kind {
+        Kind::Enum(choices) | Kind::Set(choices) => choices.iter().map(|&choice| choice.into()).collect(),
+        Kind::Int(low, high) | Kind::Signed(low, high) => vec![high.to_string(), low.to_string()],
+        Kind::Flags => vec![format!("{first_flag}=on"), format!("{first_flag}=off")],
+        _ => Vec::new(),
+    };
+    candidates.extend(["0", "1", "latin1", "latin1_bin"].map(String::from));
+    let default = check(variable, &variable.default.into()).expect("a valid default");
+    candidates.into_iter().find(|text| check(variable, &text.as_str().into()).is_ok_and(|it| it != default))
+}
+
+#[test]
+fn every_variable_without_effect_says_so_in_set_and_as_a_parameter() {
+    let globals = started_with(false, &[]);
+    let mut session = Variables::new(&globals);
+    let mut checked = 0;
+    for variable in definitions::all().iter().filter(|it| it.meant(|meant| meant.name == it.name)) {
+        let (name, effect) = (variable.name, variable.effect);
+        if matches!(effect, Effect::Acts | Effect::Startup | Effect::Permits) {
+            continue;
+        }
+        let Some(value) = other_value(variable) else { continue };
+        let before = globals.value(name);
+        let scope = if variable.reach == Reach::Session { Scope::Session } else { Scope::Global };
+        match session.set(scope, name, SetTo::Value(value.as_str().into())) {
+            Ok(warning) => {
+                assert!(matches!(effect, Effect::Tunes | Effect::Ignored), "{name}");
+                assert_eq!(warning.map(|warning| warning.code), Some(NO_EFFECT), "{name}");
+            }
+            Err(error) => assert!(matches!(error.code, 1235 | 1238), "{name}: {error}"),
+        }
+        globals.set_parameter(name, Some(&value)).expect(name);
+        assert!(globals.ineffective_parameters().contains_key(name), "{name}");
+        if effect != Effect::Tunes {
+            assert_eq!([globals.value(name), session.value(name)], [before.clone(), before], "{name}");
+        }
+        globals.set_parameter(name, None).expect(name);
+        checked += 1;
+    }
+    assert!(checked > 500, "{checked}");
+    assert_eq!(globals.ineffective_parameters(), BTreeMap::new());
+}
+
+#[test]
+fn parameters_show_the_values_in_force() {
+    let globals = started_with(
+        false,
+        &[
+            ("collation_server", "latin1_bin"),
+            ("character_set_server", "latin1"),
+            ("log_bin", "changes"),
+            ("lower_case_table_names", "1"),
+            ("skip_name_resolve", "ON"),
+            ("sql_mode", "ALLOW_INVALID_DATES,ANSI_QUOTES"),
+        ],
+    );
+    let shown = ["collation_server", "log_bin", "lower_case_table_names", "sql_mode"]
+        .map(|name| globals.value(name).text().into_owned());
+    assert_eq!(shown, ["latin1_bin", "0", "0", "ANSI_QUOTES"]);
+    let reported = globals.ineffective_parameters();
+    assert_eq!(reported.keys().collect::<Vec<_>>(), ["log_bin", "lower_case_table_names", "sql_mode"]);
+    assert!(reported["log_bin"].ends_with("The value in force is 'OFF'"), "{reported:?}");
+    let globals = started_with(false, &[("character_set_server", "latin1")]);
+    assert_eq!(globals.value("collation_server"), "latin1_swedish_ci".into());
+}
+
+#[test]
+fn multi_master_mode_keeps_its_series_of_ids_and_its_isolation() {
+    let parameters = [("auto_increment_offset", "1"), ("transaction_isolation", "SERIALIZABLE")];
+    let globals = started_with(true, &parameters);
+    assert_eq!(globals.ineffective_parameters().len(), 2);
+    let mut session = Variables::new(&globals);
+    let mut set = |scope, to| session.set(scope, "auto_increment_increment", to).expect("accepted").is_some();
+    assert!(set(Scope::Session, SetTo::Value(Value::Int(1))));
+    assert!(!set(Scope::Session, SetTo::Value(Value::Int(16))));
+    assert!(!set(Scope::Global, SetTo::Default));
+    for session in [Variables::new(&globals), session] {
+        assert_eq!(
+            (session.auto_increment(), session.isolation()),
+            ((16, 3), IsolationLevel::RepeatableRead)
+        );
+    }
+}
+
+#[test]
+fn instance_raw_reads_without_asking_the_volume() {
+    let freshness = |parameters| Variables::new(&started_with(true, parameters)).consistency(false);
+    assert_eq!(freshness(&[]), Freshness::Global);
+    assert_eq!(freshness(&[("aurora_mm_session_consistency_level", "INSTANCE_RAW")]), Freshness::Local);
+}

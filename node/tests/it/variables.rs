@@ -1,0 +1,381 @@
+//! Settings: each variable that the table marks as acting has an observable effect, and a parameter without effect is reported.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use mysql::prelude::Queryable;
+use mysql::{Conn, LocalInfileHandler, OptsBuilder, Row};
+
+use crate::harness::{Cluster, DEADLINE, Manifest, code, instance, poll, port_of, run, value};
+
+const TABLE: &str = include_str!("../../sql/definitions/src/variables/table.txt");
+
+/// `(variable, value, statements, result)`: the statements give the result in a session that has set the value, and another
+/// result in a session that has not. A result is the first row of the last statement, or the code of the first error.
+const IN_A_SESSION: &[(&str, &str, &str, &str)] = &[
+    (
+        "auto_increment_increment",
+        "5",
+        "TRUNCATE ids; INSERT INTO ids VALUES (), (); SELECT MAX(id) FROM ids",
+        "6",
+    ),
+    (
+        "auto_increment_offset",
+        "3",
+        "SET auto_increment_increment = 5; TRUNCATE ids; INSERT INTO ids VALUES (); SELECT id FROM ids",
+        "3",
+    ),
+    ("autocommit", "0", "TRUNCATE ids; INSERT INTO ids VALUES (); ROLLBACK; SELECT COUNT(*) FROM ids", "0"),
+    (
+        "block_encryption_mode",
+        "'aes-256-ecb'",
+        "SELECT AES_DECRYPT(AES_ENCRYPT('a', 'k'), 'k') = 'a', AES_ENCRYPT('a', 'k') = @aes_128",
+        "1,0",
+    ),
+    ("character_set_client", "latin1", "SELECT CHAR_LENGTH('é')", "2"),
+    ("character_set_connection", "latin1", "SELECT CHARSET('a')", "latin1"),
+    ("character_set_database", "latin1", "SET CHARACTER SET utf8mb4; SELECT CHARSET('a')", "latin1"),
+    ("character_set_results", "latin1", "SELECT '中'", "?"),
+    ("character_set_server", "latin1", NEW_DATABASE, "latin1_swedish_ci"),
+    ("collation_connection", "utf8mb4_bin", "SELECT 'a' = 'A'", "0"),
+    ("collation_database", "utf8mb4_bin", "SET CHARACTER SET utf8mb4; SELECT 'a' = 'A'", "0"),
+    ("collation_server", "utf8mb4_bin", NEW_DATABASE, "utf8mb4_bin"),
+    (
+        "cte_max_recursion_depth",
+        "2",
+        "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5) SELECT COUNT(*) FROM n",
+        "3636",
+    ),
+    ("default_week_format", "3", "SELECT WEEK('2021-01-01')", "53"),
+    ("div_precision_increment", "1", "SELECT 1 / 3", "0.3"),
+    ("foreign_key_checks", "0", "INSERT INTO child VALUES (99); SELECT ROW_COUNT()", "1"),
+    ("group_concat_max_len", "4", "SELECT GROUP_CONCAT('abcdef')", "abcd"),
+    ("last_insert_id", "7", "SELECT LAST_INSERT_ID()", "7"),
+    ("lc_time_names", "'de_DE'", "SELECT MONTHNAME('2021-01-01')", "Januar"),
+    ("max_allowed_packet", "1024", "SELECT LENGTH(SPACE(1025))", "NULL"),
+    ("max_error_count", "0", "DO 1 / 0; SHOW WARNINGS", "no row"),
+    ("max_execution_time", "1", "SELECT SLEEP(0.2) FROM t", "3024"),
+    ("max_join_size", "1", "SELECT COUNT(*) FROM t a, t b", "1104"),
+    ("max_sp_recursion_depth", "1", "CALL recurse(1); SELECT 'done'", "done"),
+    ("profiling", "1", "DO 1; SELECT COUNT(*) > 0 FROM information_schema.profiling", "1"),
+    ("profiling_history_size", "0", "SET profiling = 1; DO 1; SHOW PROFILES", "no row"),
+    ("sql_mode", "'PIPES_AS_CONCAT'", "SELECT 1 || 2", "12"),
+    ("sql_notes", "0", "DROP TABLE IF EXISTS missing; SELECT @@warning_count", "0"),
+    ("sql_quote_show_create", "0", "SHOW CREATE DATABASE app", "app,CREATE DATABASE app /*!40100"),
+    ("sql_require_primary_key", "1", "DROP TABLE IF EXISTS heap; CREATE TABLE heap (a INT)", "3750"),
+    ("sql_safe_updates", "1", "UPDATE t SET n = n", "1175"),
+    ("sql_select_limit", "0", "SELECT 1 FROM t", "no row"),
+    ("time_zone", "'+09:00'", "SELECT HOUR(FROM_UNIXTIME(0))", "9"),
+    ("timestamp", "86400", "SELECT UNIX_TIMESTAMP()", "86400"),
+    ("transaction_read_only", "1", "UPDATE t SET n = n", "1792"),
+];
+
+/// The same for variables whose effect must not show in a session that has set another value.
+const AGAINST_ANOTHER_VALUE: &[(&str, [&str; 2], &str)] = &[
+    (
+        "sql_big_selects",
+        ["0", "1"],
+        "SET @big = @@sql_big_selects, max_join_size = 1, sql_big_selects = @big; SELECT COUNT(*) FROM t a, t b",
+    ),
+    ("print_identified_with_as_hex", ["0", "1"], "SHOW CREATE USER printed"),
+];
+
+const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other; \
+    SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
+
+/// Variables whose effect takes more than statements of one session.
+const SCENARIOS: &[(&[&str], fn(&Cluster))] = &[
+    (&["innodb_lock_wait_timeout", "lock_wait_timeout"], waits_end),
+    (&["transaction_isolation", "innodb_snapshot_isolation"], isolation_changes),
+    (
+        &["wait_timeout", "connect_timeout", "net_read_timeout", "net_write_timeout"],
+        silent_clients_are_dropped,
+    ),
+    (&["max_connections", "require_secure_transport", "local_infile"], clients_are_refused),
+    (&["general_log", "slow_query_log", "long_query_time", "log_output"], queries_are_logged),
+    (&["event_scheduler", "server_id"], events_run),
+    (&["borealis_max_transaction_bytes"], transactions_are_limited),
+    (
+        &[
+            "aurora_replica_read_consistency",
+            "aurora_fwd_writer_max_connections_pct",
+            "aurora_fwd_writer_idle_timeout",
+        ],
+        writes_are_forwarded,
+    ),
+];
+
+/// Variables that need a failover, a lost vote or another cluster: the file and the name of the test that shows each.
+const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
+    (
+        &[
+            "borealis_min_failover_seconds",
+            "borealis_max_failover_seconds",
+            "borealis_replica_lag_milliseconds",
+        ],
+        include_str!("realism.rs"),
+        "failovers_replicas_and_limits_are_as_they_are_told_to_be_while_the_cluster_runs",
+    ),
+    (
+        &["borealis_stale_endpoint_seconds"],
+        include_str!("realism.rs"),
+        "a_pool_stays_with_the_old_writer_that_a_slow_endpoint_still_leads_to",
+    ),
+    (
+        &["borealis_autocommit_retries"],
+        include_str!("../../sql/src/tests/transactions.rs"),
+        "a_lost_vote_is_retried_for_single_statements_only",
+    ),
+    (
+        &["aurora_mm_session_consistency_level"],
+        include_str!("../../sql/definitions/src/variables/tests.rs"),
+        "instance_raw_reads_without_asking_the_volume",
+    ),
+    (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
+];
+
+/// The first row of the last statement, or the code of the first error.
+fn result(connection: &mut Conn, statements: &str) -> String {
+    let mut row = None;
+    for statement in statements.split("; ") {
+        match connection.query_first::<Row, _>(statement) {
+            Ok(first) => row = first,
+            Err(mysql::Error::MySqlError(error)) => return error.code.to_string(),
+            Err(error) => panic!("{statement}: {error}"),
+        }
+    }
+    let cell = |cell: mysql::Value| match cell {
+        mysql::Value::Bytes(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        _ => "NULL".to_owned(),
+    };
+    row.map_or("no row".to_owned(), |row| row.unwrap().into_iter().map(cell).collect::<Vec<_>>().join(","))
+}
+
+#[test]
+fn every_acting_variable_has_an_observable_effect() {
+    let acting = TABLE.lines().filter_map(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [name, _, "acts" | "startup", ..] if name != "#" => Some(name),
+        _ => None,
+    });
+    let shown = (IN_A_SESSION.iter().map(|it| it.0))
+        .chain(AGAINST_ANOTHER_VALUE.iter().map(|it| it.0))
+        .chain(SCENARIOS.iter().flat_map(|it| it.0).copied())
+        .chain(IN_OTHER_TESTS.iter().flat_map(|it| it.0).copied());
+    let (acting, shown): (BTreeSet<_>, BTreeSet<_>) = (acting.collect(), shown.collect());
+    let unmatched: Vec<_> = acting.symmetric_difference(&shown).collect();
+    assert!(
+        unmatched.is_empty(),
+        "these act without a demonstration, or have one and do not act: {unmatched:?}"
+    );
+    for (_, file, test) in IN_OTHER_TESTS {
+        assert!(file.contains(&format!("#[test]\nfn {test}()")), "there is no test {test}");
+    }
+
+    let cluster = Cluster::up(&Manifest { instances: 2, ..Manifest::small() }, &[]);
+    let mut admin = cluster.connect("cluster");
+    for statement in [
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT)",
+        "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
+        "CREATE TABLE ids (id INT AUTO_INCREMENT PRIMARY KEY)",
+        "CREATE TABLE child (parent INT, FOREIGN KEY (parent) REFERENCES t (id))",
+        "CREATE PROCEDURE recurse(n INT) IF n > 0 THEN CALL recurse(n - 1); END IF",
+        "CREATE USER printed IDENTIFIED BY 'secret'",
+    ] {
+        run(&mut admin, statement);
+    }
+    let address = cluster.address("cluster").init(vec!["SET @aes_128 = AES_ENCRYPT('a', 'k')"]);
+    let with = |name: &str, value: &str, statements: &str| {
+        let mut session = Conn::new(address.clone()).expect("a session");
+        run(&mut session, &format!("SET {name} = {value}"));
+        assert_eq!(session.warnings(), 0, "{name}");
+        result(&mut session, statements)
+    };
+    let mut wrong = Vec::new();
+    for (name, value, statements, expected) in IN_A_SESSION {
+        let (before, after) = (with(name, "DEFAULT", statements), with(name, value, statements));
+        if before == after || !after.starts_with(expected) {
+            wrong.push(format!("{name}: {before} by default, {after} with {value}"));
+        }
+    }
+    for (name, [one, other], statements) in AGAINST_ANOTHER_VALUE {
+        if with(name, one, statements) == with(name, other, statements) {
+            wrong.push(format!("{name}: the same with {one} and {other}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    SCENARIOS.iter().for_each(|(_, scenario)| scenario(&cluster));
+}
+
+/// The defaults are longer than a connection of the tests waits for an answer.
+fn waits_end(cluster: &Cluster) {
+    let (mut holder, mut waiter) = (cluster.connect("cluster"), cluster.connect("cluster"));
+    run(&mut holder, "BEGIN; UPDATE t SET n = 1 WHERE id = 1");
+    assert_eq!(
+        result(&mut waiter, "SET innodb_lock_wait_timeout = 1; UPDATE t SET n = 2 WHERE id = 1"),
+        "1205"
+    );
+    assert_eq!(result(&mut waiter, "SET lock_wait_timeout = 1; LOCK TABLES t WRITE"), "1205");
+    run(&mut holder, "ROLLBACK");
+}
+
+fn isolation_changes(cluster: &Cluster) {
+    let mut other = cluster.connect("cluster");
+    let mut after_a_commit = |setting: &str, statements: &str| {
+        let mut session = cluster.connect("cluster");
+        run(&mut other, "UPDATE t SET n = 0");
+        assert_eq!(result(&mut session, &format!("SET {setting}; BEGIN; SELECT n FROM t WHERE id = 1")), "0");
+        run(&mut other, "UPDATE t SET n = 1");
+        result(&mut session, statements)
+    };
+    let (read, write) = ("SELECT n FROM t WHERE id = 1", "UPDATE t SET n = 2 WHERE id = 1; ROLLBACK");
+    assert_eq!(after_a_commit("transaction_isolation = DEFAULT", read), "0");
+    assert_eq!(after_a_commit("transaction_isolation = 'READ-COMMITTED'", read), "1");
+    assert_eq!(after_a_commit("innodb_snapshot_isolation = 0", write), "no row");
+    assert_eq!(after_a_commit("innodb_snapshot_isolation = 1", write), "1020");
+}
+
+/// Waits for a session to end, for less time than any of the default timeouts.
+fn wait_until_gone(admin: &mut Conn, id: u32, why: &str) {
+    let open = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE id = {id}");
+    poll(Duration::from_secs(25), || (value(admin, &open) == 0).then_some(())).expect(why);
+}
+
+fn silent_clients_are_dropped(cluster: &Cluster) {
+    let mut admin = cluster.connect("cluster");
+    let mut idle = cluster.connect("cluster");
+    run(&mut idle, "SET wait_timeout = 1");
+
+    let mut stalled = cluster.connect("cluster");
+    let stalled_id = stalled.connection_id();
+    let rows = "SET net_write_timeout = 1; SELECT SPACE(500000) FROM t a, t b, t c, t d, t e";
+    let mut unread = stalled.query_iter(rows).expect("the SET is answered");
+
+    let mut loader = cluster.connect("cluster");
+    let (loader_id, mut watcher) = (loader.connection_id(), cluster.connect("cluster"));
+    loader.set_local_infile_handler(Some(LocalInfileHandler::new(move |_, file| {
+        wait_until_gone(&mut watcher, loader_id, "net_read_timeout");
+        file.write_all(b"9\n")
+    })));
+    run(&mut loader, "SET net_read_timeout = 1");
+    assert!(loader.query_drop("LOAD DATA LOCAL INFILE 'rows' INTO TABLE ids").is_err());
+
+    wait_until_gone(&mut admin, idle.connection_id(), "wait_timeout");
+    wait_until_gone(&mut admin, stalled_id, "net_write_timeout");
+    unread.iter();
+    assert!(unread.iter().expect("the SELECT has begun").any(|row| row.is_err()));
+
+    run(&mut admin, "SET GLOBAL connect_timeout = 2");
+    let port = port_of(&instance(&cluster.status(), &cluster.writer())["port"]);
+    let (mut stranger, begin) = (TcpStream::connect(("127.0.0.1", port)).expect("connected"), Instant::now());
+    stranger.set_read_timeout(Some(DEADLINE)).expect("a timeout");
+    stranger.read_to_end(&mut Vec::new()).expect("the server closes it");
+    assert!(begin.elapsed() < Duration::from_secs(10), "the default is 10 s: {:?}", begin.elapsed());
+    run(&mut admin, "SET GLOBAL connect_timeout = DEFAULT");
+}
+
+fn clients_are_refused(cluster: &Cluster) {
+    let (mut admin, address) = (cluster.connect("cluster"), cluster.address("cluster"));
+    let mut refusal = |name: &str, value: &str, attempt: &dyn Fn(OptsBuilder) -> mysql::Result<()>| {
+        attempt(address.clone()).expect(name);
+        run(&mut admin, &format!("SET GLOBAL {name} = {value}"));
+        let refused = attempt(address.clone());
+        run(&mut admin, &format!("SET GLOBAL {name} = DEFAULT"));
+        refused
+    };
+    let three = |address: OptsBuilder| {
+        (0..3).map(|_| Conn::new(address.clone())).collect::<Result<Vec<_>, _>>().map(drop)
+    };
+    assert!(refusal("max_connections", "1", &three).is_err());
+    assert_eq!(code(&refusal("require_secure_transport", "ON", &three)), Some(3159));
+    let load = |address: OptsBuilder| {
+        let handler = LocalInfileHandler::new(|_, file| file.write_all(b"9\n"));
+        Conn::new(address.local_infile_handler(Some(handler)))?
+            .query_drop("LOAD DATA LOCAL INFILE 'rows' INTO TABLE ids")
+    };
+    assert_eq!(code(&refusal("local_infile", "OFF", &load)), Some(3948));
+}
+
+fn queries_are_logged(cluster: &Cluster) {
+    let mut admin = cluster.connect("cluster");
+    let mut logged = |marker: u32, settings: &str| {
+        run(&mut admin, &format!("SET {settings}; DO {marker}"));
+        let count =
+            |table, column| format!("(SELECT COUNT(*) FROM mysql.{table} WHERE {column} = 'DO {marker}')");
+        result(
+            &mut admin,
+            &format!("SELECT {}, {}", count("general_log", "argument"), count("slow_log", "sql_text")),
+        )
+    };
+    assert_eq!(logged(1, "GLOBAL general_log = ON"), "0,0");
+    assert_eq!(logged(2, "GLOBAL log_output = 'TABLE'"), "1,0");
+    assert_eq!(logged(3, "GLOBAL general_log = OFF, GLOBAL slow_query_log = ON"), "0,0");
+    assert_eq!(logged(4, "long_query_time = 0"), "0,1");
+    assert_eq!(logged(5, "GLOBAL slow_query_log = OFF"), "0,0");
+}
+
+fn events_run(cluster: &Cluster) {
+    let mut admin = cluster.connect("cluster");
+    run(&mut admin, "SET GLOBAL event_scheduler = OFF, GLOBAL server_id = 77; TRUNCATE ids");
+    run(&mut admin, "CREATE EVENT tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO ids VALUES ()");
+    assert_eq!(value(&mut admin, "SELECT originator FROM information_schema.events"), 77);
+    assert_eq!(result(&mut admin, "DO SLEEP(1.5); SELECT COUNT(*) FROM ids"), "0");
+    run(&mut admin, "SET GLOBAL event_scheduler = ON");
+    poll(DEADLINE, || (value(&mut admin, "SELECT COUNT(*) FROM ids") > 0).then_some(())).expect("it runs");
+    run(&mut admin, "DROP EVENT tick");
+}
+
+fn transactions_are_limited(cluster: &Cluster) {
+    let mut admin = cluster.connect("cluster");
+    let insert = "BEGIN; INSERT INTO texts VALUES (SPACE(2000000)); ROLLBACK";
+    run(&mut admin, "CREATE TABLE texts (body LONGTEXT)");
+    assert_eq!(result(&mut admin, insert), "no row");
+    run(&mut admin, "SET GLOBAL borealis_max_transaction_bytes = 1048576");
+    assert_eq!(result(&mut admin, insert), "1197");
+}
+
+fn writes_are_forwarded(cluster: &Cluster) {
+    let (mut admin, replica) = (cluster.connect("cluster"), cluster.replica());
+    let forwarded = "SET aurora_replica_read_consistency = 'GLOBAL'; BEGIN; UPDATE t SET n = 5 WHERE id = 1";
+    assert_eq!(result(&mut cluster.connect(&replica), "UPDATE t SET n = 5"), "1290");
+    run(&mut admin, "SET GLOBAL aurora_fwd_writer_max_connections_pct = 0");
+    assert_eq!(result(&mut cluster.connect(&replica), forwarded), "1040");
+    run(
+        &mut admin,
+        "SET GLOBAL aurora_fwd_writer_max_connections_pct = DEFAULT, GLOBAL aurora_fwd_writer_idle_timeout = 1",
+    );
+    let mut idle = cluster.connect(&replica);
+    assert_eq!(result(&mut idle, forwarded), "no row");
+    // The row is free once the writer has ended the idle transaction.
+    run(&mut admin, "UPDATE t SET n = 6 WHERE id = 1");
+}
+
+#[test]
+fn parameters_without_effect_are_reported() {
+    let more = "  parameters:\n    lower_case_table_names: 1\n    log_bin: changes\n    auto_increment_increment: 1\n    \
+                performance_schema: 0\n    max_connections: 50\n";
+    let cluster = Cluster::up(&Manifest { mode: "MultiMaster", more, ..Manifest::small() }, &[]);
+    let names = |map: &serde_json::Value| {
+        map.as_object().map(|map| map.keys().cloned().collect::<Vec<_>>().join(" "))
+    };
+    let expected = Some("auto_increment_increment log_bin lower_case_table_names".to_owned());
+    cluster.wait_for("the warnings", |status| names(&status["ineffective_parameters"]) == expected);
+    let warning =
+        "Setting 'lower_case_table_names' has no effect: it is fixed in Borealis. The value in force is '0'";
+    assert!(cluster.playground(&["status"]).contains(warning));
+    assert!(cluster.http("it-0", "/v1/status").contains(warning));
+    let log = std::fs::read_to_string(cluster.data().join("logs/it-0.log")).expect("the instance's log");
+    assert!(log.contains(warning), "{log}");
+
+    let mut session = cluster.connect("it-0");
+    assert_eq!(
+        result(&mut session, "SET auto_increment_increment = 1; SHOW WARNINGS").get(..12),
+        Some("Warning,1235")
+    );
+    let in_force =
+        "SELECT @@lower_case_table_names, @@log_bin, @@auto_increment_increment, @@max_connections";
+    assert_eq!(result(&mut session, in_force), "0,0,16,50");
+    let digests = "SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest";
+    assert_eq!(value(&mut session, digests), 0, "performance_schema is off");
+}
