@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use node_sql_definitions::again::TRIES_MAX;
 use node_sql_definitions::catalog::Mode;
-use node_sql_definitions::context::{Context, Level, Warning};
+use node_sql_definitions::context::{Context, Kill, Level, Warning};
 use node_sql_definitions::plan::{Call, Query, SetItem, SetValue, Statement, Target, Translated};
 use node_sql_definitions::program::{Block, Compiled, Handler, Piece, Program, Step};
+use node_sql_definitions::variables::NO_EFFECT;
 use node_sql_values::error::{Again, SqlError, SqlResult};
 use node_sql_values::types::Value;
 
@@ -31,6 +32,11 @@ thread_local! {
 /// How many calls of a program are under way.
 pub(crate) fn calls_of(program: &Program) -> usize {
     CALLS.with_borrow(|calls| calls.iter().filter(|call| std::ptr::eq(**call, program)).count())
+}
+
+/// Whether this thread is running a stored program.
+pub(crate) fn in_program() -> bool {
+    CALLS.with_borrow(|calls| !calls.is_empty())
 }
 
 /// Counts a call while it lasts.
@@ -158,6 +164,7 @@ struct Run<'p, 'r> {
     active: Vec<&'p [Handler]>,
     /// What handlers are handling.
     handled: Vec<SqlError>,
+    kill: Arc<Kill>,
 }
 
 /// Runs a program whose first variables have values; a function's value comes back.
@@ -174,7 +181,8 @@ pub(crate) fn run(
     let cursors = program.cursors.iter().map(|_| None).collect();
     let session = runner.context().session.clone();
     session.lock().variables.program_begins(&program.sql_mode);
-    let mut run = Run { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new() };
+    let kill = session.lock().kill.clone();
+    let mut run = Run { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
     let flow = run.step(&program.body);
     session.lock().variables.program_ends();
     match flow? {
@@ -204,6 +212,8 @@ impl<'p> Run<'p, '_> {
     }
 
     fn step(&mut self, step: &'p Step) -> SqlResult<Flow> {
+        // Every loop and every handler has a step, so no handler can continue a killed program.
+        self.kill.check()?;
         match step {
             Step::Block(block) => self.block(block),
             Step::If(arms, otherwise) => match self.arm(arms)? {
@@ -326,7 +336,9 @@ impl<'p> Run<'p, '_> {
             return None;
         }
         let session = self.runner.context().session.lock();
-        let warning = session.warnings.iter().rfind(|warning| warning.level == Level::Warning)?;
+        // MySQL does not warn of such a SET, so programs do not expect their handlers to run for it.
+        let handled = |warning: &&Warning| warning.level == Level::Warning && warning.code != NO_EFFECT;
+        let warning = session.warnings.iter().rfind(handled)?;
         let Warning { code, sqlstate, message, given, .. } = warning.clone();
         Some(SqlError { sqlstate, given, ..SqlError::new(code, message) })
     }

@@ -21,6 +21,7 @@ mod settings;
 mod sweeper;
 mod takeover;
 mod temporary;
+mod time_limit;
 mod xa;
 
 use std::collections::{HashMap, HashSet};

@@ -18,6 +18,7 @@ use node_sql_definitions::encoding::{Cell, ROW_INDEX, index_range, value_before}
 use node_sql_definitions::performance::Touched;
 use node_sql_definitions::plan::{Access, IsolationLevel};
 use node_sql_definitions::store::{ReadMode, Store, StoreTxn};
+use node_sql_functions::{SHARED_BYTES_MIN, set_large_result};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::{Storage, Value};
 use node_sql_values::zone::Zone;
@@ -506,18 +507,13 @@ unsafe extern "C" fn column(
         // SAFETY: a cursor made in `open`, used by one thread.
         let cursor = unsafe { &mut (*cursor.cast::<TableCursor>()).cursor };
         let place = usize::try_from(place).unwrap_or(usize::MAX);
-        match cursor.cell(place).and_then(Cell::hold) {
-            Ok(cell) => {
-                // SAFETY: `context` is SQLite's for this call; bytes are copied by SQLite.
-                unsafe { give(context, cell) };
-                ffi::SQLITE_OK
-            }
-            Err(error) => outcome(Err(error), cursor),
-        }
+        // SAFETY: `context` is SQLite's for this call.
+        let given = cursor.cell(place).and_then(Cell::hold).and_then(|cell| unsafe { give(context, cell) });
+        outcome(given, cursor)
     })
 }
 
-unsafe fn give(context: *mut ffi::sqlite3_context, cell: Cell<'_>) {
+unsafe fn give(context: *mut ffi::sqlite3_context, cell: Cell<'_>) -> SqlResult<()> {
     let length = |bytes: &[u8]| bytes.len() as u64;
     // SAFETY: the caller's; SQLITE_TRANSIENT makes SQLite copy before this returns.
     unsafe {
@@ -525,6 +521,9 @@ unsafe fn give(context: *mut ffi::sqlite3_context, cell: Cell<'_>) {
             Cell::Null => ffi::sqlite3_result_null(context),
             Cell::Int(v) => ffi::sqlite3_result_int64(context, v),
             Cell::Double(v) => ffi::sqlite3_result_double(context, v),
+            Cell::Text(v) | Cell::Bytes(v) if v.len() >= SHARED_BYTES_MIN => {
+                set_large_result(context, v, matches!(cell, Cell::Text(_)))?;
+            }
             Cell::Text(v) => ffi::sqlite3_result_text64(
                 context,
                 v.as_ptr().cast(),
@@ -537,6 +536,7 @@ unsafe fn give(context: *mut ffi::sqlite3_context, cell: Cell<'_>) {
             }
         }
     }
+    Ok(())
 }
 
 unsafe extern "C" fn rowid(_cursor: *mut ffi::sqlite3_vtab_cursor, _out: *mut ffi::sqlite3_int64) -> c_int {

@@ -288,6 +288,8 @@ struct GroupConcat {
     sorted: BTreeMap<Vec<u8>, Vec<u8>>,
     separator: Vec<u8>,
     gathered: usize,
+    /// Rows were left out because `MAX_GATHERED` was reached.
+    cut: bool,
 }
 
 /// Bytes that sort as the values of a column do.
@@ -309,16 +311,22 @@ impl Aggregate for GroupConcat {
     fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
         let (value, separator, distinct) = (args.bytes(0)?, args.bytes(1)?, args.text(2)?);
         if self.gathered >= MAX_GATHERED {
+            self.cut = true;
             return Ok(());
         }
+        let before = self.gathered;
         self.gathered += value.len() + separator.len();
         large::hold(self.gathered)?;
         if let Some(collation) = distinct.strip_prefix('=') {
             if !self.seen.insert(weights(&value, collation)) {
+                self.gathered = before;
                 return Ok(());
             }
         } else if !distinct.is_empty() {
             let key = sort_key(args.get(0), &value, &distinct);
+            if self.sorted.contains_key(&key) {
+                self.gathered = before;
+            }
             self.sorted.entry(key).or_insert_with(|| value.into_owned());
             self.separator = separator.into_owned();
             return Ok(());
@@ -341,7 +349,7 @@ impl Aggregate for GroupConcat {
         let mut session = ctx.session.lock();
         let limit = session.variables.number("group_concat_max_len");
         let limit = usize::try_from(limit).unwrap_or(MAX_GATHERED);
-        if text.len() > limit {
+        if text.len() > limit || self.cut {
             text.truncate(std::str::from_utf8(&text).map_or(limit, |text| text.floor_char_boundary(limit)));
             session.warn(Level::Warning, 1260, "A row was cut by GROUP_CONCAT()");
         }

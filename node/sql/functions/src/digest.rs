@@ -58,6 +58,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     function("from_base64(text) blob?", |args, _| {
         let coded: Vec<u8> = args.bytes(0)?.iter().copied().filter(|c| !c.is_ascii_whitespace()).collect();
+        args.fits("from_base64", coded.len() / 4 * 3)?;
         BASE64.decode(coded).map(Value::Bytes).map_err(|_| Stop::Null)
     })
     .length(|it| Some(it.bytes(0) / 4 * 3)),
@@ -138,7 +139,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(digest_of(args, ctx)?.number.to_string().into())
     }),
     function("statement_digest_text(text) text?", |args, ctx| Ok(digest_of(args, ctx)?.text.into())),
-    function("to_base64(bytes) text?", |args, _| Ok(base64(&args.bytes(0)?).into())).length(|it| {
+    function("to_base64(bytes) text?", |args, _| {
+        let bytes = args.bytes(0)?;
+        let coded = bytes.len().div_ceil(3) * 4;
+        args.fits("to_base64", coded + coded.saturating_sub(1) / 76)?;
+        Ok(base64(&bytes).into())
+    })
+    .length(|it| {
         let coded = it.bytes(0).div_ceil(3) * 4;
         // Lines have 76 characters.
         Some(coded + coded.saturating_sub(1) / 76)

@@ -213,6 +213,7 @@ fn axes(args: &Args<'_>, at: usize) -> Outcome<Axes> {
 
 /// The geometry that the function is called after, made of the arguments.
 fn made(args: &Args<'_>, _: &Context) -> Outcome {
+    args.fits_in_memory(args.lengths().sum())?;
     let mut all = Vec::new();
     for at in 0..args.len() {
         let (Cell::Null | Cell::Bytes(_)) = args.get(at) else {

@@ -1,8 +1,10 @@
 //! JSON. Documents are text in MySQL's form; a subtype tells them from strings between two functions.
 
+use std::collections::HashSet;
 use std::ffi::c_int;
+use std::fmt::{self, Write};
 
-use node_sql_definitions::context::Context;
+use node_sql_definitions::context::{Context, Kill};
 use node_sql_definitions::encoding::Cell;
 use node_sql_definitions::large;
 use node_sql_values::error::{SqlError, SqlResult};
@@ -10,14 +12,15 @@ use node_sql_values::json::{Json, Map, Number, TOO_DEEP, Wrong, sorted_members};
 use node_sql_values::types::Value;
 
 use super::digest::base64;
-use super::packet::too_large;
+use super::packet::{PACKET_BYTES_DEFAULT, PACKET_BYTES_MIN, too_large};
 use super::raw::{Aggregate, Args, MakeAggregate, Outcome, Scalar, Stop};
 use super::signature::{Function, function};
 
 /// MySQL's, each with what evaluates it.
 pub(super) const FUNCTIONS: &[Function] = &[
     function("json_array([json, …]) json?", |args, _| {
-        shown(&Json::Array((0..args.len()).map(|n| value_of(args, n)).collect()))
+        arguments_fit(args)?;
+        shown(args, &array_of_arguments(args))
     }),
     function("json_contains(document, document[, document]) truth?, of document", |args, _| {
         match (document(args, 0), document(args, 1)) {
@@ -25,16 +28,20 @@ pub(super) const FUNCTIONS: &[Function] = &[
             (Err(Stop::Null), Err(error)) => Err(error),
             (target, candidate) if args.len() > 2 => {
                 let (target, candidate, path) = (target?, candidate?, single_path(args, 2)?);
-                found(&target, &path).first().map(|found| holds(found, &candidate).into()).ok_or(Stop::Null)
+                let part = *found(&target, &path, args.kill())?.first().ok_or(Stop::Null)?;
+                Ok(contains(part, &candidate, args.kill())?.into())
             }
-            (target, candidate) => Ok(holds(&target?, &candidate?).into()),
+            (target, candidate) => Ok(contains(&target?, &candidate?, args.kill())?.into()),
         }
     }),
     function("json_extract(json, json, …) json?, of document", extract),
     function("json_insert(json, json, json, …) json?, of document", |args, _| modify(args, Mode::Insert)),
     function("json_keys(json[, json]) json?, of document", |args, _| {
         let Json::Object(map) = part(args)? else { return Err(Stop::Null) };
-        shown(&Json::Array(sorted_members(&map).into_iter().map(|(key, _)| key.as_str().into()).collect()))
+        shown(
+            args,
+            &Json::Array(sorted_members(&map).into_iter().map(|(key, _)| key.as_str().into()).collect()),
+        )
     }),
     function("json_length(document[, document]) int?, of document", |args, _| {
         Ok(Value::Int(match part(args)? {
@@ -45,7 +52,12 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     function("json_object([json, …]) json?", object),
     function("json_quote(text) letters?, in utf8mb4_bin", |args, _| {
-        Ok(Json::from(&*args.text(0)?).to_string().into())
+        let text = args.text(0)?;
+        // A control character takes up to six bytes.
+        args.fits_in_memory(
+            text.len() + 5 * text.bytes().filter(|byte| *byte < b' ' && !b"\n\r\t".contains(byte)).count(),
+        )?;
+        Ok(Json::from(&*text).to_string().into())
     })
     .length(|it| Some(it.characters(0) * 6 + 2)),
     function("json_remove(json, json, …) json?, of document", remove),
@@ -107,12 +119,14 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
 pub(super) const DOCUMENTS: &[(&str, Scalar)] = &[
     // A text that is a document: that of a column, or the digits of a DECIMAL.
     ("as_json", |args, _| Ok(args.text(0)?.into_owned().into())),
-    ("json", |args, _| shown(&document(args, 0)?)),
+    ("json", |args, _| Ok(document(args, 0)?.to_string().into())),
     // CAST(value AS JSON)
     ("json_made_of", |args, _| match args.get(0) {
         Cell::Null => Err(Stop::Null),
-        _ => shown(&value_of(args, 0)),
+        _ => Ok(value_of(args, 0).to_string().into()),
     }),
+    // A row of a LATERAL table, which `max_allowed_packet` does not limit.
+    ("json_row", |args, _| Ok(array_of_arguments(args).to_string().into())),
     ("json_truth", |args, _| Ok(if args.int(0)? == 0 { "false" } else { "true" }.into())),
 ];
 
@@ -165,12 +179,54 @@ fn weight(document: &Json) -> Vec<u8> {
     out
 }
 
-pub(super) fn shown(document: &Json) -> Outcome {
-    Ok(document.to_string().into())
+/// The text of a function's result. It may always be as long as an argument, because MySQL passes documents between
+/// functions without making texts of them.
+pub(super) fn shown(args: &Args<'_>, document: &Json) -> Outcome {
+    written(args, |out| write!(out, "{document}"))
+}
+
+/// A text that stops growing at the limit of [`shown`].
+pub(super) struct LimitedText<'a> {
+    text: String,
+    /// Looked up once the text is longer than the least packet.
+    limit: Option<usize>,
+    args: &'a Args<'a>,
+}
+
+impl fmt::Write for LimitedText<'_> {
+    fn write_str(&mut self, part: &str) -> fmt::Result {
+        let (length, args) = (self.text.len() + part.len(), self.args);
+        if length > PACKET_BYTES_MIN
+            && length > *self.limit.get_or_insert_with(|| args.packet_bytes().max(args.longest()))
+        {
+            return Err(fmt::Error);
+        }
+        self.text.push_str(part);
+        Ok(())
+    }
+}
+
+pub(super) fn written(args: &Args<'_>, write: impl FnOnce(&mut LimitedText<'_>) -> fmt::Result) -> Outcome {
+    let mut out = LimitedText { text: String::new(), limit: None, args };
+    match write(&mut out) {
+        Ok(()) => Ok(out.text.into()),
+        Err(fmt::Error) => Err(args.overflow(args.name(), args.packet_bytes())),
+    }
+}
+
+/// Refuses to build a document of arguments that together are far larger than any result may be.
+pub(super) fn arguments_fit(args: &Args<'_>) -> Outcome<()> {
+    let bytes: usize = args.lengths().sum();
+    if args.len() > 1 && bytes > 2 * PACKET_BYTES_DEFAULT { args.fits_in_memory(bytes) } else { Ok(()) }
+}
+
+fn array_of_arguments(args: &Args<'_>) -> Json {
+    Json::Array((0..args.len()).map(|n| value_of(args, n)).collect())
 }
 
 /// An argument that is a document.
 pub(super) fn document(args: &Args<'_>, at: usize) -> Outcome<Json> {
+    args.kill().check()?;
     let text = args.text(at)?;
     let read = if args.is_json(at) { Json::parse_own(&text) } else { Json::parse(&text) };
     read.map_err(|Wrong { why, at: place }| {
@@ -209,11 +265,12 @@ fn object(args: &Args<'_>, _: &Context) -> Outcome {
         let text = "Incorrect parameter count in the call to native function 'JSON_OBJECT'";
         return Err(SqlError::new(1582, text).into());
     }
+    arguments_fit(args)?;
     let mut map = Map::new();
     for at in (0..args.len()).step_by(2) {
         map.insert(key(args, at)?, value_of(args, at + 1));
     }
-    shown(&Json::Object(map))
+    shown(args, &Json::Object(map))
 }
 
 /// A step of a path.
@@ -293,44 +350,55 @@ impl Step {
     }
 }
 
-/// What a path leads to.
-pub(super) fn found<'d>(document: &'d Json, path: &[Step]) -> Vec<&'d Json> {
-    let mut all = Vec::new();
-    find(document, path, &mut all);
-    all
+/// What a path leads to, each value once. A step takes time and memory linear in the document, however many `**` precede it.
+pub(super) fn found<'d>(document: &'d Json, path: &[Step], kill: &Kill) -> SqlResult<Vec<&'d Json>> {
+    let (mut values, mut next) = (vec![document], Vec::new());
+    for step in path {
+        kill.check()?;
+        let mut seen = HashSet::new();
+        for value in &values {
+            match step {
+                Step::Below => push_descendants(value, &mut seen, &mut next),
+                step => push_children(value, step, &mut next),
+            }
+        }
+        // After `**`, `[0]` reaches a scalar both from its array and from itself.
+        if values.len() > 1 && matches!(step, Step::Item(_) | Step::FromLast(_) | Step::Range(_)) {
+            next.retain(|value| seen.insert(std::ptr::from_ref(*value)));
+        }
+        std::mem::swap(&mut values, &mut next);
+        next.clear();
+    }
+    Ok(values)
 }
 
-fn find<'v>(value: &'v Json, steps: &[Step], found: &mut Vec<&'v Json>) {
-    let Some((step, rest)) = steps.split_first() else { return found.push(value) };
+fn push_children<'d>(value: &'d Json, step: &Step, found: &mut Vec<&'d Json>) {
+    // For a step to an item, what is no array is an array of itself.
+    let items = value.items();
     match (step, value) {
-        (Step::Member(name), Json::Object(map)) => {
-            map.get(name).into_iter().for_each(|v| find(v, rest, found))
-        }
-        (Step::AnyMember, Json::Object(map)) => map.values().for_each(|v| find(v, rest, found)),
-        (Step::AnyItem, Json::Array(items)) => items.iter().for_each(|v| find(v, rest, found)),
+        (Step::Member(name), Json::Object(map)) => found.extend(map.get(name)),
+        (Step::AnyMember, Json::Object(map)) => found.extend(map.values()),
+        (Step::AnyItem, Json::Array(_)) => found.extend(items),
         (Step::Range(ends), _) => {
-            let items = value.items();
             let [first, last] = &**ends;
             // One before the first is the first.
             let first = first.place(items.len()).unwrap_or(0);
             let last = last.place(items.len()).map_or(0, |last| (last + 1).min(items.len()));
-            items.get(first..last).into_iter().flatten().for_each(|v| find(v, rest, found));
+            found.extend(items.get(first..last).into_iter().flatten());
         }
-        (Step::Item(_) | Step::FromLast(_), _) => {
-            // What is no array is one of itself.
-            let items = value.items();
-            if let Some(inner) = step.place(items.len()).and_then(|at| items.get(at)) {
-                find(inner, rest, found);
-            }
-        }
-        (Step::Below, _) => {
-            find(value, rest, found);
-            match value {
-                Json::Object(map) => map.values().for_each(|v| find(v, steps, found)),
-                Json::Array(items) => items.iter().for_each(|v| find(v, steps, found)),
-                _ => {}
-            }
-        }
+        _ => found.extend(step.place(items.len()).and_then(|at| items.get(at))),
+    }
+}
+
+/// A value and everything in it, unless it has been `seen`.
+fn push_descendants<'d>(value: &'d Json, seen: &mut HashSet<*const Json>, found: &mut Vec<&'d Json>) {
+    if !seen.insert(value) {
+        return;
+    }
+    found.push(value);
+    match value {
+        Json::Object(map) => map.values().for_each(|inner| push_descendants(inner, seen, found)),
+        Json::Array(items) => items.iter().for_each(|inner| push_descendants(inner, seen, found)),
         _ => {}
     }
 }
@@ -341,30 +409,29 @@ fn is_single(steps: &[Step]) -> bool {
 
 /// The path in an argument, which must lead to one place.
 pub(super) fn single_path(args: &Args<'_>, at: usize) -> Outcome<Vec<Step>> {
+    args.kill().check()?;
     let steps = parse_path(&args.text(at)?)?;
     if is_single(&steps) { Ok(steps) } else { Err(SqlError::invalid_json_path_wildcard().into()) }
 }
 
 fn extract(args: &Args<'_>, _: &Context) -> Outcome {
     let document = document(args, 0)?;
-    let mut found = Vec::new();
+    let (mut all, mut seen) = (Vec::new(), HashSet::new());
     let mut single = args.len() == 2;
     for at in 1..args.len() {
         let steps = parse_path(&args.text(at)?)?;
         single &= is_single(&steps);
-        find(&document, &steps, &mut found);
+        let values = found(&document, &steps, args.kill())?.into_iter();
+        all.extend(values.filter(|value| args.len() == 2 || seen.insert(std::ptr::from_ref(*value))));
     }
-    // `**` may lead to a place more than once.
-    let mut once: Vec<&Json> = Vec::with_capacity(found.len());
-    for one in found {
-        if single || !once.iter().any(|other| std::ptr::eq(*other, one)) {
-            once.push(one);
-        }
-    }
-    match once.as_slice() {
+    match all.as_slice() {
         [] => Err(Stop::Null),
-        [only] if single => shown(only),
-        all => shown(&Json::Array(all.iter().copied().cloned().collect())),
+        [only] if single => shown(args, only),
+        [first, others @ ..] => written(args, |out| {
+            write!(out, "[{first}")?;
+            others.iter().try_for_each(|value| write!(out, ", {value}"))?;
+            out.write_char(']')
+        }),
     }
 }
 
@@ -397,18 +464,23 @@ pub(super) fn change(target: &mut Json, steps: &[Step], new: Json, mode: Mode) {
                 None => {}
             }
         }
-        (Step::Item(0) | Step::FromLast(0), other) => change(other, rest, new, mode),
+        (Step::Item(0) | Step::FromLast(0), other) => {
+            // All such steps stay at this value. One recursion for each could overflow the stack.
+            let same = rest.iter().take_while(|step| matches!(step, Step::Item(0) | Step::FromLast(0)));
+            change(other, &rest[same.count()..], new, mode);
+        }
         (Step::Item(_), other) if adds => *other = Json::Array(vec![std::mem::take(other), new]),
         _ => {}
     }
 }
 
 fn modify(args: &Args<'_>, mode: Mode) -> Outcome {
+    arguments_fit(args)?;
     let mut document = document(args, 0)?;
     for at in (1..args.len()).step_by(2) {
         change(&mut document, &single_path(args, at)?, value_of(args, at + 1), mode);
     }
-    shown(&document)
+    shown(args, &document)
 }
 
 fn take_away(target: &mut Json, steps: &[Step]) {
@@ -436,7 +508,7 @@ fn remove(args: &Args<'_>, _: &Context) -> Outcome {
         }
         take_away(&mut document, &steps);
     }
-    shown(&document)
+    shown(args, &document)
 }
 
 /// Whether two documents are equal.
@@ -452,8 +524,16 @@ pub(super) fn same(a: &Json, b: &Json) -> bool {
     }
 }
 
-pub(super) fn holds(target: &Json, candidate: &Json) -> bool {
+fn contains(target: &Json, candidate: &Json, kill: &Kill) -> SqlResult<bool> {
+    let holds = holds(target, candidate, kill);
+    kill.check().map(|()| holds)
+}
+
+/// Gives up with false when the statement is killed.
+fn holds(target: &Json, candidate: &Json, kill: &Kill) -> bool {
+    let holds = |target, candidate| holds(target, candidate, kill);
     match (target, candidate) {
+        _ if kill.is_set() => false,
         (Json::Object(a), Json::Object(b)) => b.iter().all(|(k, v)| a.get(k).is_some_and(|t| holds(t, v))),
         (Json::Array(a), Json::Array(b)) => b.iter().all(|v| a.iter().any(|t| holds(t, v))),
         (Json::Array(a), single) => a.iter().any(|t| holds(t, single)),
@@ -467,7 +547,7 @@ fn part(args: &Args<'_>) -> Outcome<Json> {
     if args.len() < 2 {
         return Ok(document);
     }
-    found(&document, &parse_path(&args.text(1)?)?).first().copied().cloned().ok_or(Stop::Null)
+    found(&document, &parse_path(&args.text(1)?)?, args.kill())?.first().copied().cloned().ok_or(Stop::Null)
 }
 
 fn type_name(value: &Json) -> &'static str {
@@ -490,12 +570,8 @@ struct Gathered(usize);
 impl Gathered {
     /// Counts the arguments of a row, and the memory of an item around them.
     fn add(&mut self, args: &Args<'_>, function: &str) -> SqlResult<()> {
-        let bytes = args.iter().map(|arg| match arg {
-            Cell::Text(bytes) | Cell::Bytes(bytes) => bytes.len(),
-            Cell::Null | Cell::Int(_) | Cell::Double(_) => 0,
-        });
-        self.0 += bytes.sum::<usize>() + size_of::<Json>();
-        match args.exceeded(self.0) {
+        self.0 += args.lengths().sum::<usize>() + size_of::<Json>();
+        match args.exceeded_by_aggregate(self.0) {
             Some(most) => Err(too_large(function, most)),
             None => large::hold(self.0),
         }
@@ -531,7 +607,7 @@ impl Aggregate for GroupArray {
     }
     fn finish(&mut self, _: &Context) -> Outcome {
         let items = std::mem::take(&mut self.0);
-        if items.is_empty() { Err(Stop::Null) } else { shown(&Json::Array(items)) }
+        if items.is_empty() { Err(Stop::Null) } else { Ok(Json::Array(items).to_string().into()) }
     }
 }
 
@@ -546,7 +622,7 @@ impl Aggregate for GroupObject {
     }
     fn finish(&mut self, _: &Context) -> Outcome {
         let map = std::mem::take(&mut self.0);
-        if map.is_empty() { Err(Stop::Null) } else { shown(&Json::Object(map)) }
+        if map.is_empty() { Err(Stop::Null) } else { Ok(Json::Object(map).to_string().into()) }
     }
 }
 
@@ -558,7 +634,8 @@ mod tests {
     fn paths_lead_to_members_items_and_everything_below() {
         let document = Json::parse(r#"{"a": [1, {"b": 2}], "b": 3, "x y": 4}"#).expect("a document");
         let found = |path: &str| {
-            let found = found(&document, &parse_path(path).expect("a path"));
+            let found =
+                found(&document, &parse_path(path).expect("a path"), &Kill::default()).expect("not killed");
             found.into_iter().map(Json::to_string).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(found("$.a[0]"), "1");

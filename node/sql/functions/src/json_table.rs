@@ -3,7 +3,7 @@
 use std::iter::repeat_n;
 
 use node_sql_definitions::catalog::ColumnDef;
-use node_sql_definitions::context::Context;
+use node_sql_definitions::context::{Context, Kill};
 use node_sql_definitions::convert::Conversion;
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::json::Json;
@@ -67,26 +67,26 @@ impl JsonRows {
         all
     }
 
-    fn of(&self, document: &Json) -> Outcome<Vec<Vec<Json>>> {
+    fn of(&self, document: &Json, kill: &Kill) -> Outcome<Vec<Vec<Json>>> {
         let mut all = Vec::new();
-        for (item, number) in found(document, &parse_path(&self.path)?).into_iter().zip(1_i64..) {
+        for (item, number) in found(document, &parse_path(&self.path)?, kill)?.into_iter().zip(1_i64..) {
             let (mut row, mut below) = (Vec::new(), Vec::new());
             for column in &self.columns {
                 row.push(match column {
                     JsonColumn::Number(_) => Json::from(number),
                     JsonColumn::Exists { name, ty, path } => {
-                        let there = !found(item, &parse_path(path)?).is_empty();
+                        let there = !found(item, &parse_path(path)?, kill)?.is_empty();
                         fitted(Value::from(there), name, ty).map_err(Stop::Error)?
                     }
                     JsonColumn::Value { name, ty, path, on_empty, on_error } => {
-                        match found(item, &parse_path(path)?).as_slice() {
+                        match found(item, &parse_path(path)?, kill)?.as_slice() {
                             [] => instead(on_empty, name, ty, || SqlError::missing_json_table_value(name))?,
                             values => cell(values, name, ty)
                                 .or_else(|error| instead(on_error, name, ty, || refused(error, name, ty)))?,
                         }
                     }
                     JsonColumn::Nested(rows) => {
-                        below.push((row.len(), rows.of(item)?));
+                        below.push((row.len(), rows.of(item, kill)?));
                         row.extend(repeat_n(Json::Null, rows.columns().len()));
                         continue;
                     }
@@ -176,7 +176,7 @@ fn instead(what: &Instead, name: &str, ty: &ColumnType, error: impl FnOnce() -> 
 fn json_rows(args: &Args<'_>, _: &Context) -> Outcome {
     let document = document(args, 0)?;
     let rows: JsonRows = serde_json::from_str(&args.text(1)?).map_err(SqlError::internal)?;
-    let rows = rows.of(&document)?;
+    let rows = rows.of(&document, args.kill())?;
     Ok(Json::Array(rows.into_iter().map(Json::Array).collect()).to_string().into())
 }
 

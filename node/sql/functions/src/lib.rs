@@ -15,6 +15,7 @@ mod geometry;
 mod info;
 mod json;
 mod json_table;
+mod large_results;
 mod number;
 mod packet;
 mod pattern;
@@ -37,6 +38,7 @@ pub use digest::base64;
 pub use flate2::Crc;
 pub use format::formatted;
 pub use json_table::{Instead, JsonColumn, JsonRows};
+pub use large_results::{SHARED_BYTES_MIN, set_large_result};
 pub use raw::{Args, Outcome, Scalar};
 use raw::{DOCUMENT, Function, Kind, STABLE, TELLS_DOCUMENTS};
 pub use signature::{

@@ -256,7 +256,9 @@ fn find(args: &Args<'_>, text: &str, from: usize, how: usize) -> Outcome<Option<
     let begin = begin(args, text, from)?;
     let number = if args.len() > from + 1 { args.int(from + 1)?.max(1) } else { 1 };
     let number = usize::try_from(number).unwrap_or(usize::MAX);
-    let found = regex.find_iter(&text[begin..]).nth(number - 1).transpose();
+    let found =
+        regex.find_iter(&text[begin..]).take_while(|_| !args.kill().is_set()).nth(number - 1).transpose();
+    args.kill().check()?;
     let found = found.map_err(|_| SqlError::regexp_time_out())?;
     Ok(found.map(|found| (begin + found.start(), begin + found.end())))
 }
@@ -282,42 +284,56 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
     let number = if args.len() > 5 { args.int(5)?.max(0) } else { 0 };
     let (mut out, mut copied, mut count) = (String::new(), 0, 0);
     while from <= text.len() && (number == 0 || count < number) {
+        args.kill().check()?;
         let found = regex.captures_from_pos(&*text, from).map_err(|_| SqlError::regexp_time_out())?;
         let Some((whole, groups)) = found.and_then(|groups| Some((groups.get(0)?, groups))) else { break };
         count += 1;
         if number == 0 || count == number {
-            out.push_str(&text[copied..whole.start()]);
-            put_new(&new, &groups, &mut out)?;
+            let mut append = |part: &str| append_within_packet(args, &mut out, part);
+            append(&text[copied..whole.start()])?;
+            put_new(&new, &groups, &mut append)?;
             copied = whole.end();
         }
-        if args.exceeded(out.len()).is_some() {
-            return Err(SqlError::regexp_buffer_overflow().into());
-        }
-        large::hold(out.len())?;
         let next = text[whole.end()..].chars().next().map_or(1, char::len_utf8);
         from = whole.end() + if whole.end() == whole.start() { next } else { 0 };
     }
-    out.push_str(&text[copied..]);
+    if count == 0 {
+        return Ok(text.into_owned().into());
+    }
+    append_within_packet(args, &mut out, &text[copied..])?;
     Ok(out.into())
 }
 
+fn append_within_packet(args: &Args<'_>, out: &mut String, part: &str) -> Result<(), SqlError> {
+    if args.exceeded(out.len() + part.len()).is_some() {
+        return Err(SqlError::regexp_buffer_overflow());
+    }
+    large::hold(out.len() + part.len())?;
+    out.push_str(part);
+    Ok(())
+}
+
 /// What is put in place of a match: `$1` and `${name}` are its groups, and a backslash takes what follows as it is.
-fn put_new(new: &str, groups: &Captures<'_, str>, out: &mut String) -> Result<(), SqlError> {
+fn put_new(
+    new: &str,
+    groups: &Captures<'_, str>,
+    append: &mut impl FnMut(&str) -> Result<(), SqlError>,
+) -> Result<(), SqlError> {
     let unknown = SqlError::regexp_invalid_capture_group_name;
     let mut rest = new;
     while let Some(at) = rest.find(['$', '\\']) {
-        out.push_str(&rest[..at]);
+        append(&rest[..at])?;
         let escaped = rest[at..].starts_with('\\');
         rest = &rest[at + 1..];
         if escaped {
             let next = rest.chars().next().map_or(0, char::len_utf8);
-            out.push_str(&rest[..next]);
+            append(&rest[..next])?;
             rest = &rest[next..];
             continue;
         }
         if let Some(named) = rest.strip_prefix('{') {
             let (name, after) = named.split_once('}').ok_or_else(unknown)?;
-            out.push_str(groups.name(name).ok_or_else(unknown)?.as_str());
+            append(groups.name(name).ok_or_else(unknown)?.as_str())?;
             rest = after;
             continue;
         }
@@ -328,9 +344,9 @@ fn put_new(new: &str, groups: &Captures<'_, str>, out: &mut String) -> Result<()
         let Some((length, number)) = (1..=digits).rev().find_map(group) else {
             return Err(if digits == 0 { unknown() } else { SqlError::regexp_index_outofbounds_error() });
         };
-        out.push_str(groups.get(number).map_or("", |group| group.as_str()));
+        append(groups.get(number).map_or("", |group| group.as_str()))?;
         rest = &rest[length..];
     }
-    out.push_str(rest);
+    append(rest)?;
     Ok(())
 }

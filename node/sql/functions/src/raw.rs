@@ -6,13 +6,17 @@
 use std::borrow::Cow;
 use std::ffi::{CString, c_int, c_uint, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
-use node_sql_definitions::context::Context;
+use node_sql_definitions::context::{Context, Kill};
 use node_sql_definitions::encoding::Cell;
+use node_sql_definitions::large;
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::Value;
 use rusqlite::Connection;
+
+use super::large_results::{SHARED_BYTES_MIN, set_large_result};
 
 /// Why a function gives no value.
 pub enum Stop {
@@ -41,6 +45,10 @@ impl<'a> Args<'a> {
     }
     pub(super) fn context(&self) -> &'a Context {
         &self.1.ctx
+    }
+    /// A function whose time is not linear in its arguments checks this in its loops.
+    pub(super) fn kill(&self) -> &'a Kill {
+        &self.1.kill
     }
     pub fn len(&self) -> usize {
         self.0.len()
@@ -186,43 +194,66 @@ pub(super) const TELLS_DOCUMENTS: c_int = ffi::SQLITE_SUBTYPE;
 struct Entry {
     name: &'static str,
     ctx: Context,
+    kill: Arc<Kill>,
     function: Function,
 }
 
 impl Entry {
     fn set_result(&self, context: *mut ffi::sqlite3_context, result: Outcome) {
-        let result = result.and_then(|value| Ok(held(value)?));
+        let failed = match result {
+            Ok(value) => self.set_value(context, &value).err(),
+            Err(Stop::Null) => self.set_value(context, &Value::Null).err(),
+            Err(Stop::Error(error)) => Some(error),
+        };
+        if let Some(error) = failed {
+            self.ctx.session.lock().error = Some(error);
+            // SAFETY: `context` is the running call's.
+            unsafe { ffi::sqlite3_result_error(context, c"error in a function".as_ptr(), -1) };
+        }
+    }
+
+    fn set_value(&self, context: *mut ffi::sqlite3_context, value: &Value) -> SqlResult<()> {
+        let (string, text) = match value {
+            Value::Text(text) => (text.as_bytes(), true),
+            Value::Bytes(bytes) => (&bytes[..], false),
+            _ => (&[][..], false),
+        };
         // SAFETY: `context` is the running call's; SQLITE_TRANSIENT makes SQLite copy what the pointers name.
         unsafe {
-            match result {
-                Err(Stop::Error(error)) => {
-                    self.ctx.session.lock().error = Some(error);
-                    ffi::sqlite3_result_error(context, c"error in a function".as_ptr(), -1);
+            let (start, length, copied) = (string.as_ptr(), string.len() as u64, ffi::SQLITE_TRANSIENT());
+            match value {
+                Value::Null => ffi::sqlite3_result_null(context),
+                Value::Int(value) => ffi::sqlite3_result_int64(context, *value),
+                Value::UInt(value) => ffi::sqlite3_result_int64(context, *value as i64),
+                Value::Double(value) => ffi::sqlite3_result_double(context, *value),
+                _ if string.len() >= SHARED_BYTES_MIN => {
+                    // SQLite looks for an interruption only between rows, and one row may have thousands of such calls.
+                    self.kill.check()?;
+                    large::hold(string.len())?;
+                    set_large_result(context, string, text)?;
                 }
-                Err(Stop::Null) | Ok(Value::Null) => ffi::sqlite3_result_null(context),
-                Ok(Value::Int(value)) => ffi::sqlite3_result_int64(context, value),
-                Ok(Value::UInt(value)) => ffi::sqlite3_result_int64(context, value as i64),
-                Ok(Value::Double(value)) => ffi::sqlite3_result_double(context, value),
-                Ok(Value::Text(text)) => {
-                    let (start, length) = (text.as_ptr().cast(), text.len() as u64);
-                    let (copied, encoding) = (ffi::SQLITE_TRANSIENT(), ffi::SQLITE_UTF8 as u8);
-                    ffi::sqlite3_result_text64(context, start, length, copied, encoding);
-                    if self.function.flags & ffi::SQLITE_RESULT_SUBTYPE != 0 {
-                        ffi::sqlite3_result_subtype(context, JSON);
-                    }
+                Value::Text(_) => {
+                    ffi::sqlite3_result_text64(context, start.cast(), length, copied, ffi::SQLITE_UTF8 as u8);
                 }
-                Ok(Value::Bytes(bytes)) => {
-                    let (start, length) = (bytes.as_ptr().cast(), bytes.len() as u64);
-                    ffi::sqlite3_result_blob64(context, start, length, ffi::SQLITE_TRANSIENT());
-                }
+                Value::Bytes(_) => ffi::sqlite3_result_blob64(context, start.cast(), length, copied),
+            }
+            if text && self.function.flags & ffi::SQLITE_RESULT_SUBTYPE != 0 {
+                ffi::sqlite3_result_subtype(context, JSON);
             }
         }
+        Ok(())
     }
 }
 
-/// SQLite copies what it is given.
-fn held(value: Value) -> SqlResult<Value> {
-    Cell::from(&value).hold()?;
+/// Limits the result of each of MySQL's functions, so that nested calls of those that grow by a small factor come to an end.
+fn limited(args: &Args<'_>, value: Value) -> Outcome {
+    if let Cell::Text(bytes) | Cell::Bytes(bytes) = Cell::from(&value)
+        && bytes.len() >= SHARED_BYTES_MIN
+        && args.1.name.starts_with("my_")
+        && bytes.len() > args.longest()
+    {
+        args.fits_in_memory(bytes.len())?;
+    }
     Ok(value)
 }
 
@@ -249,7 +280,7 @@ unsafe extern "C" fn call_scalar(
     let Kind::Scalar(function) = entry.function.kind else { return };
     let gathered = Gathered::of(values);
     let args = Args(gathered.as_deref().unwrap_or(values), entry);
-    entry.set_result(context, caught(|| function(&args, &entry.ctx)));
+    entry.set_result(context, caught(|| limited(&args, function(&args, &entry.ctx)?)));
 }
 
 type State = Box<dyn Aggregate>;
@@ -352,7 +383,8 @@ impl Function {
         let c_name = CString::new(name).map_err(SqlError::internal)?;
         let (db, name_of) = (unsafe { connection.handle() }, c_name.as_ptr());
         let (arguments, flags) = (self.arguments, ffi::SQLITE_UTF8 | ffi::SQLITE_INNOCUOUS | self.flags);
-        let entry = Box::into_raw(Box::new(Entry { name, ctx: ctx.clone(), function: self })).cast();
+        let kill = ctx.session.lock().kill.clone();
+        let entry = Box::into_raw(Box::new(Entry { name, ctx: ctx.clone(), kill, function: self })).cast();
         let forget = Some(destroy::<Entry> as unsafe extern "C" fn(*mut c_void));
         let call: Option<Call> = match self.kind {
             Kind::Scalar(_) => Some(call_scalar),

@@ -2,11 +2,10 @@
 
 use node_sql_definitions::context::Context;
 use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::large;
 use node_sql_values::charset::{Charset, fitted};
 use node_sql_values::collation::{Comparison, compare, comparison_named, push_weights};
 use node_sql_values::error::SqlError;
-use node_sql_values::like::like_matches;
+use node_sql_values::like::like_matches_until;
 use node_sql_values::literals::hex_text;
 use node_sql_values::types::Value;
 
@@ -29,6 +28,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("concat_ws(text, text, …) like, as any", |args, _| {
         let separator = args.bytes(0)?;
         let parts: Vec<_> = (1..args.len()).filter_map(|at| args.bytes(at).ok()).collect();
+        args.fits("concat_ws", joined_bytes(&parts, separator.len()))?;
         Ok(text_or_bytes(parts.join(&*separator)))
     })
     .length(|it| Some(joined(it, it.characters(0)))),
@@ -47,9 +47,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("hex(bytes) text", |args, _| {
         Ok(Value::Text(match args.get(0) {
             Cell::Text(bytes) | Cell::Bytes(bytes) => {
-                // Its result may be twice as large as any other.
-                args.fits("hex", bytes.len())?;
-                large::hold(bytes.len() * 2)?;
+                args.fits_in_memory(bytes.len() * 2)?;
                 hex_text(bytes)
             }
             _ => format!("{:X}", args.int(0)?),
@@ -76,7 +74,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
     function("make_set(whole, text, …) like, as any", |args, _| {
         let bits = args.int(0)?;
         let chosen = (1..args.len().min(65)).filter(|n| bits >> (n - 1) & 1 == 1);
-        Ok(chosen.filter_map(|n| args.get(n).text()).collect::<Vec<_>>().join(",").into())
+        let parts: Vec<_> = chosen.filter_map(|n| args.get(n).text()).collect();
+        args.fits_in_memory(parts.iter().map(|part| part.len() + 1).sum())?;
+        Ok(parts.join(",").into())
     })
     .length(|it| Some(joined(it, 1))),
     function("mid substr substring(text, whole[, whole]) like", substring).length(part),
@@ -160,6 +160,8 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("find_in_set", find_in_set),
     // `fitted(charset, text)`
     ("fitted", |args, _| Ok(fitted(&args.text(0)?, &args.text(1)?).into_owned().into())),
+    // The values of one row of GROUP_CONCAT, which `group_concat_max_len` limits instead of the packet.
+    ("group_concat_row", |args, _| concat(args, |bytes| args.fits_in_memory(bytes))),
     // `in_length(text, length, column)`: as strict as a column of a table.
     ("in_length", |args, ctx| {
         let (text, length) = (args.text(0)?, count(args, 1)?);
@@ -173,13 +175,7 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     }),
     ("my_bytes", |args, _| Ok(Value::Bytes(args.bytes(0)?.into_owned()))),
     ("my_char", char_of),
-    ("my_concat", |args, _| {
-        let mut all = Vec::new();
-        for at in 0..args.len() {
-            all.extend_from_slice(&args.bytes(at)?);
-        }
-        Ok(text_or_bytes(all))
-    }),
+    ("my_concat", |args, _| concat(args, |bytes| args.fits("concat", bytes))),
     ("my_like", like),
     ("my_locate", locate),
     ("my_strcmp", |args, _| {
@@ -189,8 +185,25 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("my_text", |args, _| Ok(args.text(0)?.into_owned().into())),
     ("my_trim", trim),
     ("text_in", text_in),
-    ("weight_string", |args, _| Ok(Value::Bytes(weights(&args.bytes(0)?, &args.text(1)?)))),
+    ("weight_string", |args, _| {
+        let weights = weights(&args.bytes(0)?, &args.text(1)?);
+        args.fits("weight_string", weights.len())?;
+        Ok(Value::Bytes(weights))
+    }),
 ];
+
+/// `fits` checks the length of the result before it is built.
+fn concat(args: &Args<'_>, fits: impl Fn(usize) -> Outcome<()>) -> Outcome {
+    let parts = (0..args.len()).map(|at| args.bytes(at)).collect::<Outcome<Vec<_>>>()?;
+    fits(joined_bytes(&parts, 0))?;
+    Ok(text_or_bytes(parts.concat()))
+}
+
+/// The length of strings that are joined by a separator of so many bytes.
+fn joined_bytes(parts: &[impl AsRef<[u8]>], separator: usize) -> usize {
+    let separators = separator.saturating_mul(parts.len().saturating_sub(1));
+    parts.iter().fold(separators, |sum, part| sum.saturating_add(part.as_ref().len()))
+}
 
 /// As long as all that MAKE_SET and CONCAT_WS join, with so much between each two.
 fn joined(operands: &Operands<'_>, between: u64) -> u64 {
@@ -303,7 +316,10 @@ fn replace(args: &Args<'_>, _: &Context) -> Outcome {
     }
     let (all, old, new) = (args.bytes(0)?.len(), args.bytes(1)?.len(), args.bytes(2)?.len());
     if new > old {
-        args.fits("replace", text.matches(&*from).count().saturating_mul(new - old).saturating_add(all))?;
+        let growth = text.matches(&*from).count().saturating_mul(new - old);
+        if growth > 0 {
+            args.fits("replace", growth.saturating_add(all))?;
+        }
     }
     Ok(of_units(args, text.replace(&*from, &to)))
 }
@@ -356,8 +372,14 @@ fn of_units(args: &Args<'_>, text: String) -> Value {
 fn padded(args: &Args<'_>, join: fn(String, &str) -> String) -> Outcome {
     let (text, length, pad) = (units(args, 0)?, args.int(1)?, units(args, 2)?);
     let length = usize::try_from(length).map_err(|_| Stop::Null)?;
-    args.fits(args.name(), length)?;
     let have = text.chars().count();
+    if length > have {
+        let (missing, pad_units) = (length - have, pad.chars().count().max(1));
+        let width = |unit: char| if is_binary(args) { 1 } else { unit.len_utf8() };
+        let last: usize = pad.chars().take(missing % pad_units).map(width).sum();
+        let whole = (missing / pad_units).saturating_mul(args.bytes(2)?.len().max(1));
+        args.fits(args.name(), whole.saturating_add(last + args.bytes(0)?.len()))?;
+    }
     let text = if length <= have {
         text.chars().take(length).collect()
     } else if pad.is_empty() {
@@ -378,7 +400,8 @@ fn locate(args: &Args<'_>, _: &Context) -> Outcome {
         let part = text.get(at..at + needle.len());
         part.is_some_and(|part| compare(comparison, part.as_bytes(), needle.as_bytes()).is_eq())
     };
-    let found = (1..).zip(starts).skip(skipped).find(|(_, at)| is_there(*at));
+    let found = (1..).zip(starts).skip(skipped).find(|(_, at)| args.kill().is_set() || is_there(*at));
+    args.kill().check()?;
     Ok(Value::Int(found.map_or(0, |(number, _)| number)))
 }
 
@@ -386,11 +409,15 @@ fn locate(args: &Args<'_>, _: &Context) -> Outcome {
 fn like(args: &Args<'_>, _: &Context) -> Outcome {
     let escape = args.get(2).text().and_then(|e| e.chars().next());
     let collation = args.text(3)?;
-    if collation == "bytes" {
-        return Ok(like_matches(&byte_units(args, 0)?, &byte_units(args, 1)?, escape, None).into());
-    }
-    let by = comparison_named(&collation).filter(|_| collation.starts_with("ci"));
-    Ok(like_matches(&args.text(0)?, &args.text(1)?, escape, by).into())
+    let killed = || args.kill().is_set();
+    let matches = if collation == "bytes" {
+        like_matches_until(&byte_units(args, 0)?, &byte_units(args, 1)?, escape, None, killed)
+    } else {
+        let by = comparison_named(&collation).filter(|_| collation.starts_with("ci"));
+        like_matches_until(&args.text(0)?, &args.text(1)?, escape, by, killed)
+    };
+    args.kill().check()?;
+    Ok(matches.into())
 }
 
 /// The bytes of numbers, without leading zeros.
@@ -426,6 +453,9 @@ fn binary_bits(args: &Args<'_>, _: &Context) -> Outcome {
 
 fn quote(args: &Args<'_>, _: &Context) -> Outcome {
     let Ok(text) = units(args, 0) else { return Ok("NULL".into()) };
+    let bytes = args.bytes(0)?;
+    let escapes = bytes.iter().filter(|byte| matches!(byte, b'\'' | b'\\' | 0 | 0x1a)).count();
+    args.fits("quote", bytes.len() + escapes + 2)?;
     let mut all = String::from("'");
     for c in text.chars() {
         match c {
@@ -447,7 +477,8 @@ fn find_in_set(args: &Args<'_>, _: &Context) -> Outcome {
         return Ok(Value::Int(0));
     }
     let mut parts = set.split(|b| *b == b',');
-    let found = parts.position(|part| compare(comparison, part, &needle).is_eq());
+    let found = parts.position(|part| args.kill().is_set() || compare(comparison, part, &needle).is_eq());
+    args.kill().check()?;
     Ok(Value::Int(found.map_or(0, |n| n as i64 + 1)))
 }
 
@@ -456,6 +487,10 @@ fn export_set(args: &Args<'_>, _: &Context) -> Outcome {
     let (bits, on, off) = (args.int(0)?, units(args, 1)?, units(args, 2)?);
     let separator = if args.len() > 3 { units(args, 3)? } else { ",".to_owned() };
     let count = args.get(4).int().filter(|n| (0..=64).contains(n)).unwrap_or(64);
+    let ones = (0..count).filter(|n| bits >> n & 1 == 1).count();
+    let (zeros, between) = (count as usize - ones, args.bytes(3).map_or(1, |separator| separator.len()));
+    let values = ones * args.bytes(1)?.len() + zeros * args.bytes(2)?.len();
+    args.fits("export_set", values + between * (ones + zeros).saturating_sub(1))?;
     let parts: Vec<&str> = (0..count).map(|n| if bits >> n & 1 == 1 { &*on } else { &*off }).collect();
     Ok(of_units(args, parts.join(&separator)))
 }
@@ -497,6 +532,9 @@ fn insert(args: &Args<'_>, _: &Context) -> Outcome {
     };
     let start = start.min(chars.len());
     let end = usize::try_from(count).map_or(chars.len(), |n| start.saturating_add(n).min(chars.len()));
+    let removed =
+        if is_binary(args) { end - start } else { chars[start..end].iter().map(|c| c.len_utf8()).sum() };
+    args.fits("insert", bytes - removed + args.bytes(3)?.len())?;
     let mut all: String = chars[..start].iter().collect();
     all.push_str(&new);
     all.extend(&chars[end..]);

@@ -2,8 +2,10 @@
 //!
 //! A path is evaluated while it is read; a predicate is read again for each node.
 
+use std::collections::BTreeSet;
+
 use node_sql_definitions::context::Context;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_values::error::SqlError;
 use node_sql_values::numeric_order::leading_double;
 
 use super::raw::{Args, Outcome, Stop};
@@ -40,13 +42,15 @@ struct Node<'x> {
     /// Of an attribute or a text.
     text: &'x str,
     parent: usize,
+    /// The first node after this one and all that is in it.
+    after: usize,
     begin: usize,
     end: usize,
 }
 
 /// The parts in their order; `None` if it is not well formed.
 fn read(xml: &str) -> Option<Vec<Node<'_>>> {
-    let node = |kind, name, text, parent, begin, end| Node { kind, name, text, parent, begin, end };
+    let node = |kind, name, text, parent, begin, end| Node { kind, name, text, parent, after: 0, begin, end };
     let mut nodes = vec![node(Kind::Element, "", "", 0, 0, xml.len())];
     let (mut at, mut open) = (0, 0);
     while at < xml.len() {
@@ -96,6 +100,11 @@ fn read(xml: &str) -> Option<Vec<Node<'_>>> {
             at += length;
         }
     }
+    for node in (0..nodes.len()).rev() {
+        let (parent, after) = (nodes[node].parent, nodes[node].after.max(node + 1));
+        nodes[node].after = after;
+        nodes[parent].after = nodes[parent].after.max(after);
+    }
     (open == 0).then_some(nodes)
 }
 
@@ -123,6 +132,7 @@ struct Here {
 }
 
 struct Path<'x, 'p> {
+    args: &'x Args<'x>,
     nodes: &'x [Node<'x>],
     rest: &'p str,
     depth: usize,
@@ -138,18 +148,23 @@ impl<'p> Path<'_, 'p> {
         let is_word = operator.starts_with(char::is_alphabetic);
         (!is_word || name_at(self.rest.trim_start()) == Some(operator)) && self.skip(operator)
     }
-    fn wrong<T>(&self) -> SqlResult<T> {
-        Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())))
+    fn wrong<T>(&self) -> Outcome<T> {
+        Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())).into())
     }
-    fn expect(&mut self, mark: &str) -> SqlResult<()> {
+    fn expect(&mut self, mark: &str) -> Outcome<()> {
         if self.skip(mark) { Ok(()) } else { self.wrong() }
     }
 
+    /// The nodes directly in a node, its attributes included.
+    fn children(&self, node: usize) -> impl Iterator<Item = usize> + '_ {
+        let within = move |child: usize| (child < self.nodes[node].after).then_some(child);
+        std::iter::successors(within(node + 1), move |child| within(self.nodes[*child].after))
+    }
     fn texts(&self, node: usize) -> Vec<&str> {
         match self.nodes[node].kind {
             Kind::Element => {
-                let own = |one: &&Node<'_>| one.kind == Kind::Text && one.parent == node;
-                self.nodes[1..].iter().filter(own).map(|text| text.text).collect()
+                let children = self.children(node).map(|child| &self.nodes[child]);
+                children.filter(|child| child.kind == Kind::Text).map(|text| text.text).collect()
             }
             _ => vec![self.nodes[node].text],
         }
@@ -176,21 +191,23 @@ impl<'p> Path<'_, 'p> {
         }
     }
 
-    fn any(&mut self, here: Here) -> SqlResult<Found> {
+    fn any(&mut self, here: Here) -> Outcome<Found> {
         if self.depth == DEPTH_MAX {
-            return Err(SqlError::nested_too_deeply());
+            return Err(SqlError::nested_too_deeply().into());
         }
+        self.args.kill().check()?;
         self.depth += 1;
         let found = self.operation(here, 0)?;
         self.depth -= 1;
         Ok(found)
     }
     /// Operators that bind at least as tightly as those of a level.
-    fn operation(&mut self, here: Here, level: usize) -> SqlResult<Found> {
+    fn operation(&mut self, here: Here, level: usize) -> Outcome<Found> {
         let Some(operators) = OPERATORS.get(level) else { return self.union(here) };
         let mut left = self.operation(here, level + 1)?;
         while let Some(operator) = operators.iter().find(|operator| self.skip_operator(operator)) {
             let right = self.operation(here, level + 1)?;
+            self.args.kill().check()?;
             let (x, y) = (self.number(&left), self.number(&right));
             left = match *operator {
                 "or" => Found::Truth(self.truth(&left) | self.truth(&right)),
@@ -226,20 +243,21 @@ impl<'p> Path<'_, 'p> {
                 _ => x >= y,
             }
         };
-        left.iter().any(|a| right.iter().any(|b| holds(a, b)))
+        left.iter().any(|a| right.iter().any(|b| self.args.kill().is_set() || holds(a, b)))
     }
-    fn union(&mut self, here: Here) -> SqlResult<Found> {
+    fn union(&mut self, here: Here) -> Outcome<Found> {
         let mut found = self.primary(here)?;
         while self.skip("|") {
             let (Found::Nodes(nodes), Found::Nodes(others)) = (found, self.primary(here)?) else {
                 return self.wrong();
             };
-            found = Found::Nodes(united(&[nodes, others]));
+            found =
+                Found::Nodes(nodes.into_iter().chain(others).collect::<BTreeSet<_>>().into_iter().collect());
         }
         Ok(found)
     }
 
-    fn primary(&mut self, here: Here) -> SqlResult<Found> {
+    fn primary(&mut self, here: Here) -> Outcome<Found> {
         self.rest = self.rest.trim_start();
         if self.skip("(") {
             let found = self.any(here)?;
@@ -264,7 +282,7 @@ impl<'p> Path<'_, 'p> {
         self.location(here)
     }
 
-    fn function(&mut self, name: &'p str, here: Here) -> SqlResult<Found> {
+    fn function(&mut self, name: &'p str, here: Here) -> Outcome<Found> {
         let begin = self.rest;
         self.skip(name);
         let after = self.rest;
@@ -289,7 +307,14 @@ impl<'p> Path<'_, 'p> {
                 Found::Number(nodes.iter().map(|node| leading_double(&self.texts(*node).concat())).sum())
             }
             ("contains", [text, part]) => Found::Truth(self.text(text).contains(&self.text(part))),
-            ("concat", [_, _, ..]) => Found::Text(args.iter().map(|arg| self.text(arg)).collect()),
+            ("concat", [_, _, ..]) => {
+                let mut all = String::new();
+                for part in args.iter().map(|arg| self.text(arg)) {
+                    self.args.fits("concat", all.len() + part.len())?;
+                    all.push_str(&part);
+                }
+                Found::Text(all)
+            }
             ("floor", [number]) => Found::Number(self.number(number).floor()),
             ("ceiling", [number]) => Found::Number(self.number(number).ceil()),
             ("round", [number]) => Found::Number(self.number(number).round()),
@@ -301,13 +326,13 @@ impl<'p> Path<'_, 'p> {
     }
 
     /// `/a//b[1]/@c`.
-    fn location(&mut self, here: Here) -> SqlResult<Found> {
+    fn location(&mut self, here: Here) -> Outcome<Found> {
         let absolute = self.rest.starts_with('/');
         let mut nodes = vec![if absolute { 0 } else { here.node }];
         let mut first = !absolute;
         loop {
             if self.skip("//") {
-                nodes = self.along("descendant-or-self", &nodes);
+                nodes = self.with_descendants(&nodes);
             } else if !first && !self.skip("/") {
                 return Ok(Found::Nodes(nodes));
             }
@@ -316,7 +341,7 @@ impl<'p> Path<'_, 'p> {
         }
     }
 
-    fn step(&mut self, from: &[usize]) -> SqlResult<Vec<usize>> {
+    fn step(&mut self, from: &[usize]) -> Outcome<Vec<usize>> {
         let (mut axis, mut test) = ("child", "");
         if self.skip("..") {
             (axis, test) = ("parent", "node()");
@@ -337,8 +362,9 @@ impl<'p> Path<'_, 'p> {
             test = mark.or_else(|| name_at(self.rest)).map_or_else(|| self.wrong(), Ok)?;
             self.rest = &self.rest[test.len()..];
         }
+        let nodes = self.nodes;
         let fits = |node: &usize| {
-            let node = &self.nodes[*node];
+            let node = &nodes[*node];
             match test {
                 "node()" => true,
                 "text()" => node.kind == Kind::Text,
@@ -346,70 +372,90 @@ impl<'p> Path<'_, 'p> {
                 name => node.kind != Kind::Text && node.name == name,
             }
         };
-        // Places count among what one node has.
-        let mut groups: Vec<Vec<usize>> =
-            from.iter().map(|node| self.along(axis, &[*node]).into_iter().filter(fits).collect()).collect();
+        // Without any node too, to find where each predicate ends.
+        let mut predicates = Vec::new();
         while self.skip("[") {
-            let begin = self.rest;
-            // Also without any node, to find its end.
+            predicates.push(self.rest);
             self.any(Here { node: 0, position: 1, last: 1 })?;
-            for group in &mut groups {
-                let (last, mut kept) = (group.len(), Vec::new());
-                for (at, node) in group.iter().enumerate() {
-                    self.rest = begin;
-                    let found = self.any(Here { node: *node, position: at + 1, last })?;
-                    if match found {
-                        Found::Number(number) => number == (at + 1) as f64,
-                        other => self.truth(&other),
-                    } {
-                        kept.push(*node);
-                    }
-                }
-                *group = kept;
-            }
             self.expect("]")?;
         }
-        Ok(united(&groups))
-    }
-
-    /// What an axis leads to.
-    fn along(&self, axis: &str, from: &[usize]) -> Vec<usize> {
-        let above = |node: usize| {
-            std::iter::successors(Some(node), |node| (*node > 0).then(|| self.nodes[*node].parent)).skip(1)
-        };
-        let leads = |from: usize, to: usize| {
-            let (one, other) = (&self.nodes[from], &self.nodes[to]);
-            let attribute = other.kind == Kind::Attribute;
-            let child = to > 0 && other.parent == from && !attribute;
-            match axis {
-                "child" => child,
-                "attribute" => to > 0 && other.parent == from && attribute,
-                "self" => from == to,
-                "parent" => from > 0 && one.parent == to,
-                "descendant" => to != from && !attribute && above(to).any(|node| node == from),
-                "descendant-or-self" => to == from || (!attribute && above(to).any(|node| node == from)),
-                "ancestor" => above(from).any(|node| node == to),
-                "ancestor-or-self" => from == to || above(from).any(|node| node == to),
-                "following-sibling" => to > from && from > 0 && one.parent == other.parent && !attribute,
-                "preceding-sibling" => to > 0 && to < from && one.parent == other.parent && !attribute,
-                _ => false,
+        let (after, mut found) = (self.rest, BTreeSet::new());
+        for node in from {
+            self.args.kill().check()?;
+            // Positions count among the nodes that one node leads to.
+            let mut group: Vec<usize> = self.along(axis, *node).into_iter().filter(fits).collect();
+            for predicate in &predicates {
+                group = self.filter(&group, predicate)?;
             }
+            found.extend(group);
+        }
+        self.rest = after;
+        Ok(found.into_iter().collect())
+    }
+
+    /// The nodes for which a predicate holds.
+    fn filter(&mut self, nodes: &[usize], predicate: &'p str) -> Outcome<Vec<usize>> {
+        let mut kept = Vec::new();
+        for (position, &node) in (1..).zip(nodes) {
+            self.rest = predicate;
+            let holds = match self.any(Here { node, position, last: nodes.len() })? {
+                Found::Number(number) => number == position as f64,
+                other => self.truth(&other),
+            };
+            kept.extend(holds.then_some(node));
+        }
+        Ok(kept)
+    }
+
+    /// `//`: the nodes, which are in document order, and all that is in them but attributes.
+    fn with_descendants(&self, from: &[usize]) -> Vec<usize> {
+        let (mut found, mut covered) = (BTreeSet::from_iter(from.iter().copied()), 0);
+        for &node in from {
+            if node >= covered {
+                found.extend(self.along("descendant", node));
+                covered = self.nodes[node].after;
+            }
+        }
+        found.into_iter().collect()
+    }
+
+    /// The nodes that an axis leads to, in document order.
+    fn along(&self, axis: &str, from: usize) -> Vec<usize> {
+        let parent = |node: &usize| (*node > 0).then(|| self.nodes[*node].parent);
+        let is_attribute = |node: &usize| self.nodes[*node].kind == Kind::Attribute;
+        let is_content = |node: &usize| !is_attribute(node);
+        let siblings = || parent(&from).into_iter().flat_map(|node| self.children(node)).filter(is_content);
+        let descendants = (from + 1..self.nodes[from].after).filter(is_content);
+        let upwards = |first| {
+            let mut nodes: Vec<usize> = std::iter::successors(first, parent).collect();
+            nodes.reverse();
+            nodes
         };
-        (0..self.nodes.len()).filter(|to| from.iter().any(|from| leads(*from, *to))).collect()
+        match axis {
+            "child" => self.children(from).filter(is_content).collect(),
+            "attribute" => self.children(from).filter(is_attribute).collect(),
+            "self" => vec![from],
+            "parent" => parent(&from).into_iter().collect(),
+            "descendant" => descendants.collect(),
+            "descendant-or-self" => std::iter::once(from).chain(descendants).collect(),
+            "ancestor" => upwards(parent(&from)),
+            "ancestor-or-self" => upwards(Some(from)),
+            "following-sibling" => siblings().filter(|node| *node > from).collect(),
+            "preceding-sibling" => siblings().filter(|node| *node < from).collect(),
+            _ => Vec::new(),
+        }
     }
 }
 
-/// Each node once, in their order.
-fn united(groups: &[Vec<usize>]) -> Vec<usize> {
-    let mut all = groups.concat();
-    all.sort_unstable();
-    all.dedup();
-    all
-}
-
-fn evaluate<'x, 'p>(nodes: &'x [Node<'x>], path: &'p str) -> SqlResult<(Found, Path<'x, 'p>)> {
-    let mut reader = Path { nodes, rest: path, depth: 0 };
+fn evaluate<'x, 'p>(
+    args: &'x Args<'x>,
+    nodes: &'x [Node<'x>],
+    path: &'p str,
+) -> Outcome<(Found, Path<'x, 'p>)> {
+    let mut reader = Path { args, nodes, rest: path, depth: 0 };
     let found = reader.any(Here { node: 0, position: 1, last: 1 })?;
+    // A comparison that was interrupted has given any answer.
+    args.kill().check()?;
     if reader.rest.trim().is_empty() { Ok((found, reader)) } else { reader.wrong() }
 }
 
@@ -417,7 +463,7 @@ fn evaluate<'x, 'p>(nodes: &'x [Node<'x>], path: &'p str) -> SqlResult<(Found, P
 fn extract(args: &Args<'_>, _: &Context) -> Outcome {
     let (xml, path) = (args.text(0)?, args.text(1)?);
     let nodes = read(&xml).ok_or(Stop::Null)?;
-    let (found, reader) = evaluate(&nodes, &path)?;
+    let (found, reader) = evaluate(args, &nodes, &path)?;
     Ok(match &found {
         Found::Nodes(of) => {
             of.iter().flat_map(|node| reader.texts(*node)).collect::<Vec<_>>().join(" ").into()
@@ -430,7 +476,7 @@ fn extract(args: &Args<'_>, _: &Context) -> Outcome {
 fn update(args: &Args<'_>, _: &Context) -> Outcome {
     let (xml, path, new) = (args.text(0)?, args.text(1)?, args.text(2)?);
     let nodes = read(&xml).ok_or(Stop::Null)?;
-    let Found::Nodes(found) = evaluate(&nodes, &path)?.0 else { return Err(Stop::Null) };
+    let Found::Nodes(found) = evaluate(args, &nodes, &path)?.0 else { return Err(Stop::Null) };
     let [one] = found[..] else { return Ok(xml.to_string().into()) };
     // In place of a text comes what replaces all of its element.
     let place = &nodes[if nodes[one].kind == Kind::Text { nodes[one].parent } else { one }];

@@ -3,13 +3,12 @@
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::sync::Arc;
-use std::thread;
 use std::time::Instant;
 
 use node_sql_definitions::accounts::{Account, Grant, Level as GrantLevel, Privileges};
 use node_sql_definitions::catalog::{Catalog, Routine};
 use node_sql_definitions::catalog_rows::{definition_key, is_row_of};
-use node_sql_definitions::context::{Kill, Level};
+use node_sql_definitions::context::Level;
 use node_sql_definitions::faults::Fault;
 use node_sql_definitions::plan::{
     AccountChange, AlterAction, Bind, Ddl, Delete, Diagnostics, ExplainForm, Explained, Handler, Insert,
@@ -47,7 +46,7 @@ impl Session {
                 if query.tables.iter().any(locks) && self.is_read_only() {
                     return Err(SqlError::read_only_transaction());
                 }
-                return self.select_in_time(query, values, sink);
+                return self.within_time_limit(query, |session| session.select(query, values, sink));
             }
             Statement::Explain(explained) => return self.explain(explained, values, sink),
             Statement::Show(show) => return self.show(show, sink),
@@ -76,7 +75,8 @@ impl Session {
                 return self.changed(changed, sink);
             }
             Statement::SelectInto(query, targets) => {
-                let affected = self.select_into(query, targets, values)?;
+                let affected =
+                    self.within_time_limit(query, |session| session.select_into(query, targets, values))?;
                 return self.changed(Changed { affected, ..Changed::default() }, sink);
             }
             Statement::Call(call) => {
@@ -198,37 +198,6 @@ impl Session {
     }
 
     // ---- reading ----
-
-    /// A SELECT ends after `max_execution_time`, also one that waits for a lock.
-    fn select_in_time(
-        &mut self,
-        query: &Query,
-        values: BindValues<'_>,
-        sink: &mut dyn ResultSink,
-    ) -> SqlResult<()> {
-        let limit = query.time_limit.or_else(|| self.context.session.lock().variables.time_limit());
-        let Some(limit) = limit.filter(|limit| !limit.is_zero()) else {
-            return self.select(query, values, sink);
-        };
-        let (done, interrupt) = (Arc::new(Kill::default()), self.interrupt.clone());
-        let ended = done.clone();
-        let watch = move || {
-            let in_time = ended.wait(limit);
-            if !in_time {
-                interrupt.interrupt();
-            }
-            in_time
-        };
-        let watch =
-            thread::Builder::new().name("time limit".to_owned()).spawn(watch).map_err(SqlError::internal)?;
-        let result = self.select(query, values, sink);
-        done.set();
-        if watch.join().unwrap_or(true) {
-            return result;
-        }
-        self.interrupt.clear();
-        result.map_err(|_| SqlError::out_of_time())
-    }
 
     fn select(&mut self, query: &Query, values: BindValues<'_>, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let mut described = false;

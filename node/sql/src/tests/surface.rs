@@ -5,6 +5,31 @@ use node_sql_translation::system_tables::table;
 use super::Server;
 
 #[test]
+fn a_setting_without_effect_warns_but_runs_no_handler() {
+    let server = Server::new();
+    let mut client = server.client();
+    client.run("SET default_storage_engine = MyISAM");
+    let warning = "has no effect: Borealis does not implement it. The value in force is 'InnoDB'";
+    assert_eq!(
+        client.rows("SHOW WARNINGS"),
+        format!("Warning,1235,Setting 'default_storage_engine' {warning}")
+    );
+    assert_eq!(client.rows("SELECT @@default_storage_engine"), "InnoDB");
+    assert_eq!(client.run("SELECT /*+ SET_VAR(foreign_key_checks = OFF) */ 1").done[0].warnings, 1);
+    // Every dump has these.
+    assert_eq!(
+        client.run("SET unique_checks = 0, sql_log_bin = 0, default_storage_engine = innodb").done[0]
+            .warnings,
+        0
+    );
+    client.run(
+        "CREATE PROCEDURE p() BEGIN DECLARE EXIT HANDLER FOR SQLWARNING SELECT 'left'; \
+         SET sort_buffer_size = 1000000; SELECT @@sort_buffer_size; END",
+    );
+    assert_eq!(client.rows("CALL p()"), "1000000");
+}
+
+#[test]
 fn variables_of_installation_guides_are_set_and_shown() {
     let server = Server::new();
     let mut client = server.client();

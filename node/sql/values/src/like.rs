@@ -17,6 +17,17 @@ fn same_char(a: char, b: char, by: Option<Comparison>, scratch: &mut [Vec<u8>; 2
 
 /// LIKE on characters, without recursion.
 pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, by: Option<Comparison>) -> bool {
+    like_matches_until(text, pattern, escape, by, || false)
+}
+
+/// The same for long texts, where the time grows with the product of the two lengths: gives up with false once `stop` says so.
+pub fn like_matches_until(
+    text: &str,
+    pattern: &str,
+    escape: Option<char>,
+    by: Option<Comparison>,
+    stop: impl Fn() -> bool,
+) -> bool {
     let text: Vec<char> = text.chars().collect();
     // `None`: `%`; a character with `true`: `_`.
     let mut parts: Vec<Option<(char, bool)>> = Vec::new();
@@ -42,7 +53,7 @@ pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, by: Option<
                 part += 1;
             }
             _ => {
-                let Some((from, after)) = retry else { return false };
+                let Some((from, after)) = retry.filter(|_| !stop()) else { return false };
                 (at, part) = (from + 1, after);
                 retry = Some((at, after));
             }

@@ -1,0 +1,42 @@
+//! `max_execution_time`, and the hint of the same name.
+
+use std::sync::Arc;
+use std::thread;
+
+use node_sql_definitions::context::Kill;
+use node_sql_definitions::plan::Query;
+use node_sql_values::error::{SqlError, SqlResult};
+
+use super::Session;
+use crate::interpreter::in_program;
+
+impl Session {
+    /// Interrupts a SELECT at its time limit, also while it waits for a lock. As in MySQL, the statements of stored programs
+    /// have no limit of their own.
+    pub(super) fn within_time_limit<T>(
+        &mut self,
+        query: &Query,
+        select: impl FnOnce(&mut Self) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let limit = query.time_limit.or_else(|| self.context.session.lock().variables.time_limit());
+        let Some(limit) = limit.filter(|_| !in_program()) else { return select(self) };
+        let (done, interrupt) = (Arc::new(Kill::default()), self.interrupt.clone());
+        let ended = done.clone();
+        let watch = move || {
+            let in_time = ended.wait(limit);
+            if !in_time {
+                interrupt.interrupt();
+            }
+            in_time
+        };
+        let watch =
+            thread::Builder::new().name("time limit".to_owned()).spawn(watch).map_err(SqlError::internal)?;
+        let result = select(self);
+        done.set();
+        if watch.join().unwrap_or(true) {
+            return result;
+        }
+        self.interrupt.clear();
+        result.map_err(|_| SqlError::out_of_time())
+    }
+}
