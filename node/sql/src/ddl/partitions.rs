@@ -9,7 +9,8 @@ use node_sql_definitions::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, 
 use node_sql_definitions::plan::{Access, PartitionChange, TableName};
 use node_sql_definitions::store::{Key, ReadMode};
 use node_sql_translation::{
-    columns_of_expression, numbered_partitions, subpartition, translate_on_row, translate_where,
+    PartitionExpression, numbered_partitions, partition_expression, subpartition, translate_on_row,
+    translate_where,
 };
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::literals::text;
@@ -148,15 +149,19 @@ impl Definer<'_> {
             }
             return if columns.is_empty() { Err(no_such_field()) } else { Ok(columns) };
         };
-        let columns = columns_of_expression(expression)?;
+        let PartitionExpression { is_column, columns } = partition_expression(expression)?;
+        let (columns, in_seconds): (Vec<String>, Vec<bool>) = columns.into_iter().unzip();
         let found = |name: &String| table.column(name).map(|place| &table.columns[place]);
         let types: Option<Vec<&ColumnDef>> = columns.iter().map(found).collect();
         let Some(types) = types else {
             let missing = columns.iter().find(|name| table.column(name).is_none());
             return Err(SqlError::unknown_column(missing.map_or("", String::as_str), "partition function"));
         };
-        let zoned = types.iter().any(|column| matches!(column.ty, ColumnType::Timestamp(_)));
-        if columns.is_empty() || zoned && !expression.starts_with("unix_timestamp(") {
+        // Only UNIX_TIMESTAMP of a TIMESTAMP column has the same value in every time zone.
+        let is_timestamp = |column: &ColumnDef| matches!(column.ty, ColumnType::Timestamp(_));
+        let zoned =
+            types.iter().zip(in_seconds).any(|(column, in_seconds)| is_timestamp(column) && !in_seconds);
+        if columns.is_empty() || zoned && !is_column {
             let text = "Constant, random or timezone-dependent expressions in (sub)partitioning function are not allowed";
             return Err(SqlError::new(1486, text));
         }
@@ -166,7 +171,7 @@ impl Definer<'_> {
         })?;
         match &types[..] {
             _ if query.columns[0].ty.storage() == Storage::Integer => Ok(columns),
-            [column] if !expression.contains('(') => Err(not_allowed(&column.name)),
+            [column] if is_column => Err(not_allowed(&column.name)),
             _ => Err(SqlError::new(1491, "The PARTITION function returns the wrong type")),
         }
     }

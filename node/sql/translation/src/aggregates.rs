@@ -351,7 +351,7 @@ impl Binder<'_> {
             }
             [only] => (only.text(), only.ty.sqlite_collation()),
             _ => {
-                let all = sql!("my_concat({})", Sql::join(args.iter().map(Typed::sql), ","));
+                let all = sql!("group_concat_row({})", Sql::join(args.iter().map(Typed::sql), ","));
                 (all, self.common_collation(&args).sqlite_name())
             }
         };

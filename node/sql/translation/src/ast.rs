@@ -195,6 +195,10 @@ impl Expr {
         self.each(&mut |part| found |= is(part));
         found
     }
+    /// The column's name, if it is a column.
+    pub(crate) fn column_name(&self) -> Option<String> {
+        if let ExprKind::Column { name, .. } = &self.kind { Some(name.clone()) } else { None }
+    }
     /// Whether it has such a call.
     pub(crate) fn calls(&self, is: impl Fn(&Call) -> bool) -> bool {
         self.has(|part| matches!(&part.kind, ExprKind::Function(call) if is(call)))
@@ -421,6 +425,8 @@ pub(crate) struct Select {
     pub(crate) counts_all: bool,
     /// An option that only a statement as a whole may have.
     pub(crate) of_statement: Option<&'static str>,
+    /// The time limit that its optimizer hints set.
+    pub(crate) time_limit: Option<std::time::Duration>,
     /// Items assign variables.
     pub(crate) assigns: bool,
     pub(crate) items: Vec<Item>,

@@ -25,6 +25,7 @@ use super::select::Depends;
 use super::sql::{Sql, quote, sql};
 use super::typed::{Node, Typed};
 use super::typing::{Class, class};
+use super::user_variables::Assignments;
 use super::windows::function_of_window;
 
 /// A common table expression that can be named.
@@ -93,6 +94,7 @@ pub(crate) struct Binder<'a> {
     /// What of a view's own rows a LOCAL CHECK OPTION looks at: views below it have no conditions then.
     pub(crate) local_check: bool,
     pub(crate) chain: Chain,
+    pub(crate) assignments: Assignments,
     pub tables: Vec<TableUse>,
     pub(crate) scopes: Vec<Scope>,
     /// What is around an expression that stands in no query.
@@ -181,6 +183,7 @@ impl<'a> Binder<'a> {
             locks_used: Vec::new(),
             looks: false,
             chain: Chain::default(),
+            assignments: Assignments::default(),
             next_alias: 0,
             random_calls: 0,
             operands: Vec::new(),

@@ -151,7 +151,13 @@ impl Binder<'_> {
                 let value = self.expr(value)?;
                 self.cacheable = false;
                 let decimal = u8::from(class(&value.ty) == Class::Decimal);
-                let sql = sql!("set_user_variable({},{},{})", quote_text(name), value.sql(), decimal);
+                let sql = sql!(
+                    "set_user_variable({},{},{}{})",
+                    quote_text(name),
+                    value.sql(),
+                    decimal,
+                    self.use_variable(name)
+                );
                 Ok(Typed::new(sql, value.ty))
             }
             ExprKind::SysVar(scope, name) => self.system_variable(*scope, name),
@@ -213,7 +219,8 @@ impl Binder<'_> {
     /// A subquery that stands for a value.
     fn value_of_query(&mut self, query: &Query) -> SqlResult<Typed> {
         let plain = query.with.queries.is_empty() && matches!(query.body, Body::Select(_));
-        let selected = self.subquery_for(query, Wanted { all_digits: plain, ..Wanted::default() })?;
+        let selected =
+            self.subquery_for(query, Wanted { all_digits: plain, scalar: true, ..Wanted::default() })?;
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
         let sql = match gives_one_row(query, selected.one_row) {
             true => sql!("({})", selected.sql),
@@ -279,7 +286,7 @@ impl Binder<'_> {
     fn user_variable(&mut self, name: &str) -> Typed {
         // Its type is that of its present value, so the translation holds for this time only.
         self.cacheable = false;
-        let sql = sql!("user_variable({})", quote_text(name));
+        let sql = sql!("user_variable({}{})", quote_text(name), self.use_variable(name));
         if self.ctx.session.decimal_variables.contains(name) {
             // With as many digits as there may be, of which it shows those that it has.
             return Typed { digits: Digits::Own, ..Typed::new(sql, decimal(65, 30)) };

@@ -60,11 +60,11 @@ impl Binder<'_> {
                 let table = ScopeTable::derived(alias, &name, &metas);
                 let (depends, defined_names) = (selected.depends, selected.merged);
                 self.add_table(ScopeTable { depends, defined_names, ..table })?;
-                Ok(sql!("({}) AS {}", selected.sql, name))
+                Ok(self.place_derived(alias, sql!("({}) AS {}", selected.sql, name)))
             }
             TableRef::JsonTable { document, rows, alias } => self.json_table(document, rows, alias),
             TableRef::Join { left, right, kind, condition } => {
-                self.join(left, right, *kind, condition, locking)
+                self.after_initializers(from, |binder| binder.join(left, right, *kind, condition, locking))
             }
         }
     }
@@ -106,7 +106,7 @@ impl Binder<'_> {
             cells.push(cell);
         }
         self.add_table(table)?;
-        let row = sql!("json_group_array(my_json_array({}))", Sql::join(cells, ","));
+        let row = sql!("json_group_array(json_row({}))", Sql::join(cells, ","));
         Ok(sql!("json_each((SELECT {} FROM ({}) AS {})) AS {}", row, selected.sql, rows, name))
     }
 
@@ -377,7 +377,9 @@ impl Binder<'_> {
         if kind == JoinKind::Right {
             self.scope_mut().beyond = middle;
         }
+        let uses = self.assignments.uses;
         let right_sql = self.tables_clause(right, locking)?;
+        let join = self.inner_join(uses);
         self.scope_mut().beyond = outside;
         let end = count(self);
         let outer = match kind {
@@ -419,12 +421,15 @@ impl Binder<'_> {
             if matches!(table, TableRef::Join { .. }) { sql!("({})", sql) } else { sql }
         };
         Ok(match kind {
-            JoinKind::Inner if on.is_empty() && is_inner(right) => sql!("{} JOIN {}", left_sql, right_sql),
+            JoinKind::Inner if right_sql.is_empty() => left_sql,
+            JoinKind::Inner if on.is_empty() && is_inner(right) => {
+                sql!("{} {} {}", left_sql, join, right_sql)
+            }
             // In parentheses SQLite hides the keys of rows, which changes need. One table of one row takes the condition.
             JoinKind::Inner if matches!(right, TableRef::Join { .. }) && is_inner(right) => {
-                sql!("{} JOIN {} JOIN (SELECT 1) AS {}{}", left_sql, right_sql, self.new_alias("t"), on)
+                sql!("{} {} {} JOIN (SELECT 1) AS {}{}", left_sql, join, right_sql, self.new_alias("t"), on)
             }
-            JoinKind::Inner => sql!("{} JOIN {}{}", left_sql, group(right, right_sql), on),
+            JoinKind::Inner => sql!("{} {} {}{}", left_sql, join, group(right, right_sql), on),
             JoinKind::Left => sql!("{} LEFT JOIN {}{}", left_sql, group(right, right_sql), on),
             // SQLite cannot join virtual tables to the right: the sides change places.
             JoinKind::Right => sql!("{} LEFT JOIN {}{}", group(right, right_sql), group(left, left_sql), on),

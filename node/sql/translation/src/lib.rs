@@ -28,6 +28,7 @@ mod forms;
 mod from;
 mod functions;
 mod grouping;
+mod hints;
 mod join_order;
 mod lexer;
 mod matching;
@@ -49,6 +50,7 @@ mod parse_query;
 mod parse_statement;
 mod parse_types;
 mod parser;
+mod partition_rules;
 mod print;
 mod program_rules;
 mod programs;
@@ -64,11 +66,11 @@ pub mod system_tables;
 mod table_rules;
 mod typed;
 mod typing;
+mod user_variables;
 mod views;
 mod windows;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use node_sql_definitions::catalog::{Catalog, Characteristics, Routine, TableDef};
 use node_sql_definitions::context::{Host, SessionState};
@@ -86,6 +88,8 @@ pub use out_of_range::out_of_range_expression;
 pub use parse_ddl::option_place;
 pub use parse_partitions::{numbered as numbered_partitions, subpartition};
 pub use parse_program::parse_program;
+use parser::Parsed;
+pub use partition_rules::{PartitionExpression, partition_expression};
 pub use print::shown_expression;
 pub use program_rules::ProgramKind;
 pub use programs::{compile, compile_trigger};
@@ -121,25 +125,16 @@ pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated>
 
 fn translated(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
     let mode = LexMode::of(ctx.session.variables.sql_mode());
-    let (statement, parameters, warnings) = parser::parse_warned(sql, mode)?;
+    let Parsed { statement, parameters, warnings, assigned } = parser::parse_statement(sql, mode)?;
     let mut binder = binder::Binder::new(ctx, sql);
+    binder.assignments.names = assigned;
+    let time_limit = hints::time_limit(&statement);
     let mut statement = binder.plan(statement)?;
-    if let Statement::Query(query) = &mut statement {
-        query.time_limit = hinted_time_limit(sql);
+    if let Statement::Query(query) | Statement::SelectInto(query, _) = &mut statement {
+        query.time_limit = time_limit;
     }
     let binder::Binder { cacheable, typed_by_parameters, .. } = binder;
     Ok(Translated { statement, parameters, cacheable, typed_by_parameters, warnings })
-}
-
-/// `SELECT /*+ MAX_EXECUTION_TIME(milliseconds) */ …`: the one hint that changes what an application gets.
-fn hinted_time_limit(sql: &str) -> Option<Duration> {
-    let (before, hints) = sql.split_once("/*+")?;
-    if !before.trim().eq_ignore_ascii_case("SELECT") {
-        return None;
-    }
-    let hints = hints.split_once("*/")?.0.to_ascii_uppercase();
-    let milliseconds = hints.split_once("MAX_EXECUTION_TIME(")?.1.split_once(')')?.0;
-    milliseconds.trim().parse().ok().map(Duration::from_millis)
 }
 
 /// Translates a piece of a stored program.
@@ -152,8 +147,10 @@ pub fn translate_piece(
 }
 
 fn translated_piece(program: &Program, piece: &Piece, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
-    let (statement, parameters) = parser::parse(&piece.text, LexMode::of(&program.sql_mode))?;
+    let Parsed { statement, parameters, assigned, .. } =
+        parser::parse_statement(&piece.text, LexMode::of(&program.sql_mode))?;
     let mut binder = binder::Binder::new(ctx, &piece.text);
+    binder.assignments.names = assigned;
     binder.locals = piece.locals.clone();
     binder.database = Some(program.database.clone());
     binder.definer.clone_from(&program.definer);
@@ -207,11 +204,7 @@ pub fn translate_where(
 
 /// The names of the columns in an expression.
 pub fn columns_of_expression(text: &str) -> SqlResult<Vec<String>> {
-    let name = |part: &ast::Expr| match &part.kind {
-        ast::ExprKind::Column { name, .. } => Some(name.clone()),
-        _ => None,
-    };
-    Ok(parse_expression_text(text)?.flattened().into_iter().filter_map(name).collect())
+    Ok(parse_expression_text(text)?.flattened().into_iter().filter_map(ast::Expr::column_name).collect())
 }
 
 /// A CREATE PROCEDURE or CREATE FUNCTION that names its database.

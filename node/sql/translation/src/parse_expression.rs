@@ -315,7 +315,7 @@ impl Parser<'_> {
             Tok::Introducer(charset) => ExprKind::Introduced(Box::new(self.primary()?), charset.clone()),
             Tok::Param => ExprKind::Param(self.parameter()),
             Tok::UserVar(name) if self.skip_op(":=") => {
-                self.note_assignment();
+                self.note_assignment(name);
                 ExprKind::Assign(name.to_ascii_lowercase(), Box::new(self.expr()?))
             }
             Tok::UserVar(name) => ExprKind::UserVar(name.to_ascii_lowercase()),

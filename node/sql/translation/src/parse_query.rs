@@ -166,7 +166,7 @@ impl Parser<'_> {
 
     fn select(&mut self, into: &mut Vec<Into>) -> SqlResult<Select> {
         self.expect_word("SELECT")?;
-        let mut select = Select::default();
+        let mut select = Select { time_limit: self.hinted_time_limit(), ..Select::default() };
         let mut all = false;
         while let Some(option) = self.skip_any(&[
             "ALL",

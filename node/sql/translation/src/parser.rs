@@ -44,32 +44,50 @@ pub(crate) struct Parser<'a> {
     height: usize,
     /// How many `?` have been read.
     parameters: usize,
-    /// How many `:=` to a variable.
-    assignments: usize,
+    /// The variable of each `:=`.
+    assigned: Vec<String>,
+    /// Warnings about optimizer hints.
+    pub(crate) hint_warnings: Vec<SqlError>,
     /// The column that is being defined, for errors of its type.
     pub(crate) defines: String,
 }
 
 /// Parses one statement; also gives the number of its parameters.
 pub(crate) fn parse(text: &str, mode: LexMode) -> SqlResult<(Statement, usize)> {
-    parse_warned(text, mode).map(|(statement, parameters, _)| (statement, parameters))
+    parse_statement(text, mode).map(|parsed| (parsed.statement, parsed.parameters))
 }
 
-/// The same, with what its text is warned of.
-pub(crate) fn parse_warned(text: &str, mode: LexMode) -> SqlResult<(Statement, usize, Vec<SqlError>)> {
+/// A statement, and what the parser has noticed in it.
+pub(crate) struct Parsed {
+    pub(crate) statement: Statement,
+    pub(crate) parameters: usize,
+    pub(crate) warnings: Vec<SqlError>,
+    /// The user variables that its expressions assign, each once.
+    pub(crate) assigned: Vec<String>,
+}
+
+pub(crate) fn parse_statement(text: &str, mode: LexMode) -> SqlResult<Parsed> {
     let tokens = tokens(text, mode).map_err(|unreadable| mistake_before(text, mode).unwrap_or(unreadable))?;
     let mut parser = Parser::new(text, mode, &tokens);
     if parser.peek() == &Tok::End {
         // What is nothing but a comment is a statement that does nothing.
         return match text.trim() {
             "" => Err(SqlError::empty_query()),
-            _ => Ok((plan::Statement::Nothing.into(), 0, Vec::new())),
+            _ => {
+                let statement = plan::Statement::Nothing.into();
+                Ok(Parsed { statement, parameters: 0, warnings: Vec::new(), assigned: Vec::new() })
+            }
         };
     }
     let statement = parser.statement()?;
     parser.skip_op(";");
     parser.refuse_if(parser.peek() != &Tok::End)?;
-    Ok((statement, parser.parameters, warnings(text, mode, &tokens)))
+    let Parser { parameters, mut assigned, hint_warnings, .. } = parser;
+    assigned.sort_unstable();
+    assigned.dedup();
+    let mut warnings = warnings(text, mode, &tokens);
+    warnings.extend(hint_warnings);
+    Ok(Parsed { statement, parameters, warnings, assigned })
 }
 
 /// What is wrong before the first place that nobody can read: the first mistake is the one that is named.
@@ -90,12 +108,12 @@ impl<'a> Parser<'a> {
     }
     /// Reads something, and says whether it assigns variables.
     pub(crate) fn assigning<T>(&mut self, read: impl Parse<'a, T>) -> SqlResult<(T, bool)> {
-        let before = self.assignments;
+        let before = self.assigned.len();
         let item = read(self)?;
-        Ok((item, self.assignments > before))
+        Ok((item, self.assigned.len() > before))
     }
-    pub(crate) fn note_assignment(&mut self) {
-        self.assignments += 1;
+    pub(crate) fn note_assignment(&mut self, name: &str) {
+        self.assigned.push(name.to_ascii_lowercase());
     }
     pub(crate) fn peek(&self) -> &'a Tok {
         &self.tokens[self.at].tok

@@ -23,8 +23,9 @@ impl Binder<'_> {
             let alias = self.new_alias("w");
             let scopes = std::mem::take(&mut self.scopes);
             let recursive = with.recursive && reads(&cte.query.body, &cte.name);
+            let uses = self.assignments.uses;
             let selected = match recursive {
-                true => self.recursive(cte, &alias)?,
+                true => self.nested_query(false, |binder| binder.recursive(cte, &alias))?,
                 false if with.recursive && is_in_subquery(&cte.query.body, &cte.name) => {
                     return Err(read_twice(&cte.name));
                 }
@@ -34,7 +35,9 @@ impl Binder<'_> {
             let columns = rename(selected.columns, &cte.columns)?;
             let names = Sql::join((0..columns.len()).map(|n| sql!("c{}", n)), ",");
             let level = if recursive { ",level" } else { "" };
-            parts.push(sql!("{}({}{}) AS ({})", &alias, names, level, selected.sql));
+            // All references share one evaluation of its assignments.
+            let once = if self.assignments.uses > uses { "MATERIALIZED " } else { "" };
+            parts.push(sql!("{}({}{}) AS {}({})", &alias, names, level, once, selected.sql));
             self.named.retain(|n| n.sql != alias);
             let (name, depends) = (cte.name.clone(), selected.depends);
             self.named.push(NamedQuery { name, sql: alias, columns, depends, read: 0 });

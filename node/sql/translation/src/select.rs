@@ -48,6 +48,8 @@ pub(crate) struct Wanted {
     pub(crate) unfiltered: bool,
     /// It is a derived table's: which of its columns depend on others.
     pub(crate) dependencies: bool,
+    /// It is a subquery that stands for one value.
+    pub(crate) scalar: bool,
 }
 
 /// Which columns of a derived table have one value wherever others have.
@@ -124,7 +126,7 @@ impl Binder<'_> {
     pub(crate) fn subquery_for(&mut self, query: &Query, wanted: Wanted) -> SqlResult<Selected> {
         no_into(query)?;
         let (aggregate, duplicate) = (std::mem::take(&mut self.in_aggregate), self.duplicate.take());
-        let selected = self.query(query, wanted)?;
+        let selected = self.nested_query(wanted.scalar, |binder| binder.query(query, wanted))?;
         (self.in_aggregate, self.duplicate) = (aggregate, duplicate);
         Ok(selected)
     }
@@ -141,7 +143,16 @@ impl Binder<'_> {
     /// The same of a view that is as good as a part of the query around it.
     pub(crate) fn merged_query(&mut self, query: &Query, wanted: Wanted) -> SqlResult<Selected> {
         let dependencies = simple(&query.body).is_some_and(|select| !select.rollup);
-        self.subquery_for(query, Wanted { dependencies, ..wanted })
+        let uses = self.assignments.uses;
+        let selected = self.subquery_for(query, Wanted { dependencies, ..wanted })?;
+        // The rows reach the outer query's assignments in this query's order.
+        let ordered = !self.assignments.names.is_empty() && is_ordered(query) && !wanted.bases;
+        if self.assignments.uses == uses && !ordered {
+            return Ok(selected);
+        }
+        // A query around this one must keep the order too.
+        self.assignments.uses += 1;
+        Ok(Selected { sql: self.materialized(&selected.sql), ..selected })
     }
 
     /// A whole query.
@@ -247,6 +258,10 @@ impl Binder<'_> {
         self.enter("where clause", AliasUse::No);
         let filter = select.filter.as_ref().filter(|_| !wanted.unfiltered).map(factored);
         let filter = self.where_clause(select.from.as_ref(), filter.as_deref())?;
+        let filter = match (filter, self.for_each_outer_row(select)) {
+            (Some(filter), Some(correlated)) => Some(sql!("({}) AND {}", filter, correlated)),
+            (filter, correlated) => filter.or(correlated),
+        };
         self.note_grouped(select)?;
         self.enter("field list", AliasUse::No);
         let outer = self.rolled.clone();
@@ -276,9 +291,7 @@ impl Binder<'_> {
         let follows = matches!(level, Some(Some(_)));
         // What follows from no row is no recursion, and ends by itself.
         list.extend(level.map(|level| level.unwrap_or_else(|| sql!("'1' AS level"))));
-        // SQLite evaluates no column of a derived table that nobody reads, unless the table is DISTINCT.
-        let distinct = select.distinct || (select.assigns && select.from.is_none());
-        let word = if distinct { "SELECT DISTINCT" } else { "SELECT" };
+        let word = if select.distinct { "SELECT DISTINCT" } else { "SELECT" };
         let sql = sql!("{} {}{}", word, Sql::join(list, ","), clauses.sql());
         Ok(Selected { all_digits, merged, depends, exposed, follows, ..Selected::of(sql, columns) })
     }
@@ -541,6 +554,11 @@ fn store_column(meta: &mut ColumnMeta, item: &SelectItem, is_table: bool) {
     {
         *kind = IntKind::Int;
     }
+}
+
+/// Whether a query has ORDER BY, perhaps within parentheses.
+fn is_ordered(query: &Query) -> bool {
+    !query.order_by.is_empty() || matches!(&query.body, Body::Nested(inner) if is_ordered(inner))
 }
 
 /// A SELECT, perhaps in parentheses.

@@ -91,10 +91,14 @@ impl Binder<'_> {
     /// One of the queries.
     fn part(&mut self, body: &Body, compared: bool, nested: bool) -> SqlResult<Part> {
         let wanted = Wanted { all_digits: matches!(body, Body::Select(_)), ..Wanted::default() };
-        let selected = match nested {
+        let uses = self.assignments.uses;
+        let mut selected = match nested {
             true => self.in_parentheses(body, compared, wanted)?,
             false => self.body(body, compared, wanted)?,
         };
+        if self.assignments.uses > uses {
+            selected.sql = self.materialized(&selected.sql);
+        }
         let mut own = selected.columns.clone();
         for column in own.iter_mut().filter(|_| selected.all_digits) {
             if let ColumnType::Decimal { scale, .. } = &mut column.ty {
