@@ -140,8 +140,8 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
 fn result(connection: &mut Conn, statements: &str) -> String {
     let mut row = None;
     for statement in statements.split("; ") {
-        match connection.query_first::<Row, _>(statement) {
-            Ok(first) => row = first,
+        match connection.query::<Row, _>(statement) {
+            Ok(rows) => row = rows.into_iter().next(),
             Err(mysql::Error::MySqlError(error)) => return error.code.to_string(),
             Err(error) => panic!("{statement}: {error}"),
         }
