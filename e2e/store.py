@@ -187,6 +187,9 @@ def play(work: Path, store: Store) -> None:
     store.start()
     late = time.time()
     until("the store has caught up", 45, lambda: reaches(late) and not cluster.stored()["trouble"])
+    verified = cluster.play("verify")
+    print(verified, end="", flush=True)
+    expect(f"ok     store s3://{BUCKET}/tests/one/shop: restored" in verified, "the store was not verified")
     application.end()
     cluster.lose_everything()
 
@@ -195,7 +198,7 @@ def play(work: Path, store: Store) -> None:
     expect(application.judge(second) > late, "the last moment there is older than that")
     print(f"a new cluster after {time.monotonic() - begun:.1f} s", flush=True)
     then = datetime.fromtimestamp((early + away) / 2).astimezone().isoformat()
-    third = Cluster(work / "third", manifest, "--from-store", "--at", then)
+    third = Cluster(work / "third", manifest, "--from-store", "--drill", "--at", then)
     expect(abs(application.judge(third) - (early + away) / 2) < ANSWERED, "it is another moment")
     fourth = Cluster(work / "fourth", manifest, "--from-store", "--snapshot", "monday")
     (count,) = fourth.ask("SELECT COUNT(*) FROM orders")
@@ -213,8 +216,20 @@ def play(work: Path, store: Store) -> None:
             raise AssertionError("it begins with wrong keys")
     # Nobody mixes two clusters: the first one was there a moment ago.
     until("the new one waits for its turn", 30, lambda: "another cluster" in (second.stored().get("trouble") or ""))
+    fourth.play("down")
+    second.play("down", "--keep-data")
+    second = Cluster(work / "second", manifest, "--take-over-store")
+    second.ask("INSERT INTO orders VALUES (-1, 'after the recovery')")
+    written = time.time() * 1000
+    until("its backups resume", 60, lambda: (second.stored().get("latest_restorable_time") or 0) > written)
+    expect("restore drill" in (third.stored().get("trouble") or ""), "the drill does not say what it is")
     second.play("down")
     third.play("down")
+    third = Cluster(work / "third", manifest, "--from-store", "--drill")
+    expect(third.ask("SELECT COUNT(*) FROM orders WHERE id = -1") == ["1"], "the recovered cluster was not backed up")
+    third.play("down")
+    fourth = Cluster(work / "fourth", manifest, "--from-store", "--drill", "--at", then)
+    expect(abs(application.judge(fourth) - (early + away) / 2) < ANSWERED, "the earlier history is hidden")
     fourth.play("down")
 
 

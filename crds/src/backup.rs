@@ -1,6 +1,7 @@
 //! `spec.backup`: what is kept for longer than `backtrackWindow`: snapshots, and a copy of the cluster's history in a store of its
 //! own, from which it comes back when all its disks are lost.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 #[cfg(feature = "k8s")]
@@ -99,6 +100,37 @@ pub struct Backup {
     pub s3: S3Spec,
     /// How long ago a moment may be, at least.
     pub retention: Duration,
+}
+
+/// One of the places where a cluster has backups, as `verify --only` names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupPart {
+    /// The named snapshots on the cluster's own disk.
+    Snapshots,
+    /// The history on the cluster's own disk.
+    Archive,
+    /// The history and the snapshots in the object store.
+    Store,
+}
+
+impl BackupPart {
+    /// Its name on a command line.
+    pub fn word(self) -> &'static str {
+        match self {
+            BackupPart::Snapshots => "snapshots",
+            BackupPart::Archive => "archive",
+            BackupPart::Store => "store",
+        }
+    }
+}
+
+impl FromStr for BackupPart {
+    type Err = &'static str;
+
+    fn from_str(word: &str) -> Result<BackupPart, Self::Err> {
+        let mut all = [BackupPart::Snapshots, BackupPart::Archive, BackupPart::Store].into_iter();
+        all.find(|part| part.word() == word).ok_or("use snapshots, archive or store")
+    }
 }
 
 impl BackupSpec {

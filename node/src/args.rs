@@ -8,6 +8,7 @@ use node_instance::server::TokenKeys;
 use node_playground::{ContainerArgs, PlaygroundArgs};
 
 use crate::store::{RecoverArgs, StoreArgs};
+use crate::verify::VerifyArgs;
 
 /// Borealis: Amazon-Aurora-shaped MySQL clusters, single-master or multi-master.
 ///
@@ -39,6 +40,9 @@ pub(crate) enum Role {
     /// Makes a snapshot of a moment out of what an object store has. The playground uses it.
     #[command(hide = true)]
     Recover(RecoverArgs),
+    /// Proves that snapshots, an archive and a store can be restored. The playground and the kubectl plugin use it.
+    #[command(hide = true)]
+    Verify(Box<VerifyArgs>),
     /// Runs a whole cluster as local processes, from a manifest.
     Playground(PlaygroundArgs),
     /// Runs a whole cluster in a container, in the place of MySQL's image.

@@ -15,6 +15,7 @@ mod role;
 mod storage;
 mod store;
 mod telemetry;
+mod verify;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -45,6 +46,7 @@ pub fn main() -> ExitCode {
         Role::Rebuild(args) => archive::rebuild(&args),
         Role::Begin(args) => role::run(archive::begin(args)),
         Role::Recover(args) => role::run(store::recover(args)),
+        Role::Verify(args) => role::run(verify::run(*args)),
         Role::Playground(args) => node_playground::run(&args, role::check_parameter, export::live_rows)
             .map_err(RoleError::Playground),
         Role::Container(args) => {

@@ -13,6 +13,7 @@ mod report;
 mod snapshots;
 mod status;
 mod upgrade;
+mod verify;
 mod visit;
 
 use std::process::ExitCode;
@@ -33,6 +34,7 @@ Examples:
   kubectl aurora break kill             the writer dies: watch the console, or `kubectl aurora status`
   kubectl aurora failover shop-2        the writer hands over to shop-2, in order
   kubectl aurora snapshot shop monday   keeps shop as it is now: clone it later, or go back to it
+  kubectl aurora verify shop            proves that the backups of shop can be restored
   kubectl aurora upgrade                to the operator's release: one pod after another, the writer last
   kubectl aurora replace shop-storage-3 its machine or disk is lost: it gets a new one, and a copy
   kubectl aurora report                 everything that a bug report needs, without secrets
@@ -121,6 +123,8 @@ enum Command {
         #[arg(long, requires = "name")]
         delete: bool,
     },
+    /// Prove that a cluster's snapshots, archive and store can be restored; needs the permission to exec in its pods.
+    Verify(verify::VerifyArgs),
     /// Replace the cluster's pods by those of another image, one after another, and say how far it is.
     Upgrade {
         /// The image; the one that the operator offers where absent.
@@ -185,6 +189,7 @@ pub(crate) fn run() -> ExitCode {
         Command::Snapshot { cluster, name } => snapshots::make(&kubectl, &cluster, &name),
         Command::Snapshots { cluster, name: None, .. } => snapshots::list(&kubectl, &cluster),
         Command::Snapshots { cluster, name: Some(name), .. } => snapshots::delete(&kubectl, &cluster, &name),
+        Command::Verify(args) => verify::verify(&kubectl, cluster.as_deref(), &args),
         Command::Upgrade { image } => upgrade::upgrade(&kubectl, cluster.as_deref(), image.as_deref()),
         Command::Replace { node } => replace::replace(&kubectl, cluster.as_deref(), &node),
         Command::Connect { instance, arguments } => {

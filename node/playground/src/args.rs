@@ -8,6 +8,7 @@ use crds::moments::When;
 
 use crate::domain::Domain;
 use crate::store::StoreArgs;
+use crate::verify::VerifyArgs;
 
 /// Arguments of `borealis-node playground`.
 #[derive(Args, Debug)]
@@ -107,6 +108,8 @@ pub(crate) enum Command {
         #[command(flatten)]
         going: GoingBack,
     },
+    /// Proves that the snapshots, the archive and the store can be restored. Compares all checksums, and writes nothing to the store.
+    Verify(VerifyArgs),
     /// Ends all processes and deletes the data, except snapshots. On a terminal it asks first.
     Down {
         /// Keeps rows, password and logs, for the next `up` on the same directory.

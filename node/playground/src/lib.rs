@@ -42,6 +42,7 @@ mod start;
 mod status;
 mod store;
 mod supervisor;
+mod verify;
 
 use std::path::PathBuf;
 
@@ -155,6 +156,7 @@ pub fn run(args: &PlaygroundArgs, check: Check, export: Export) -> Result<(), Er
         Command::Clone(args) => clusters::clone(&layout, args),
         Command::Backtrack(args) => clusters::backtrack(&layout, args),
         Command::Restore { name, going } => clusters::restore(&layout, name, going.force),
+        Command::Verify(args) => verify::verify(&layout, args),
         Command::Down { keep_data, yes } => {
             if !keep_data && !yes {
                 commands::confirm_deletion(&layout)?;

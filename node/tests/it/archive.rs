@@ -12,7 +12,7 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use node_archive::{Mark, Moment};
 
-use crate::harness::{Cluster, Manifest, WINDOW, name_of, run, value};
+use crate::harness::{Cluster, DEADLINE, Manifest, WINDOW, name_of, poll, run, value};
 
 const ACCOUNTS: usize = 20;
 const INITIAL: i64 = 1_000;
@@ -189,4 +189,47 @@ fn a_dropped_table_comes_back_and_the_way_forwards_is_open() {
     let never = cluster.try_playground(&["backtrack", "2d"]);
     let said = String::from_utf8_lossy(&never.stderr);
     assert!(!never.status.success() && said.contains("the first moment is"), "{said}");
+}
+
+#[test]
+fn damaged_history_is_named_by_verify_and_refused_by_backtrack_until_a_new_seed_replaces_it() {
+    let cluster = Cluster::up(&Manifest { more: WINDOW, ..Manifest::small() }, &[]);
+    let mut client = cluster.connect("cluster");
+    run(&mut client, "CREATE TABLE t (id INT PRIMARY KEY, body VARCHAR(20))");
+    cluster.playground(&["snapshot", "monday"]);
+    run(&mut client, "INSERT INTO t VALUES (1, 'intact')");
+    cluster.marked();
+    run(&mut client, "INSERT INTO t VALUES (2, 'to-be-damaged')");
+    run(&mut client, "INSERT INTO t VALUES (3, 'later')");
+    let last = cluster.marked();
+    let said = cluster.playground(&["verify"]);
+    assert!(
+        said.contains("ok     snapshot monday: restored") && said.contains("ok     archive: restored"),
+        "{said}"
+    );
+
+    cluster.playground(&["stop", "it-archive"]);
+    let chunk = cluster.archive().find(last).expect("it is there").chunks.pop().expect("it has one");
+    let mut bytes = std::fs::read(&chunk).expect("it reads");
+    let place = bytes.windows(13).position(|text| text == b"to-be-damaged").expect("the row is in the chunk");
+    bytes[place] ^= 1;
+    std::fs::write(&chunk, bytes).expect("it is written");
+    let damaged = format!("{} is damaged", chunk.display());
+    let verified = cluster.try_playground(&["verify", "--only", "archive"]);
+    assert!(
+        !verified.status.success() && String::from_utf8_lossy(&verified.stdout).contains(&damaged),
+        "{verified:?}"
+    );
+    let refused = cluster.try_playground(&["backtrack", "--to", &last.to_string()]);
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains(&damaged), "{said}");
+    assert_eq!(value(&mut client, "SELECT COUNT(*) FROM t"), 3, "nothing has changed");
+
+    cluster.playground(&["start", "it-archive"]);
+    let repaired = || cluster.archive().find_verified(cluster.marked()).ok().map(drop);
+    assert!(poll(DEADLINE, repaired).is_some(), "the present becomes restorable again");
+    let offered =
+        said.split("before it is ").nth(1).and_then(|rest| rest.split(": ").next()).expect("one is named");
+    cluster.playground(&["backtrack", "--to", offered]);
+    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT SUM(id) FROM t"), 1);
 }
