@@ -203,7 +203,12 @@ impl Session {
         let mut described = false;
         let shown = shown_rows(query, values);
         let mut number = 0;
+        let interrupt = self.interrupt.clone();
         let count = self.read(query, values, &mut |row| {
+            // An interrupted SLEEP gives its row only in a query without tables.
+            if !query.tables.is_empty() {
+                interrupt.kill.check()?;
+            }
             if !described {
                 described = true;
                 sink.columns(&query.columns)?;
@@ -309,6 +314,9 @@ impl Session {
             found = Some(row.to_vec());
             Ok(())
         })?;
+        if !query.tables.is_empty() {
+            self.interrupt.kill.check()?;
+        }
         match found {
             Some(row) => {
                 let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();

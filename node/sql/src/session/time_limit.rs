@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use node_sql_definitions::context::Kill;
 use node_sql_definitions::plan::Query;
@@ -9,6 +10,9 @@ use node_sql_values::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::interpreter::in_program;
+
+/// SQLite forgets an interruption that comes before it has started the query.
+const REPEAT_INTERRUPT: Duration = Duration::from_millis(20);
 
 impl Session {
     /// Interrupts a SELECT at its time limit, also while it waits for a lock. As in MySQL, the statements of stored programs
@@ -24,8 +28,9 @@ impl Session {
         let ended = done.clone();
         let watch = move || {
             let in_time = ended.wait(limit);
-            if !in_time {
+            while !in_time && !ended.is_set() {
                 interrupt.interrupt();
+                ended.wait(REPEAT_INTERRUPT);
             }
             in_time
         };
