@@ -68,3 +68,15 @@ fn rows_are_put_into_views_that_show_all_that_is_needed() {
         "SELECT TABLE_NAME, IS_UPDATABLE FROM information_schema.views WHERE TABLE_SCHEMA = DATABASE()";
     assert_eq!(client.rows(updatable), "v,YES w,NO");
 }
+
+#[test]
+fn views_nest_as_deep_as_in_mysql() {
+    let server = Server::new();
+    let mut client = server.client();
+    client.run("CREATE VIEW v1 AS SELECT 1 AS a");
+    for depth in 2..=64 {
+        client.run(&format!("CREATE VIEW v{depth} AS SELECT a FROM v{}", depth - 1));
+    }
+    assert_eq!(client.rows("SELECT a FROM v63"), "1");
+    assert_eq!(client.error("SELECT a FROM v64").0, 1473);
+}

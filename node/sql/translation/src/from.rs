@@ -27,7 +27,7 @@ use super::views::invalid_view;
 use super::{parse_expression_text, parser};
 
 /// Views within views at most.
-const VIEWS_MAX: usize = 32;
+const VIEWS_MAX: usize = 63;
 
 impl Binder<'_> {
     /// The SQL of FROM; FOR UPDATE OF names tables of it.
@@ -268,9 +268,11 @@ impl Binder<'_> {
         shown: &str,
         changed: bool,
     ) -> SqlResult<Selected> {
+        // Views that each read the one below twice take exponential time.
+        self.ctx.session.kill.check()?;
         // A view may have been replaced by one that shows it.
         if self.view_depth == VIEWS_MAX {
-            return Err(invalid_view(table));
+            return Err(SqlError::too_high_level_of_nesting());
         }
         let (statement, _) = parser::parse(&view.query, LexMode::of(&view.sql_mode))?;
         let Statement::Query(query) = statement else { return Err(invalid_view(table)) };

@@ -31,7 +31,7 @@ pub fn view_columns(table: &Arc<TableDef>, ctx: &TranslateContext<'_>) -> SqlRes
         shown.iter().map(|column| binder.selected_column(column)).collect::<SqlResult<Vec<_>>>()
     });
     match columns {
-        Err(error) if matches!(error.code, 1054 | 1146 | 1305 | 1356) => Err(invalid_view(table)),
+        Err(error) if matches!(error.code, 1054 | 1146 | 1305 | 1356 | 1473) => Err(invalid_view(table)),
         columns => Ok(columns.ok()),
     }
 }

@@ -187,6 +187,7 @@ messages! {
     1458 sp_wrong_name(name) "Incorrect routine name '{name}'"
     1470 wrong_string_length(text, what, most) "String '{text}' is too long for {what} name (should be no longer than {most})"
     1471 non_insertable_table(name) "The target table {name} of the INSERT is not insertable-into"
+    1473 too_high_level_of_nesting() "Too high level of nesting for select"
     1484 partition_wrong_no_part_error() "Wrong number of partitions defined, mismatch with previous setting"
     1485 partition_wrong_no_subpart_error() "Wrong number of subpartitions defined, mismatch with previous setting"
     1492 partitions_must_be_defined_error(name) "For {name} partitions each partition must be defined"
