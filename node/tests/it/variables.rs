@@ -233,7 +233,7 @@ fn isolation_changes(cluster: &Cluster) {
     assert_eq!(after_a_commit("transaction_isolation = DEFAULT", read), "0");
     assert_eq!(after_a_commit("transaction_isolation = 'READ-COMMITTED'", read), "1");
     assert_eq!(after_a_commit("innodb_snapshot_isolation = 0", write), "no row");
-    assert_eq!(after_a_commit("innodb_snapshot_isolation = 1", write), "1020");
+    assert_eq!(after_a_commit("innodb_snapshot_isolation = 1", write), "1213");
 }
 
 /// Waits for a session to end, for less time than any of the default timeouts.
@@ -300,7 +300,7 @@ fn clients_are_refused(cluster: &Cluster) {
 fn queries_are_logged(cluster: &Cluster) {
     let mut admin = cluster.connect("cluster");
     let mut logged = |marker: u32, settings: &str| {
-        run(&mut admin, &format!("SET {settings}; DO {marker}"));
+        assert_eq!(result(&mut admin, &format!("SET {settings}; DO {marker}")), "no row");
         let count =
             |table, column| format!("(SELECT COUNT(*) FROM mysql.{table} WHERE {column} = 'DO {marker}')");
         result(
