@@ -512,8 +512,8 @@ small() {
     k delete auroracluster small --timeout=60s >/dev/null && apply_example small small && from_pod small ping small-cluster:3306
   }
   expect "small: deleted and at once applied again it is Ready, with the password of its new Secret" again
-  protected() { [[ $(k get pvc data-small-storage-0 -o jsonpath='{.metadata.annotations}') == *Prune=false* ]]; }
-  expect "small: its claims are protected from pruning" wait_until 20 "the claim is annotated" protected
+  claim_annotated() { [[ $(k get pvc data-small-storage-0 -o jsonpath='{.metadata.annotations}') == *Prune=false* ]]; }
+  expect "small: its claims are protected from pruning" wait_until 20 "the claim is annotated" claim_annotated
   expect "small: deletion leaves only the volumes" delete_cluster small
 }
 
