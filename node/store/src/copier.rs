@@ -243,10 +243,12 @@ impl<'a> Work<'a> {
             self.put_chunks(volume).await?;
             self.put_seeds(volume).await?;
         }
+        // This comes before the snapshots, during whose upload the archive may get a seed that is not stored yet.
+        let unrestorable = self.check_present();
         let unstored = self.put_snapshots(unreadable).await?;
         self.clean_up(&volumes).await?;
         let refused = self.refused_deletion.as_ref().map(|(_, reason)| reason.clone());
-        self.warning = self.check_present().or(unstored).or(refused);
+        self.warning = unrestorable.or(unstored).or(refused);
         Ok(())
     }
 

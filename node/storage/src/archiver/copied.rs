@@ -39,7 +39,10 @@ pub fn leave_one(archive: &Path, name: Option<&str>, into: &Path) -> Result<Mome
             return Err(CopiedError::Unknown { name: name.map(str::to_owned), others });
         };
         removed(std::fs::remove_dir_all(into)).map_err(failed)?;
-        Seed::open(&kept.join(all.swap_remove(found).name))?.place(into)?;
+        let snapshot = Seed::open(&kept.join(all.swap_remove(found).name))?;
+        // The other snapshots are removed below, so this one must be intact.
+        snapshot.verify()?;
+        snapshot.place(into)?;
         sync_dir(archive).map_err(failed)?;
         // From here on it is the one that counts.
         removed(std::fs::remove_dir_all(archive.join(GONE))).map_err(failed)?;

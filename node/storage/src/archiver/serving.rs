@@ -212,8 +212,12 @@ impl Shelf {
     async fn make(&self, moment: Moment, place: &Path) -> Result<(), String> {
         std::fs::create_dir_all(&self.dir).map_err(|error| error.to_string())?;
         if let Some(snapshot) = self.snapshots.find(moment) {
-            // It may be removed while somebody reads.
-            return snapshot.place(place).map_err(|error| chain(&error));
+            // It is verified now, because a backtrack stops the cluster before the files are sent. It gets a place of its own
+            // because it may be removed while it is read.
+            let into = place.to_owned();
+            let placed =
+                tokio::task::spawn_blocking(move || snapshot.verify().and_then(|()| snapshot.place(&into)));
+            return placed.await.map_err(|error| error.to_string())?.map_err(|error| chain(&error));
         }
         self.wait_for(moment).await?;
         let (archive, into) = (self.config.dir.clone(), place.to_owned());
@@ -277,20 +281,38 @@ fn absent(wanted: Moment, before: Option<Moment>, after: Option<Moment>) -> Stri
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn a_moment_stays_for_as_long_as_somebody_reads_it() {
-        let dir = tempfile::tempdir().expect("a temporary directory");
+    fn shelf(dir: &Path) -> Shelf {
         let config = ArchiveConfig {
             cluster: "shop".to_owned(),
             storage: Vec::new(),
-            dir: dir.path().to_owned(),
+            dir: dir.to_owned(),
             window: Duration::ZERO,
             certificates: None,
             copying: None,
         };
-        let (moments, snapshots) = (dir.path().join(MOMENTS), Snapshots::of(config.dir.clone()));
+        let snapshots = Snapshots::of(config.dir.clone());
         let status = watch::Sender::new(ArchiveStatus::default());
-        let shelf = Shelf { config, dir: moments.clone(), made: Mutex::default(), snapshots, status };
+        Shelf { config, dir: dir.join(MOMENTS), made: Mutex::default(), snapshots, status }
+    }
+
+    #[tokio::test]
+    async fn a_damaged_snapshot_is_refused_when_a_backtrack_is_prepared() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let table = dir.path().join("table");
+        std::fs::write(&table, "rows").expect("written");
+        let mut maker = node_seed::Maker::new(&dir.path().join("snapshots/monday"));
+        maker.share(&table, "rows/table".to_owned(), xxhash_rust::xxh3::xxh3_128(b"rows")).expect("shared");
+        let about = crate::seed::about(&<_>::default(), "shop".to_owned(), "7".to_owned(), Moment(7));
+        maker.finish(about).expect("written");
+        std::fs::write(&table, "rowz").expect("written");
+        let refusal = shelf(dir.path()).obey(&Wanted::Moment(Moment(7))).await.expect_err("it is damaged");
+        assert!(refusal.contains("monday/rows/table\" is damaged"), "{refusal}");
+    }
+
+    #[tokio::test]
+    async fn a_moment_stays_for_as_long_as_somebody_reads_it() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let (shelf, moments) = (shelf(dir.path()), dir.path().join(MOMENTS));
         std::fs::create_dir_all(moments.join("7")).expect("made");
         let reader = shelf.made.lock().await.entry(7).or_insert_with(Made::new).readers.clone();
         shelf.tidy(Duration::ZERO).await;
