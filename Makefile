@@ -196,7 +196,7 @@ store-test: setup ## All disks are lost, and a cluster comes back from an object
 	@cargo build --quiet --workspace --bins --tests
 	@e2e/store.sh
 
-compat: setup ## Plays other projects' test suites and applications on Borealis and on MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,drivers
+compat: setup ## Plays other projects' test suites and applications on Borealis and on MySQL 8.0: PARTS=statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers
 	@.ci/setup mariadb_config:libmariadb-dev go:golang php:php-cli javac:default-jdk mvn:maven unzip:unzip
 	@cargo build --quiet --workspace --bins --tests
 	@python3 compat $(if $(PARTS),--parts $(PARTS))

@@ -1,6 +1,6 @@
 """What runs on Borealis as it does on MySQL 8.0: `make compat` plays both and writes docs/compatibility.md.
 
-usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,drivers] [--only REGEX] [--output FILE]
+usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers] [--only REGEX] [--output FILE]
 
 --only        of MariaDB's scripts, those whose names match; the page stays as it is
 --seconds     limit for each script
@@ -62,10 +62,11 @@ TITLES = {
     "statements": "MariaDB's own test suite",
     "random": "random statements",
     **{part: title for part, (title, _) in SUITES.items()},
+    "privileges": "the privilege matrix: sets of grants against statements and system tables",
     "drivers": drivers.TITLE,
 }
 # Percent that have to be alike.
-LEAST = {"statements": 97.0, "cases": 98.0}
+LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
 
@@ -221,11 +222,32 @@ def judge_suite(part: str, tools: Tools) -> Verdict:
     return f"| {title} | {found} | {100 * alike / mysql.passed:.1f} % |", notes if only else []
 
 
+def judge_privileges() -> Verdict:
+    """What the page says of the privilege matrix."""
+    import privileges
+
+    with Pair() as (mysql, borealis):
+        say("privileges")
+        total, different = privileges.compare(mysql.login, borealis.login, KEPT / "privileges.log")
+    title, alike = TITLES["privileges"], total - different.total()
+    notes = [
+        "",
+        f"## {title}",
+        "",
+        "Borealis allows nothing that MySQL refuses. It refuses these to more accounts:",
+        "",
+    ]
+    notes += [f"- `{sql}`" for sql in different]
+    return f"| {title} | {alike:,} of {total:,} pairs | {100 * alike / total:.1f} % |", notes if different else []
+
+
 def judge(part: str, options: argparse.Namespace, tools: Tools) -> Verdict:
     if part == "statements":
         return judge_statements(options, tools)
     if part == "random":
         return judge_random(options)
+    if part == "privileges":
+        return judge_privileges()
     if part not in ("applications", "tools", "drivers"):
         return judge_suite(part, tools)
     if part == "tools":

@@ -12,6 +12,7 @@ mod performance;
 mod processes;
 mod programs;
 mod tables;
+mod viewer;
 mod views;
 
 use std::sync::Arc;
@@ -29,13 +30,14 @@ use node_sql_values::temporal::{DateTime, in_zone};
 use node_sql_values::types::{ColumnType, Storage, Value};
 use node_sql_values::zone::Zone;
 
-use accounts::{granted, privileges, role_rows, seen_accounts};
+use accounts::{granted, privileges, role_rows, seen_accounts, seen_attributes};
 use columns::{escaped_expression, geometry_columns, statistics};
 use constraints::{key_column_usage, referential_constraints, table_constraints};
 pub(crate) use innodb::status as innodb_status;
 pub(crate) use programs::{event_name, moment, surroundings};
-use programs::{parameter_rows, per_routine, routine_row, trigger_rows};
+use programs::{parameter_rows, routine_row, trigger_rows};
 use tables::{partitions, sizes};
+pub(crate) use viewer::Viewer;
 use views::{present_columns, usage, view_row};
 
 const IS: &str = "information_schema";
@@ -134,9 +136,12 @@ fn about_definitions(
     ctx: &Context,
     asked: &Asked<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
+    let viewer = &Viewer::of(catalog, ctx)?;
     Ok(Some(match table.name.as_str() {
-        "COLUMNS" => present_columns(catalog, ctx, asked)?,
-        "KEY_COLUMN_USAGE" => per_table(catalog, asked, key_column_usage)?,
+        "COLUMNS" => present_columns(catalog, ctx, asked, viewer)?,
+        "KEY_COLUMN_USAGE" => {
+            per_table(catalog, asked, |table| viewer.of_columns(table, 6, key_column_usage(table)))?
+        }
         "REFERENTIAL_CONSTRAINTS" => per_table(catalog, asked, referential_constraints)?,
         "SCHEMATA" => schemata(catalog)?,
         "STATISTICS" => per_counted_table(catalog, asked, false, statistics)?,
@@ -176,18 +181,22 @@ fn about_definitions(
             per_stored_table(catalog, asked, |stored| Ok(dictionary::rows(table, stored)))?
         }
         "TABLE_CONSTRAINTS" => per_table(catalog, asked, table_constraints)?,
-        "VIEWS" => per_table(catalog, asked, view_row)?,
-        "VIEW_TABLE_USAGE" => usage(catalog, asked, false)?,
-        "VIEW_ROUTINE_USAGE" => usage(catalog, asked, true)?,
-        "ST_GEOMETRY_COLUMNS" => per_table(catalog, asked, geometry_columns)?,
-        "TRIGGERS" => per_table(catalog, asked, trigger_rows)?,
+        "VIEWS" => per_table(catalog, asked, |table| view_row(table, viewer))?,
+        "VIEW_TABLE_USAGE" => usage(catalog, asked, viewer, false)?,
+        "VIEW_ROUTINE_USAGE" => usage(catalog, asked, viewer, true)?,
+        "ST_GEOMETRY_COLUMNS" => {
+            per_table(catalog, asked, |table| viewer.of_columns(table, 3, geometry_columns(table)))?
+        }
+        "TRIGGERS" => per_table(catalog, asked, |table| {
+            if viewer.sees_triggers(table) { trigger_rows(table) } else { Vec::new() }
+        })?,
         "EVENTS" => events::rows(catalog, ctx)?,
-        "ROUTINES" => per_routine(catalog, |routine| vec![routine_row(routine)])?,
-        "PARAMETERS" => per_routine(catalog, parameter_rows)?,
+        "ROUTINES" => catalog.routines()?.iter().map(|routine| routine_row(routine, viewer)).collect(),
+        "PARAMETERS" => catalog.routines()?.iter().flat_map(parameter_rows).collect(),
         "TABLES_EXTENSIONS" => per_table(catalog, asked, |table| {
             vec![vec!["def".into(), text(&table.database), text(&table.name)]]
         })?,
-        "COLUMNS_EXTENSIONS" => present_columns(catalog, ctx, asked)?
+        "COLUMNS_EXTENSIONS" => present_columns(catalog, ctx, asked, viewer)?
             .into_iter()
             .map(|row| row.into_iter().take(4).collect())
             .collect(),
@@ -217,7 +226,7 @@ fn about_accounts(
         "USER_ATTRIBUTES" | "global_grants" | "tables_priv" | "columns_priv" | "procs_priv" | "user"
         | "db" => {
             let accounts = match table.name.as_str() {
-                "USER_ATTRIBUTES" => seen_accounts(catalog, ctx)?,
+                "USER_ATTRIBUTES" => seen_attributes(catalog, ctx)?,
                 _ => catalog.accounts()?.iter().cloned().collect(),
             };
             accounts.iter().flat_map(|account| granted(table, account)).collect()
@@ -297,7 +306,7 @@ fn about_server(
             ctx.session.lock().variables.list().into_iter().map(row).collect()
         }
         "PROFILING" => ctx.session.lock().profiles.steps(),
-        "metadata_locks" => held_tables(table, catalog, ctx, asked)?,
+        "metadata_locks" | "!open_tables" => held_tables(table, catalog, ctx, asked)?,
         "processlist" if table.database == "performance_schema" => {
             let engine = |row: Vec<Value>| row.into_iter().chain(["PRIMARY".into()]).collect();
             processes::rows(catalog, ctx, false)?.into_iter().map(engine).collect()
@@ -380,7 +389,7 @@ fn tables_asked(catalog: &dyn Catalog, asked: &Asked<'_>, lasting: bool) -> SqlR
 fn per_table(
     catalog: &dyn Catalog,
     asked: &Asked<'_>,
-    make: fn(&TableDef) -> Vec<Vec<Value>>,
+    make: impl Fn(&TableDef) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     Ok(tables_asked(catalog, asked, false)?.iter().flat_map(|table| make(table)).collect())
 }

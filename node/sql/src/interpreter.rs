@@ -173,9 +173,7 @@ pub(crate) fn run(
     locals: &mut Vec<Value>,
     runner: &mut dyn Runner,
 ) -> SqlResult<Option<Value>> {
-    if let Some(definer) = program.definer.as_ref().filter(|_| program.orphan) {
-        return Err(SqlError::unknown_definer(definer.grantee()));
-    }
+    let _definer = crate::definer_context::DefinerContext::of_program(runner.context(), program)?;
     let _called = Called::begin(program)?;
     locals.resize(program.variables.len(), Value::Null);
     let cursors = program.cursors.iter().map(|_| None).collect();

@@ -6,6 +6,7 @@ mod change;
 mod connection;
 mod cursor;
 mod ddl;
+mod definer_context;
 mod diagnostics;
 mod events;
 mod explain;

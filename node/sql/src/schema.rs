@@ -26,7 +26,7 @@ use node_sql_definitions::store::{
 use node_sql_translation::system_tables;
 use node_sql_translation::{compile, compile_trigger};
 use node_sql_values::collation::Collation;
-use node_sql_values::error::SqlResult;
+use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::Value;
 use serde::Deserialize;
 
@@ -208,8 +208,14 @@ impl SchemaView {
     /// `lasting`: without temporary ones, which hide none then.
     fn tables_of(&self, database: &str, lasting: bool) -> SqlResult<Vec<Arc<TableDef>>> {
         let computed = system_tables::tables(database);
+        let rights = self.own_rights()?;
         if !computed.is_empty() {
-            return Ok(computed.to_vec());
+            let seen = |table: &&Arc<TableDef>| {
+                rights.is_all()
+                    || system_tables::is_public(&table.database, &table.name)
+                    || rights.sees_table(&table.database, &table.name)
+            };
+            return Ok(computed.iter().filter(seen).cloned().collect());
         }
         let mut all = self.definitions(&tables_range(database))?;
         // Temporary ones of this session hide others; those of other sessions are not seen.
@@ -222,19 +228,40 @@ impl SchemaView {
         if !self.temporary.is_empty() {
             all.sort_by(|a, b| a.name.cmp(&b.name));
         }
-        let rights = self.own_rights()?;
         if !rights.is_all() {
             all.retain(|table| table.temporary.is_some() || rights.sees_table(database, &table.name));
         }
         Ok(all)
     }
 
-    /// Whether the account is there whose rights a program has. (One that comes or goes changes the catalog.)
-    fn find_definer(&self, program: &mut Program) -> SqlResult<()> {
-        if let Some(definer) = program.definer.as_ref().filter(|definer| **definer != Who::default()) {
-            program.orphan = self.accounts()?.get(definer).is_none();
-        }
+    /// Looks up a program's definer, which `check` may refuse. (A change of accounts changes the catalog's version.)
+    fn find_definer(
+        &self,
+        program: &mut Program,
+        check: impl FnOnce(&Rights, String) -> Option<SqlError>,
+    ) -> SqlResult<()> {
+        let Some(definer) = program.definer.as_ref().filter(|definer| **definer != Who::default()) else {
+            return Ok(());
+        };
+        program.refusal = match self.accounts()?.get(definer) {
+            Some(account) => {
+                program.definer_roles.clone_from(&account.default_roles);
+                check(&*self.rights(definer, &account.default_roles)?, definer.grantee())
+            }
+            None => Some(SqlError::unknown_definer(definer.grantee())),
+        };
         Ok(())
+    }
+
+    /// The stored routines of every database, whether or not the session may see them.
+    fn stored_routines(&self) -> SqlResult<Vec<Routine>> {
+        let mut all = Vec::new();
+        for database in self.load_all::<DatabaseDef>(&databases_range())? {
+            for range in routines_ranges(&database.name) {
+                all.extend(self.load_all::<Routine>(&range)?);
+            }
+        }
+        Ok(all)
     }
 
     /// Lets others know what was read in a version of the catalog.
@@ -343,7 +370,10 @@ impl Catalog for SchemaView {
         }
         let Some(routine) = self.load::<Routine>(&key)? else { return Ok(None) };
         let mut compiled = compile(routine)?;
-        self.find_definer(&mut compiled.program)?;
+        self.find_definer(&mut compiled.program, |rights, definer| {
+            let allowed = rights.on_routine(database, name, function).has(Privileges::EXECUTE);
+            (!allowed).then(|| SqlError::procaccess_denied_error("execute", definer, database, name))
+        })?;
         let compiled = Arc::new(compiled);
         self.keep(version, |known| {
             known.routines.insert(key, compiled.clone());
@@ -351,17 +381,28 @@ impl Catalog for SchemaView {
         Ok(Some(compiled))
     }
 
-    fn routines(&self, database: &str) -> SqlResult<Vec<Routine>> {
-        let [procedures, functions] = routines_ranges(database);
-        let mut all: Vec<Routine> = self.load_all(&procedures)?;
-        all.extend(self.load_all::<Routine>(&functions)?);
-        all.extend(builtin::routines(database));
-        all.sort_by(|a, b| a.name.cmp(&b.name));
+    fn routines(&self) -> SqlResult<Vec<Routine>> {
+        let mut all = self.stored_routines()?;
+        all.extend(system_tables::databases().flat_map(builtin::routines));
+        all.sort_by(|a, b| (&a.database, &a.name).cmp(&(&b.database, &b.name)));
         let rights = self.own_rights()?;
-        if !rights.is_all() {
-            let any = Privileges::EXECUTE.and(Privileges::ALTER_ROUTINE);
-            all.retain(|it| rights.on_routine(&it.database, &it.name, it.returns.is_some()).has_any(any));
+        all.retain(|routine| rights.sees_routine(&self.account, routine));
+        Ok(all)
+    }
+
+    fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
+        self.definitions(&tables_range(database))
+    }
+
+    fn definers(&self) -> SqlResult<HashMap<Who, &'static str>> {
+        let mut all = HashMap::new();
+        let mut add = |definer: &str, kind| _ = all.insert(Who::of_definer(definer), kind);
+        for table in self.definitions(&all_tables_range())? {
+            table.view.iter().for_each(|view| add(&view.definer, "a view"));
+            table.triggers.iter().for_each(|trigger| add(&trigger.definer, "a trigger"));
         }
+        self.stored_routines()?.iter().for_each(|routine| add(&routine.definer, "a stored routine"));
+        self.events()?.iter().for_each(|event| add(&event.definer, "an event"));
         Ok(all)
     }
 
@@ -388,7 +429,10 @@ impl Catalog for SchemaView {
         }
         let programs = table.triggers.iter().map(|trigger| {
             let mut program = compile_trigger(table, trigger)?;
-            self.find_definer(&mut program)?;
+            self.find_definer(&mut program, |rights, definer| {
+                let allowed = rights.on_table(&table.database, &table.name).has(Privileges::TRIGGER);
+                (!allowed).then(|| SqlError::command_denied("TRIGGER", definer, &table.name))
+            })?;
             Ok(program)
         });
         let programs = Arc::new(programs.collect::<SqlResult<Vec<Program>>>()?);

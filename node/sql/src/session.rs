@@ -16,6 +16,7 @@ mod handlers;
 mod histograms;
 mod locks;
 mod measure;
+mod privileges;
 mod run;
 mod settings;
 mod sweeper;
@@ -32,10 +33,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use node_locks::Mutex;
 use node_locks::large::Held;
-use node_sql_definitions::accounts::{Account, AccountRules, Accounts, Privileges, Rights, Who};
+use node_sql_definitions::accounts::{Account, AccountRules, Accounts, Who};
 use node_sql_definitions::again::Before;
 use node_sql_definitions::catalog::{Catalog, ColumnDef, IndexDef, TableDef};
-use node_sql_definitions::context::{Context, Instance, Kill, ProcessInfo, SessionState};
+use node_sql_definitions::context::{Context, Instance, Kill, SessionState};
 use node_sql_definitions::door::{Door, Forwarder};
 use node_sql_definitions::encoding::{decode_row, index_prefix};
 use node_sql_definitions::performance::Thread;
@@ -220,6 +221,7 @@ impl Sessions {
             user: user.to_owned(),
             client_host: client_host.to_owned(),
             account: account.who,
+            login: None,
             roles: account.default_roles,
             encryption: None,
             compression: None,
@@ -456,7 +458,7 @@ impl Session {
     /// Makes a database the default one; 1049 if there is none of that name.
     pub fn use_database(&mut self, name: &str) -> SqlResult<()> {
         let found = self.view().database(name)?;
-        if !self.rights()?.sees_database(name) {
+        if !self.rights()?.uses_database(found.as_ref().map_or(name, |found| &found.name)) {
             return Err(SqlError::database_denied(self.context.session.lock().who(), name));
         }
         let Some(found) = found else { return Err(SqlError::unknown_database(name)) };
@@ -521,22 +523,6 @@ impl Session {
         own.encryption = encryption;
         own.compression = compression;
     }
-    /// Whether the user may end that connection: an own one, or any.
-    pub fn may_kill(&self, id: u64) -> bool {
-        let own = self.context.session.lock().user.clone();
-        let process = self.context.instance.host.processes().into_iter().find(|process| process.id == id);
-        process.is_none_or(|process| process.user == own)
-            || self.rights().is_ok_and(|rights| {
-                rights.on_server().has_any(Privileges::SUPER.and(Privileges::CONNECTION_ADMIN))
-            })
-    }
-    /// Every connection, for `mysqladmin debug`.
-    pub fn debug(&self) -> SqlResult<Vec<ProcessInfo>> {
-        if !self.rights()?.on_server().has(Privileges::SUPER) {
-            return Err(SqlError::specific_access_denied_error("SUPER"));
-        }
-        Ok(self.context.instance.host.processes())
-    }
     /// Ends what the session does, from another thread.
     pub fn interrupt(&self) -> Arc<SessionInterrupt> {
         self.interrupt.clone()
@@ -567,15 +553,6 @@ impl Session {
 
     pub(crate) fn view(&self) -> SchemaView {
         self.schema.view(&self.context)
-    }
-
-    /// What the session may do.
-    fn rights(&self) -> SqlResult<Arc<Rights>> {
-        let (account, roles) = {
-            let session = self.context.session.lock();
-            (session.account.clone(), session.roles.clone())
-        };
-        self.view().rights(&account, &roles)
     }
 
     fn begin_clock(&self) {

@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
-use node_sql_definitions::accounts::{Account, Who};
+use node_sql_definitions::accounts::{Account, Privileges, Who};
 use node_sql_definitions::catalog::{
     Catalog, Check, ColumnDef, Default, ForeignKey, IndexDef, MadeWith, Mode, Parameter, TableDef, View,
 };
 use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::plan::Show;
+use node_sql_definitions::plan::{RoleChoice, Show};
 use node_sql_definitions::schedule::{Schedule, Status};
 use node_sql_translation::{option_place, shown_expression};
 use node_sql_values::collation::Collation;
@@ -16,7 +16,8 @@ use node_sql_values::keywords::is_keyword;
 use node_sql_values::literals::{hex_text, quoted, text};
 use node_sql_values::types::{ColumnMeta, ColumnType, Value};
 
-use crate::information_schema::{event_name, innodb_status, moment, surroundings};
+use crate::ddl::chosen;
+use crate::information_schema::{Viewer, event_name, innodb_status, moment, surroundings};
 
 fn texts(names: &[&str]) -> Vec<ColumnMeta> {
     names.iter().map(|n| ColumnMeta::expression(*n, ColumnType::varchar(256))).collect()
@@ -94,7 +95,7 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             ColumnMeta::expression("Duration", ColumnType::DOUBLE),
             ColumnMeta::expression("Query", ColumnType::varchar(300)),
         ],
-        Show::Empty(names) => names.split_whitespace().map(empty_column).collect(),
+        Show::Empty(names, _) => names.split_whitespace().map(empty_column).collect(),
         Show::Rows { columns: names, .. } => texts(names),
     }
 }
@@ -142,7 +143,7 @@ pub(crate) fn run(
         Show::CreateProgram { kind, database, name } => vec![match *kind {
             "EVENT" => create_event(database, name, catalog, ctx)?,
             "TRIGGER" => create_trigger(database, name, catalog)?,
-            _ => create_routine(kind, database, name, catalog)?,
+            _ => create_routine(kind, database, name, catalog, &Viewer::of(catalog, ctx)?)?,
         }],
         Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx).into()]],
         Show::Volume => {
@@ -157,7 +158,7 @@ pub(crate) fn run(
         }
         Show::Grants { who, using } => {
             let mut account = account(who.as_ref(), catalog, ctx)?;
-            for role in using {
+            for role in &chosen(&RoleChoice::These(using.clone()), &account)? {
                 let found = catalog.accounts()?.get(role).cloned().unwrap_or_default();
                 found.grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
             }
@@ -172,14 +173,16 @@ pub(crate) fn run(
                 SqlError::new(1396, format!("Operation SHOW CREATE USER failed for {name}"))
             })?;
             let heading = format!("CREATE USER for {}", account.who);
-            return Ok((texts(&[&heading]), vec![vec![create_user(&account, as_hex).into()]]));
+            let sees_hash =
+                Viewer::of(catalog, ctx)?.rights.on_table("mysql", "user").has(Privileges::SELECT);
+            return Ok((texts(&[&heading]), vec![vec![create_user(&account, as_hex, sees_hash).into()]]));
         }
         Show::Profiles => ctx.session.lock().profiles.rows(),
         Show::Help(asked) => {
             let row = |row: Vec<String>| row.into_iter().map(Value::Text).collect();
             crate::help::answer(asked).1.into_iter().map(row).collect()
         }
-        Show::Empty(_) => Vec::new(),
+        Show::Empty(..) => Vec::new(),
         Show::Rows { rows, .. } | Show::Maintenance { rows, .. } => {
             if let Show::Maintenance { analyzed, .. } = show {
                 analyzed.iter().for_each(|table| ctx.instance.statistics.analyze(*table));
@@ -241,11 +244,12 @@ fn account(who: Option<&Who>, catalog: &dyn Catalog, ctx: &Context) -> SqlResult
     })
 }
 
-fn create_user(account: &Account, as_hex: bool) -> String {
+fn create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
     let credential = &account.credential;
     let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.who.quoted(), credential.plugin());
     match credential.text() {
         none if none.is_empty() => {}
+        _ if !sees_hash => sql.push_str(" AS '<secret>'"),
         hash if as_hex => _ = write!(sql, " AS 0x{}", hex_text(hash.as_bytes())),
         hash => _ = write!(sql, " AS {}", text(&hash)),
     }
@@ -329,7 +333,13 @@ fn create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> SqlResul
 }
 
 /// A procedure or function.
-fn create_routine(kind: &str, database: &str, name: &str, catalog: &dyn Catalog) -> SqlResult<Vec<Value>> {
+fn create_routine(
+    kind: &str,
+    database: &str,
+    name: &str,
+    catalog: &dyn Catalog,
+    viewer: &Viewer,
+) -> SqlResult<Vec<Value>> {
     let found = catalog.routine(database, name, kind == "FUNCTION")?;
     let found = found.ok_or_else(|| SqlError::does_not_exist(kind, name))?;
     let routine = &found.routine;
@@ -356,7 +366,11 @@ fn create_routine(kind: &str, database: &str, name: &str, catalog: &dyn Catalog)
         definition(kind, &routine.definer, &routine.name, has_ansi_quotes(&routine.sql_mode)),
         routine.body
     );
-    Ok(program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.made_with))
+    let mut row = program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.made_with);
+    if !viewer.sees_body(routine) {
+        row[2] = Value::Null;
+    }
+    Ok(row)
 }
 
 fn has_mode(ctx: &Context, name: &str) -> bool {

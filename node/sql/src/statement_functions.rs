@@ -45,8 +45,8 @@ fn outside() -> SqlError {
 /// `(database, name, …)`.
 fn call(args: &Args<'_>, _: &Context) -> Outcome {
     let (database, name) = (args.text(0)?, args.text(1)?);
-    let values = args.iter().skip(2).map(|arg| arg.value()).collect();
-    Ok(call_function(&database, &name, values)?)
+    let values = args.iter().skip(3).map(|arg| arg.value()).collect();
+    Ok(call_function(&database, &name, args.get(2).text().as_deref(), values)?)
 }
 
 /// What a connection has beside [`node_sql_functions`].

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{Catalog, TableDef};
 use node_sql_definitions::context::Context;
 use node_sql_definitions::plan::{Query, SetItem, SetValue, Statement, Transaction, Translated};
@@ -14,6 +15,7 @@ use node_sql_values::types::Value;
 
 use crate::change::Change;
 use crate::connection::{BindValues, Engine, with_running, with_translation};
+use crate::definer_context::DefinerContext;
 use crate::interpreter::{Runner, calls_of, run};
 use crate::rows::with_txn;
 use crate::schema::SchemaView;
@@ -107,8 +109,13 @@ impl<'a> NestedRunner<'a> {
     }
 }
 
-/// Calls a function from an expression that is being evaluated.
-pub(crate) fn call_function(database: &str, name: &str, mut values: Vec<Value>) -> SqlResult<Value> {
+/// Calls a function from an expression that is being evaluated. In a view, `invoker` is the view's definer.
+pub(crate) fn call_function(
+    database: &str,
+    name: &str,
+    invoker: Option<&str>,
+    mut values: Vec<Value>,
+) -> SqlResult<Value> {
     let called = with_running(|engine| {
         let view = engine.view();
         let found = view.routine(database, name, true)?;
@@ -121,6 +128,14 @@ pub(crate) fn call_function(database: &str, name: &str, mut values: Vec<Value>) 
         for (place, value) in values.iter_mut().enumerate() {
             *value = found.program.fitted(place, std::mem::replace(value, Value::Null), &engine.context)?;
         }
+        let _invoker = match invoker.map(Who::of_definer) {
+            Some(who) => {
+                let roles = view.accounts()?.get(&who).map(|account| account.default_roles.clone());
+                let roles = roles.ok_or_else(|| SqlError::unknown_definer(who.grantee()))?;
+                Some(DefinerContext::enter(&engine.context, who, roles))
+            }
+            None => None,
+        };
         let value = run(&found.program, &mut values, &mut NestedRunner::new(engine, &view))?;
         let ended = || SqlError::new(1321, format!("FUNCTION {name} ended without RETURN"));
         found.returned(value.ok_or_else(ended)?, &engine.context)

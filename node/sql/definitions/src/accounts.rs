@@ -1,6 +1,5 @@
 //! Accounts and roles, and what they may do.
 
-use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -11,6 +10,7 @@ use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
 pub use crate::account_rules::{AccountRules, Usage};
+pub use crate::rights::Rights;
 use crate::salted::Salted;
 use crate::server_accounts::server_accounts;
 
@@ -98,7 +98,11 @@ privileges! {
     TRIGGER = "TRIGGER", EVENT = "EVENT", LOCK_TABLES = "LOCK TABLES", RELOAD = "RELOAD", FLUSH_TABLES = "FLUSH_TABLES",
     FLUSH_STATUS = "FLUSH_STATUS", FLUSH_USER_RESOURCES = "FLUSH_USER_RESOURCES", BACKUP_ADMIN = "BACKUP_ADMIN", BINLOG_ADMIN = "BINLOG_ADMIN", CREATE_ROLE = "CREATE ROLE", DROP_ROLE = "DROP ROLE",
     CONNECTION_ADMIN = "CONNECTION_ADMIN", XA_RECOVER_ADMIN = "XA_RECOVER_ADMIN", ROLE_ADMIN = "ROLE_ADMIN", SET_USER_ID = "SET_USER_ID",
-    SYSTEM_VARIABLES_ADMIN = "SYSTEM_VARIABLES_ADMIN",
+    SYSTEM_VARIABLES_ADMIN = "SYSTEM_VARIABLES_ADMIN", SESSION_VARIABLES_ADMIN = "SESSION_VARIABLES_ADMIN",
+    PERSIST_RO_VARIABLES_ADMIN = "PERSIST_RO_VARIABLES_ADMIN", FLUSH_OPTIMIZER_COSTS = "FLUSH_OPTIMIZER_COSTS",
+    REPLICATION_CLIENT = "REPLICATION CLIENT", REPLICATION_SLAVE = "REPLICATION SLAVE",
+    REPLICATION_APPLIER = "REPLICATION_APPLIER", REPLICATION_SLAVE_ADMIN = "REPLICATION_SLAVE_ADMIN",
+    FILE = "FILE", SHOW_VIEW = "SHOW VIEW", SHOW_ROUTINE = "SHOW_ROUTINE", SYSTEM_USER = "SYSTEM_USER",
 }
 
 const fn same(a: &str, b: &str) -> bool {
@@ -133,13 +137,27 @@ impl Privileges {
     }
     /// Those that can be granted at a level: `d`, `t`, `c`, `r`, or any other letter for the whole server.
     pub fn of_level(level: char) -> Privileges {
-        if !"dtcr".contains(level) {
-            return Privileges::ALL;
+        match level {
+            'd' => const { Self::grantable_at(b'd') },
+            't' => const { Self::grantable_at(b't') },
+            'c' => const { Self::grantable_at(b'c') },
+            'r' => const { Self::grantable_at(b'r') },
+            _ => Privileges::ALL,
         }
-        let here = PRIVILEGES.iter().enumerate().filter(|(_, (_, levels))| levels.contains(level));
-        Privileges(here.fold(0, |all, (at, _)| all | 1 << at))
     }
-    pub fn and(self, other: Privileges) -> Privileges {
+    const fn grantable_at(level: u8) -> Privileges {
+        let (mut all, mut at) = (0, 0);
+        while at < PRIVILEGES.len() {
+            let mut levels = PRIVILEGES[at].1.as_bytes();
+            while let [first, rest @ ..] = levels {
+                all |= ((*first == level) as u64) << at;
+                levels = rest;
+            }
+            at += 1;
+        }
+        Privileges(all)
+    }
+    pub const fn and(self, other: Privileges) -> Privileges {
         Privileges(self.0 | other.0)
     }
     pub fn without(self, other: Privileges) -> Privileges {
@@ -438,12 +456,24 @@ impl Account {
             None => self.grants.push(Grant { on: on.clone(), privileges }),
         }
     }
-    /// Takes privileges away; false if there were none at that level.
+    /// Takes privileges away, those on a table also from its columns; false if there were none at that level.
     pub fn revoke(&mut self, on: &Level, privileges: Privileges) -> bool {
-        let Some(grant) = self.grants.iter_mut().find(|grant| grant.on == *on) else { return false };
-        grant.privileges = grant.privileges.without(privileges);
+        let covers = |granted: &Level| match (on, granted) {
+            (Level::Table(database, table), Level::Column(d, t, _)) => (database, table) == (d, t),
+            (Level::Column(database, table, column), Level::Column(d, t, c)) => {
+                (database, table) == (d, t) && column.eq_ignore_ascii_case(c)
+            }
+            (Level::Routine(database, name, function), Level::Routine(d, n, f)) => {
+                (database, function) == (d, f) && name.to_lowercase() == n.to_lowercase()
+            }
+            _ => on == granted,
+        };
+        let mut found = false;
+        for grant in self.grants.iter_mut().filter(|grant| covers(&grant.on)) {
+            (grant.privileges, found) = (grant.privileges.without(privileges), true);
+        }
         self.grants.retain(|grant| !grant.privileges.is_empty());
-        true
+        found
     }
     /// SHOW GRANTS.
     pub fn show_grants(&self) -> Vec<String> {
@@ -586,6 +616,12 @@ impl Accounts {
     pub fn of(&self, user: &str, host: &str) -> Option<&Account> {
         self.0.iter().find(|account| account.who.fits(user, host))
     }
+    /// Whether an account has SYSTEM_USER, itself or through any role that it could activate.
+    pub fn is_system_user(&self, who: &Who) -> bool {
+        let roles: Vec<Who> =
+            self.get(who).iter().flat_map(|it| &it.roles).map(|(role, _)| role.clone()).collect();
+        self.rights(who, &roles).on_server().has(Privileges::SYSTEM_USER)
+    }
     /// What an account may do with these of its roles, and theirs.
     pub fn rights(&self, who: &Who, roles: &[Who]) -> Rights {
         let mut rights = Rights::default();
@@ -597,103 +633,11 @@ impl Accounts {
             }
             done.push(next);
             let Some(account) = self.get(next) else { continue };
-            account.grants.iter().for_each(|grant| rights.add(grant));
+            rights.add_account(account);
             let active = |role: &&(Who, bool)| next != who || roles.contains(&role.0);
             todo.extend(account.roles.iter().filter(active).map(|(role, _)| role));
         }
         rights
-    }
-}
-
-type Names = (String, String);
-
-/// What a session may do.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rights {
-    server: Privileges,
-    databases: Vec<(String, Privileges)>,
-    tables: HashMap<Names, Privileges>,
-    columns: HashMap<Names, Vec<(String, Privileges)>>,
-    routines: HashMap<(Names, bool), Privileges>,
-}
-
-impl Rights {
-    /// Everything: for the instance itself.
-    pub fn all() -> Rights {
-        Rights { server: Privileges::ALL.and(Privileges::GRANT), ..Rights::default() }
-    }
-    /// Whether nothing has to be asked.
-    pub fn is_all(&self) -> bool {
-        self.server.has(Privileges::ALL.and(Privileges::GRANT))
-    }
-    fn add(&mut self, Grant { on, privileges }: &Grant) {
-        let place = match on {
-            Level::Server => &mut self.server,
-            Level::Database(database) => match self.databases.iter().position(|(known, _)| known == database)
-            {
-                Some(at) => &mut self.databases[at].1,
-                None => {
-                    self.databases.push((database.clone(), *privileges));
-                    return;
-                }
-            },
-            Level::Table(database, table) => {
-                self.tables.entry((database.clone(), table.clone())).or_default()
-            }
-            Level::Column(database, table, column) => {
-                let columns = self.columns.entry((database.clone(), table.clone())).or_default();
-                columns.push((column.clone(), *privileges));
-                return;
-            }
-            Level::Routine(database, name, function) => {
-                self.routines.entry(((database.clone(), name.to_lowercase()), *function)).or_default()
-            }
-        };
-        *place = place.and(*privileges);
-    }
-    pub fn on_server(&self) -> Privileges {
-        self.server
-    }
-    /// Of several patterns that fit, the narrowest counts.
-    pub fn on_database(&self, database: &str) -> Privileges {
-        let narrow = |pattern: &str| pattern.find(['%', '_']).unwrap_or(usize::MAX);
-        let fits = self
-            .databases
-            .iter()
-            .filter(|(pattern, _)| pattern == database || like_matches(database, pattern, Some('\\'), None));
-        let best = fits.max_by_key(|(pattern, _)| (pattern == database, narrow(pattern)));
-        self.server.and(best.map_or(Privileges::NONE, |best| best.1))
-    }
-    pub fn on_table(&self, database: &str, table: &str) -> Privileges {
-        let own = self.tables.get(&(database.to_owned(), table.to_owned())).copied().unwrap_or_default();
-        self.on_database(database).and(own)
-    }
-    pub fn on_column(&self, database: &str, table: &str, column: &str) -> Privileges {
-        let own = self.columns.get(&(database.to_owned(), table.to_owned())).into_iter().flatten();
-        let own = own.filter(|(name, _)| name.eq_ignore_ascii_case(column));
-        own.fold(self.on_table(database, table), |all, (_, more)| all.and(*more))
-    }
-    /// On the table, or on any of its columns.
-    pub fn on_some_column(&self, database: &str, table: &str) -> Privileges {
-        let own = self.columns.get(&(database.to_owned(), table.to_owned())).into_iter().flatten();
-        own.fold(self.on_table(database, table), |all, (_, more)| all.and(*more))
-    }
-    pub fn on_routine(&self, database: &str, name: &str, function: bool) -> Privileges {
-        let key = ((database.to_owned(), name.to_lowercase()), function);
-        self.on_database(database).and(self.routines.get(&key).copied().unwrap_or_default())
-    }
-    /// Whether there is anything in the database that the session may use.
-    pub fn sees_database(&self, database: &str) -> bool {
-        let within = |names: &Names| names.0 == database;
-        matches!(database, "information_schema" | "performance_schema")
-            || self.on_database(database).has_any(Privileges::of_level('d').and(Privileges::SHOW_DATABASES))
-            || self.tables.keys().any(within)
-            || self.columns.keys().any(within)
-            || self.routines.keys().any(|(names, _)| within(names))
-    }
-    pub fn sees_table(&self, database: &str, table: &str) -> bool {
-        matches!(database, "information_schema" | "performance_schema")
-            || self.on_some_column(database, table).has_any(Privileges::of_level('t'))
     }
 }
 

@@ -598,6 +598,10 @@ pub trait Catalog {
     fn tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
     /// The same without temporary ones, and with those that such hide.
     fn lasting_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
+    /// The stored tables of a database, whether or not the session may see them.
+    fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
+    /// The accounts that are definers, each with a kind of object that it defines, such as "a view".
+    fn definers(&self) -> SqlResult<std::collections::HashMap<Who, &'static str>>;
     /// Transactions of this instance that have locked something.
     fn open_transactions(&self) -> Vec<OpenTransaction>;
     /// A row by its key, if it is committed.
@@ -608,8 +612,8 @@ pub trait Catalog {
     fn rights(&self, who: &Who, roles: &[Who]) -> SqlResult<Arc<Rights>>;
     /// A procedure or function; `None` if there is none.
     fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<Compiled>>>;
-    /// The routines of a database in order of their names.
-    fn routines(&self, database: &str) -> SqlResult<Vec<Routine>>;
+    /// The routines that the session may see, in order of their databases and names.
+    fn routines(&self) -> SqlResult<Vec<Routine>>;
     /// Every event.
     fn events(&self) -> SqlResult<Arc<Vec<Scheduled>>>;
     /// When an event has last run, in seconds since 1970.

@@ -252,8 +252,10 @@ pub struct SessionState {
     pub user: String,
     /// The client's host.
     pub client_host: String,
-    /// The account that this is, and its active roles.
+    /// CURRENT_USER(): the account that logged in, or the definer of the program that is running.
     pub account: Who,
+    /// While `account` is a definer: the account that logged in.
+    pub login: Option<Who>,
     /// CURRENT_ROLE().
     pub roles: Vec<Who>,
     /// TLS version and cipher suite.
@@ -319,7 +321,10 @@ pub struct SessionState {
 impl SessionState {
     /// `'user'@'host'`, as errors name it.
     pub fn who(&self) -> String {
-        format!("'{}'@'{}'", self.user, self.client_host)
+        match self.login {
+            Some(_) => self.account.grantee(),
+            None => format!("'{}'@'{}'", self.user, self.client_host),
+        }
     }
     /// SET of a system variable.
     pub fn set_variable(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<()> {

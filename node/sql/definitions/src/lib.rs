@@ -28,6 +28,7 @@ pub mod performance;
 pub mod plan;
 pub mod profiling;
 pub mod program;
+mod rights;
 pub mod salted;
 pub mod schedule;
 pub mod server_accounts;

@@ -204,9 +204,9 @@ pub enum Statement {
     Lock(Lock),
     /// HANDLER.
     Handler(Handler),
-    /// FLUSH and RESET of what is never stale here: commits. Any one of these privileges is enough.
+    /// FLUSH and RESET of what is never stale here: commits. It needs any one privilege of each set.
     /// With `logins` passwords are asked for anew.
-    Flush { needs: Privileges, logins: bool },
+    Flush { needs: Vec<Privileges>, logins: bool },
     /// A comment.
     Nothing,
 }

@@ -12,7 +12,7 @@ use crate::accounts::Who;
 use crate::catalog::{ColumnDef, Routine};
 use crate::context::Context;
 use crate::convert::Conversion;
-use crate::plan::Translated;
+use crate::plan::{TableName, Translated};
 
 /// A variable that a piece of SQL can name.
 #[derive(Clone, Debug)]
@@ -144,8 +144,12 @@ pub struct Program {
     pub sql_mode: String,
     /// Whose rights count; `None`: the rights of whoever calls it.
     pub definer: Option<Who>,
-    /// That account is not there: nothing of it is carried out.
-    pub orphan: bool,
+    /// The default roles of that account.
+    pub definer_roles: Vec<Who>,
+    /// Why the program cannot run: its definer does not exist, or lacks EXECUTE or TRIGGER.
+    pub refusal: Option<SqlError>,
+    /// Of a trigger: the table that it is on.
+    pub trigger_table: Option<TableName>,
     /// It has a RETURN.
     pub returns: bool,
 }

@@ -1,6 +1,6 @@
 //! CREATE USER, GRANT and their like: an account is a row of the catalog.
 
-use node_sql_definitions::accounts::{Account, Accounts, Grant, Level, Who};
+use node_sql_definitions::accounts::{Account, Accounts, Grant, Level, Privileges, Who};
 use node_sql_definitions::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
 use node_sql_definitions::plan::{AccountChange, AccountSpec, RoleChoice, Rule};
 use node_sql_definitions::server_accounts::server_accounts;
@@ -205,6 +205,21 @@ impl Definer<'_> {
             }
         }
         Ok(missing)
+    }
+
+    /// Removes the grants on a dropped routine, so that they do not apply to a later one of the same name.
+    pub(super) fn revoke_from_all(&self, txn: &mut dyn StoreTxn, on: &Level) -> SqlResult<()> {
+        let all = Privileges::ALL.and(Privileges::GRANT);
+        for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Present)? {
+            let mut seen: Account = decode(&row)?;
+            if seen.revoke(on, all)
+                && let Some(mut account) = self.lock_account(txn, &seen.who)?
+            {
+                account.revoke(on, all);
+                self.put_account(txn, account)?;
+            }
+        }
+        Ok(())
     }
 
     /// No account has these roles any more, or has them under a new name.

@@ -1,5 +1,6 @@
 //! CREATE and DROP of procedures, functions and triggers.
 
+use node_sql_definitions::accounts::Level;
 use node_sql_definitions::catalog::{Characteristics, Routine, TableDef, Trigger};
 use node_sql_definitions::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
 use node_sql_definitions::plan::TableName;
@@ -67,6 +68,8 @@ impl Definer<'_> {
             let there = txn.lock(&key, definer.wait)?.is_some();
             if there {
                 txn.delete(key)?;
+                definer
+                    .revoke_from_all(txn, &Level::Routine(database.to_owned(), name.to_owned(), function))?;
             }
             Ok(there)
         })?;

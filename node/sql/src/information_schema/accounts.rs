@@ -6,16 +6,25 @@ use node_sql_definitions::context::Context;
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
-use super::{moment, row_of, text};
+use super::{Viewer, moment, row_of, text};
 
 /// All of them for those who may read `mysql.user`, the own one for others.
 pub(super) fn seen_accounts(catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Account>> {
-    let (own, roles) = {
-        let session = ctx.session.lock();
-        (session.account.clone(), session.roles.clone())
-    };
-    let all = catalog.rights(&own, &roles)?.on_database("mysql").has(Privileges::SELECT);
+    let Viewer { account: own, rights } = Viewer::of(catalog, ctx)?;
+    let all = rights.on_database("mysql").has(Privileges::SELECT);
     Ok(catalog.accounts()?.iter().filter(|account| all || account.who == own).cloned().collect())
+}
+
+/// The accounts in USER_ATTRIBUTES: also those that the session may alter.
+pub(super) fn seen_attributes(catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Account>> {
+    let Viewer { account: own, rights } = Viewer::of(catalog, ctx)?;
+    let (accounts, global) = (catalog.accounts()?, rights.on_server());
+    let all = rights.on_database("mysql").has_any(Privileges::SELECT.and(Privileges::UPDATE));
+    let alters = |who: &Who| {
+        global.has(Privileges::CREATE_USER)
+            && (global.has(Privileges::SYSTEM_USER) || !accounts.is_system_user(who))
+    };
+    Ok(accounts.iter().filter(|account| all || account.who == own || alters(&account.who)).cloned().collect())
 }
 
 /// Rows of `…_PRIVILEGES`; the letter says of which: `U`ser, `S`chema, `T`able or `C`olumn.

@@ -6,7 +6,7 @@ use node_sql_translation::shown_expression;
 use node_sql_values::literals::hex_text;
 use node_sql_values::types::{ColumnType, IntKind, Storage, Value};
 
-use super::{count, text};
+use super::{Viewer, count, text};
 use crate::show::current_timestamp;
 
 pub(super) fn data_type(ty: &ColumnType) -> String {
@@ -55,7 +55,7 @@ pub(super) fn escaped_expression(expression: &str) -> String {
     shown_expression(expression).replace('\\', "\\\\").replace('\'', "\\'")
 }
 
-pub(super) fn columns(table: &TableDef) -> Vec<Vec<Value>> {
+pub(super) fn columns(table: &TableDef, viewer: &Viewer) -> Vec<Vec<Value>> {
     let make = |(ordinal, column): (usize, &ColumnDef)| {
         let (default, generated) = default_text(column);
         let on_update = column.on_update_now.then(|| format!("on update {}", current_timestamp(&column.ty)));
@@ -103,14 +103,14 @@ pub(super) fn columns(table: &TableDef) -> Vec<Vec<Value>> {
             text(column.ty.to_string()),
             text(column_key(table, ordinal)),
             text(extra.join(" ")),
-            text(if table.id == 0 { "select" } else { "select,insert,update,references" }),
+            text(viewer.on_column(table, &column.name).names().collect::<Vec<_>>().join(",").to_lowercase()),
             text(&column.comment),
             text(column.generated.as_ref().map_or(String::new(), |by| escaped_expression(&by.expression))),
             srid_of(column).into(),
         ]
     };
     let own = table.columns.iter().enumerate().filter(|(_, column)| column.of_index().is_none());
-    own.map(make).collect()
+    viewer.of_columns(table, 3, own.map(make).collect())
 }
 
 pub(super) fn srid_of(column: &ColumnDef) -> Option<i64> {

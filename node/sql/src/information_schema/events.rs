@@ -9,15 +9,10 @@ use node_sql_values::temporal::DateTime;
 use node_sql_values::types::Value;
 use node_sql_values::zone::Zone;
 
-use super::{surroundings, text};
+use super::{Viewer, surroundings, text};
 
 pub(super) fn rows(catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Vec<Value>>> {
-    let rights = {
-        let session = ctx.session.lock();
-        let (account, roles) = (session.account.clone(), session.roles.clone());
-        drop(session);
-        catalog.rights(&account, &roles)?
-    };
+    let rights = Viewer::of(catalog, ctx)?.rights;
     let zone = ctx.session.lock().variables.zone();
     let server = ctx.instance.variables.get("server_id")?;
     let events = catalog.events()?;

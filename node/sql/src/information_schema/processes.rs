@@ -6,6 +6,7 @@ use node_sql_definitions::accounts::Privileges;
 use node_sql_definitions::catalog::{Catalog, TableDef};
 use node_sql_definitions::context::{Context, ProcessInfo};
 use node_sql_definitions::door::Origin;
+use node_sql_translation::without_passwords;
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
@@ -83,7 +84,7 @@ pub(super) fn rows(catalog: &dyn Catalog, ctx: &Context, forwarded: bool) -> Sql
             text(process.command),
             count(process.seconds),
             text(state),
-            process.info.into(),
+            process.info.map(|sql| without_passwords(&sql, "").into_owned()).into(),
         ];
         if forwarded {
             row.push(Value::Int(origin.is_some().into()));

@@ -1,25 +1,13 @@
 //! Procedures, functions and triggers.
 
 use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog::{Catalog, Event, MadeWith, Mode, Routine, TableDef, Trigger};
+use node_sql_definitions::catalog::{Event, MadeWith, Mode, Routine, TableDef, Trigger};
 use node_sql_translation::parse_characteristics;
-use node_sql_values::error::SqlResult;
 use node_sql_values::temporal::DateTime;
 use node_sql_values::types::{ColumnType, Value};
 
 use super::columns::{data_type, numeric};
-use super::{count, text};
-
-pub(super) fn per_routine(
-    catalog: &dyn Catalog,
-    make: fn(&Routine) -> Vec<Vec<Value>>,
-) -> SqlResult<Vec<Vec<Value>>> {
-    let mut all = Vec::new();
-    for database in catalog.databases()? {
-        all.extend(catalog.routines(&database.name)?.iter().flat_map(make));
-    }
-    Ok(all)
-}
+use super::{Viewer, count, text};
 
 pub(crate) fn moment(seconds: u64) -> Value {
     text(DateTime::from_micros(i64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000)).text(0))
@@ -46,7 +34,7 @@ pub(crate) fn surroundings(made_with: &MadeWith) -> [Value; 3] {
     [&made_with.client, &made_with.connection, &made_with.database].map(text)
 }
 
-pub(super) fn routine_row(routine: &Routine) -> Vec<Value> {
+pub(super) fn routine_row(routine: &Routine, viewer: &Viewer) -> Vec<Value> {
     let returns = routine.returns.as_ref();
     let said = parse_characteristics(&routine.characteristics).unwrap_or_default();
     let mut row = vec![
@@ -61,7 +49,7 @@ pub(super) fn routine_row(routine: &Routine) -> Vec<Value> {
     row.extend([
         returns.map(ColumnType::to_string).into(),
         "SQL".into(),
-        text(&routine.body),
+        viewer.sees_body(routine).then_some(routine.body.as_str()).into(),
         Value::Null,
         "SQL".into(),
         "SQL".into(),

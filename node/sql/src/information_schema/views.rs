@@ -5,12 +5,13 @@ use std::sync::Arc;
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{Catalog, CheckOption, TableDef, View};
 use node_sql_definitions::context::{Context, Level};
+use node_sql_translation::system_tables::is_public;
 use node_sql_translation::{Mentions, mentions, view_columns};
 use node_sql_values::error::SqlResult;
 use node_sql_values::types::Value;
 
 use super::columns::columns;
-use super::{Asked, tables_asked, text};
+use super::{Asked, Viewer, tables_asked, text};
 use crate::connection::with_translation;
 
 /// A table as it is, or a view with the columns that it shows now; 1356 if it can show none.
@@ -32,24 +33,25 @@ pub(super) fn present_columns(
     catalog: &dyn Catalog,
     ctx: &Context,
     asked: &Asked<'_>,
+    viewer: &Viewer,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
     for table in tables_asked(catalog, asked, false)? {
         match present(&table, catalog, ctx) {
-            Ok(table) => rows.extend(columns(&table)),
+            Ok(table) => rows.extend(columns(&table, viewer)),
             Err(invalid) => ctx.session.lock().warn(Level::Warning, invalid.code, invalid.message),
         }
     }
     Ok(rows)
 }
 
-pub(super) fn view_row(table: &TableDef) -> Vec<Vec<Value>> {
+pub(super) fn view_row(table: &TableDef, viewer: &Viewer) -> Vec<Vec<Value>> {
     let row = |view: &View| {
         vec![
             "def".into(),
             text(&table.database),
             text(&table.name),
-            text(&view.query),
+            text(if viewer.sees_view_definition(table) { &view.query } else { "" }),
             view.check.map_or("NONE", CheckOption::name).into(),
             if view.updatable { "YES" } else { "NO" }.into(),
             text(Who::of_definer(&view.definer).to_string()),
@@ -65,17 +67,24 @@ pub(super) fn view_row(table: &TableDef) -> Vec<Vec<Value>> {
 pub(super) fn usage(
     catalog: &dyn Catalog,
     asked: &Asked<'_>,
+    viewer: &Viewer,
     of_functions: bool,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
     for table in tables_asked(catalog, asked, true)?.iter().filter(|table| table.id != 0) {
-        let Some(view) = &table.view else { continue };
+        let Some(view) = table.view.as_ref().filter(|_| viewer.sees_view_definition(table)) else { continue };
         // One that cannot be read hides no others.
         let Mentions { tables, functions } = mentions(view, &table.database).unwrap_or_default();
         for (database, name) in if of_functions { functions } else { tables } {
             let there = match of_functions {
-                true => catalog.routine(&database, &name, true)?.map(|found| found.routine.name.clone()),
-                false => catalog.table(&database, &name)?.map(|found| found.name.clone()),
+                true => catalog
+                    .routine(&database, &name, true)?
+                    .filter(|found| viewer.rights.sees_routine(&viewer.account, &found.routine))
+                    .map(|found| found.routine.name.clone()),
+                false => catalog
+                    .table(&database, &name)?
+                    .filter(|_| is_public(&database, &name) || viewer.rights.sees_table(&database, &name))
+                    .map(|found| found.name.clone()),
             };
             let Some(name) = there else { continue };
             let cells: [&str; 6] = ["def", &table.database, &table.name, "def", &database, &name];

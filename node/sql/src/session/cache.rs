@@ -5,6 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 
 use node_locks::Mutex;
+use node_sql_definitions::accounts::Who;
 use node_sql_definitions::context::SessionState;
 use node_sql_definitions::performance::Digest;
 use node_sql_definitions::plan::Translated;
@@ -37,6 +38,9 @@ pub(super) fn kind(value: &Value) -> Kind {
 pub(super) struct MadeFor {
     /// The catalog's version.
     catalog: u64,
+    /// The account and the roles whose privileges were checked.
+    account: Who,
+    roles: Vec<Who>,
     database: Option<String>,
     sql_mode: String,
     /// See [`Variables::planned_with`].
@@ -48,10 +52,13 @@ pub(super) struct MadeFor {
 impl MadeFor {
     pub(super) fn new(catalog: u64, session: &SessionState) -> Self {
         let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode().to_owned());
-        Self { catalog, database, sql_mode, variables: session.variables.planned_with() }
+        let (account, roles) = (session.account.clone(), session.roles.clone());
+        Self { catalog, account, roles, database, sql_mode, variables: session.variables.planned_with() }
     }
     fn is(&self, catalog: u64, session: &SessionState) -> bool {
         self.catalog == catalog
+            && self.account == session.account
+            && self.roles == session.roles
             && self.database == session.database
             && self.sql_mode == session.variables.sql_mode()
             && self.variables == session.variables.planned_with()

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use node_sql_definitions::performance::{Digest, Logged, Outcome, digest};
 use node_sql_definitions::plan::Measured;
 use node_sql_definitions::status::Counter;
+use node_sql_translation::without_passwords;
 use node_sql_values::error::{SqlError, SqlResult};
 
 use super::cache::Plan;
@@ -14,6 +15,8 @@ use crate::connection::BindValues;
 
 /// The number of a statement that the grammar does not take.
 const SYNTAX: u16 = 1064;
+/// `performance_schema` keeps less of a statement than this, so the rest is not searched for passwords.
+const MEASURED_BYTES_MAX: usize = 2048;
 
 impl Session {
     /// A statement begins; `None`: nobody wants to know how long it takes.
@@ -33,7 +36,11 @@ impl Session {
             return None;
         }
         let now = Instant::now();
-        instance.performance.statements.begin(thread, sql, session.database.as_ref(), now);
+        let sql = without_passwords(
+            &sql[..sql.floor_char_boundary(MEASURED_BYTES_MAX)],
+            session.variables.sql_mode(),
+        );
+        instance.performance.statements.begin(thread, &sql, session.database.as_ref(), now);
         Some(now)
     }
 
@@ -130,7 +137,7 @@ impl Session {
                 took,
                 sent: outcome.sent,
                 examined: outcome.examined,
-                text: Logged::short(sql),
+                text: Logged::short(&without_passwords(sql, session.variables.sql_mode())),
             }
         };
         if instance.variables.logging.to_files.load(Ordering::Relaxed) {

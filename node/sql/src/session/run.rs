@@ -42,9 +42,14 @@ impl Session {
         if let Some(begun) = profiled.filter(|_| !shows_profiles(sql)) {
             let mut session = self.context.session.lock();
             let most = session.variables.number("profiling_history_size");
-            session.profiles.add(sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
+            let sql = node_sql_translation::without_passwords(sql, session.variables.sql_mode());
+            session.profiles.add(&sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
         }
         self.remove_doomed();
+        if !self.in_transaction() && self.slot.lock().txn.is_none() {
+            // DDL that reads rows, such as DROP PARTITION, takes table locks outside the session's transaction.
+            self.engine.let_go();
+        }
         if let Err(error) = &result {
             let mut session = self.context.session.lock();
             if !session.resignalled {

@@ -71,7 +71,7 @@ fn nothing_is_allowed_that_was_not_granted() {
         ("CREATE USER eve", 1227),
         ("GRANT SELECT ON test.t TO bob", 1142),
         ("SET GLOBAL max_connections = 1", 1227),
-        ("SHOW GRANTS FOR root", 1044),
+        ("SHOW GRANTS FOR root", 1142),
         ("SELECT * FROM mysql.user", 1142),
         ("SHOW CREATE TABLE other", 1142),
     ] {
@@ -80,7 +80,7 @@ fn nothing_is_allowed_that_was_not_granted() {
     root.run("GRANT ALL ON test.* TO bob WITH GRANT OPTION");
     bob.run("INSERT INTO t VALUES (2, 2, 2)");
     bob.run("CREATE TABLE n AS SELECT * FROM t");
-    bob.run("GRANT SELECT ON other TO root");
+    bob.run("GRANT SELECT ON other TO bob");
     root.run("REVOKE ALL, GRANT OPTION FROM bob");
     // Plans that were made before hold no longer.
     assert_eq!(bob.error("INSERT INTO t VALUES (2, 2, 2)").0, 1142);
@@ -154,6 +154,8 @@ fn views_and_programs_have_the_rights_of_whoever_defined_them() {
     root.run("CREATE USER eve");
     root.run("CREATE DEFINER = eve VIEW hers AS SELECT 1 AS a");
     root.run("CREATE DEFINER = eve PROCEDURE q() DELETE FROM t");
+    assert_eq!(root.error("CALL q()").0, 1370);
+    root.run("GRANT EXECUTE ON test.* TO eve");
     assert_eq!(root.error("CALL q()").0, 1142);
     root.run("DROP USER eve");
     assert_eq!(root.error("CALL q()").0, 1449);

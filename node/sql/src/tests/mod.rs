@@ -26,6 +26,8 @@ mod locks;
 mod mixtures;
 mod packet;
 mod partitions;
+mod privilege_matrix;
+mod privileges;
 mod programs;
 mod queries;
 mod random;

@@ -144,6 +144,8 @@ fn programs_of_accounts_that_are_gone_do_nothing() {
     let missing = "The user specified as a definer ('legacy'@'10.%') does not exist";
     assert_eq!(client.error("DELETE FROM t"), (1449, missing.to_owned()));
     client.run("CREATE USER legacy@'10.%'");
+    assert_eq!(client.error("DELETE FROM t").0, 1142);
+    client.run("GRANT SELECT, TRIGGER ON t TO legacy@'10.%'");
     assert_eq!(client.affected("DELETE FROM t"), 1);
 }
 

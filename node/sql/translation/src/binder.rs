@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::Who;
+use node_sql_definitions::accounts::{Privileges, Who};
 use node_sql_definitions::catalog::{DatabaseDef, TableDef};
-use node_sql_definitions::plan::{Access, Bind, LockedTable, PARAMETERS_MAX, Query, ShownTable, TableUse};
+use node_sql_definitions::plan::{
+    Access, Bind, LockedTable, PARAMETERS_MAX, Query, ShownTable, TableName, TableUse,
+};
 use node_sql_definitions::program::Local;
 use node_sql_functions::Operand;
 use node_sql_values::coercibility::Coercibility;
@@ -19,7 +21,7 @@ use super::aggregates::has_aggregate;
 use super::ast::{Expr, ExprKind, Into, Name};
 use super::deep::Chain;
 use super::grouping::{first_of_group, has_full_groups};
-use super::rights::Reads;
+use super::privileges::Accesses;
 use super::scope::{AliasUse, Scope, full_name};
 use super::select::Depends;
 use super::sql::{Sql, quote, sql};
@@ -83,8 +85,10 @@ pub(crate) struct Binder<'a> {
     pub(crate) locals: Arc<Vec<Local>>,
     /// In a view or program: whose rights count.
     pub(crate) definer: Option<Who>,
-    /// What is read, for [`Binder::authorize`].
-    pub(crate) reads: Reads,
+    /// In a trigger: the table that it is on.
+    pub(crate) trigger_table: Option<TableName>,
+    /// What the statement uses, for [`Binder::authorize_accesses`].
+    pub(crate) accesses: Accesses,
     /// Expressions that an index is on, each with the alias of its table and the name of its column.
     pub(crate) indexed: Vec<(Expr, String, String)>,
     /// It calls stored functions.
@@ -156,7 +160,8 @@ impl<'a> Binder<'a> {
             database: None,
             locals: Arc::default(),
             definer: None,
-            reads: Reads::default(),
+            trigger_table: None,
+            accesses: Accesses::default(),
             indexed: Vec::new(),
             calls: false,
             view_depth: 0,
@@ -311,6 +316,12 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// A table whose rows the statement uses. `command` is what an account without any privilege on it is denied.
+    pub(crate) fn table_for(&self, command: &str, name: &Name) -> SqlResult<Arc<TableDef>> {
+        self.refuse_hidden_table(command, &self.database_of(name.database.as_deref())?, &name.name)?;
+        self.table(name)
+    }
+
     /// A table that must be there.
     pub(crate) fn table(&self, name: &Name) -> SqlResult<Arc<TableDef>> {
         let database = self.database_of(name.database.as_deref())?;
@@ -320,11 +331,6 @@ impl<'a> Binder<'a> {
         };
         if let Some(table) = found {
             return Ok(table);
-        }
-        // Whoever may not see a table does not learn either that there is none.
-        let actor = self.actor()?;
-        if !actor.sees_table(&database, &name.name) {
-            return Err(actor.table_denied("SELECT", &name.name));
         }
         self.known_database(&database)?;
         if database == "information_schema" {
@@ -338,7 +344,6 @@ impl<'a> Binder<'a> {
 
     /// `"db.t" AS t0`, with the module noted.
     pub(crate) fn use_table(&mut self, table: &Arc<TableDef>, access: Access, alias: &str) -> Sql {
-        self.reads.table(table);
         let access = if table.id == 0 { Access::Snapshot } else { access };
         let table_use = TableUse { table: table.clone(), access };
         let module = table_use.module();
@@ -352,6 +357,7 @@ impl<'a> Binder<'a> {
     pub(crate) fn resolve(&mut self, qualifier: &[String], name: &str) -> SqlResult<Typed> {
         // A variable of a program comes before a column of its name.
         if let Some(local) = self.local(qualifier, name) {
+            self.record_trigger_column(&local.name, Privileges::SELECT);
             let value = Typed::new(Sql::bound(Bind::Local(local.place)), local.column.ty.clone());
             return Ok(value.with_coercibility(Coercibility::Implicit));
         }
@@ -374,7 +380,7 @@ impl<'a> Binder<'a> {
             let scope = &self.scopes[at];
             if let Some(place @ (table, column)) = scope.find_column(qualifier, name)? {
                 let table = &scope.tables[table];
-                self.reads.column(table.source.as_ref(), &table.columns[column].name);
+                self.accesses.column(table.source.as_ref(), &table.columns[column].name);
                 let mut value = table.column(column);
                 let is_first = !self.in_aggregate && scope.arbitrary.contains(&place);
                 if let (Node::Stored(_, meta), false) = (&mut value.node, table.defined_names) {
@@ -473,8 +479,9 @@ impl<'a> Binder<'a> {
     }
 
     /// A column of the old or of the new row.
-    pub(crate) fn duplicate_value(&self, ordinal: usize, new: bool) -> Typed {
+    pub(crate) fn duplicate_value(&mut self, ordinal: usize, new: bool) -> Typed {
         let Some(row) = &self.duplicate else { return Typed::null(ColumnType::Null) };
+        self.accesses.column(self.accesses.inserted().as_ref(), &row.table.columns[ordinal].name);
         if !new && let Some((_, value)) = row.assigned.iter().rev().find(|a| a.0 == ordinal) {
             return value.clone();
         }

@@ -5,11 +5,12 @@ mod update;
 
 use std::sync::Arc;
 
+use node_sql_definitions::accounts::{Privileges, Who};
 use node_sql_definitions::catalog::{CheckOption, Default, TableDef};
 use node_sql_definitions::convert::implicit_default;
 use node_sql_definitions::plan::{
-    Access, Bind, Cell, Delete, DeleteTarget, Insert, InsertRow, InsertSource, OnDuplicate, Query, Statement,
-    TableName, Through,
+    Access, Bind, Cell, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, OnDuplicate,
+    Query, Statement, TableName, Through,
 };
 use node_sql_values::coercibility::Coercibility;
 use node_sql_values::error::{SqlError, SqlResult};
@@ -22,6 +23,7 @@ use super::ast::{
 };
 use super::binder::{Binder, ChangedTable, DuplicateRow};
 use super::forms::integer_literal;
+use super::privileges::Accesses;
 use super::scope::{AliasUse, Base, Scope, ScopeColumn, ScopeTable, Source, full_name, table_matches};
 use super::select::Wanted;
 use super::sql::{Sql, sql};
@@ -33,7 +35,8 @@ impl Binder<'_> {
     /// INSERT and REPLACE.
     pub(crate) fn insert(&mut self, insert: &InsertStatement) -> SqlResult<Statement> {
         self.use_lock(&insert.table, &insert.table.name, true)?;
-        let named = self.table(&insert.table)?;
+        let named = self.table_for("INSERT", &insert.table)?;
+        self.accesses.insert_into(&named, self.ctx.session);
         let view = named.view.is_some().then(|| named.clone());
         let (table, through, columns) = match named.view {
             Some(_) => {
@@ -50,6 +53,7 @@ impl Binder<'_> {
                 (named, through, columns)
             }
         };
+        self.record_insert(insert.kind, &table, &columns);
         // What an INSERT reads must stay as it is until it commits, as InnoDB's shared locks have it.
         self.access = Access::Source;
         let mut all_columns = columns.clone();
@@ -96,6 +100,20 @@ impl Binder<'_> {
         let table = if view.is_some() { self.as_stored(&table)? } else { table };
         let (kind, columns) = (insert.kind, all_columns);
         Ok(Statement::Insert(Insert { table, kind, columns, source, on_duplicate, through }))
+    }
+
+    /// Records the privileges that an INSERT into these columns needs. An empty list needs them all.
+    fn record_insert(&mut self, kind: InsertKind, table: &TableDef, columns: &[usize]) {
+        let target = self.accesses.inserted();
+        for (ordinal, column) in table.columns.iter().enumerate() {
+            // Columns that a view does not show have no name.
+            if columns.contains(&ordinal) || columns.is_empty() && !column.name.is_empty() {
+                self.accesses.require(target.as_ref(), &column.name, Privileges::INSERT);
+            }
+        }
+        if kind == InsertKind::Replace {
+            self.accesses.delete(target.as_ref(), false);
+        }
     }
 
     /// ON DUPLICATE KEY UPDATE names no columns of a grouped SELECT or a UNION, and none that the table has too.
@@ -218,9 +236,11 @@ impl Binder<'_> {
         let reached = &scope.tables[at];
         let table = &reached.bases[base].table;
         let Some(view) = &reached.view else { return self.through_partitions(table, &reached.partitions) };
-        if let Some(definition) = &view.view {
-            self.definer_may_change(definition, table)?;
-        }
+        // Functions in the conditions run with the privileges of the view's definer.
+        let definer =
+            view.view.as_ref().filter(|view| !view.invoker).map(|view| Who::of_definer(&view.definer));
+        let outer = self.definer.clone();
+        self.definer = definer.or_else(|| outer.clone());
         let id = table.id;
         let mut checks = Vec::new();
         for checked in &reached.checked {
@@ -228,6 +248,7 @@ impl Binder<'_> {
             checks.extend(self.look_at(&named_table(checked), id)?);
             self.local_check = false;
         }
+        self.definer = outer;
         Ok(Some(Through { view: TableName::of(view), checks, partitions: false }))
     }
 
@@ -245,6 +266,7 @@ impl Binder<'_> {
     /// Gives a row if the one of the table with the number that has a key ([`Bind::Old`] 0) is among those that are shown.
     fn look_at(&mut self, shown: &TableRef, id: u32) -> SqlResult<Option<Query>> {
         let tables = std::mem::take(&mut self.tables);
+        let accesses = std::mem::replace(&mut self.accesses, Accesses::muted());
         self.scopes.push(Scope { changes_all: true, ..Scope::new() });
         let from = self.tables_clause(shown, None)?;
         let scope = self.scopes.pop().unwrap_or_default();
@@ -252,7 +274,7 @@ impl Binder<'_> {
             let sql = sql!("SELECT 1 FROM {} WHERE {} = {}", from, &base.key, Sql::bound(Bind::Old(0)));
             self.finish(&sql, Vec::new())
         });
-        self.tables = tables;
+        (self.tables, self.accesses) = (tables, accesses);
         Ok(query)
     }
 
@@ -340,6 +362,7 @@ impl Binder<'_> {
     /// A row before it is given any value: columns stand for their defaults.
     fn new_row(&mut self, table: &Arc<TableDef>) -> SqlResult<Scope> {
         let mut reached = ScopeTable::stored(table, &table.name, "", true);
+        reached.source = self.accesses.inserted();
         for (shown, column) in reached.columns.iter_mut().zip(&table.columns) {
             let value = match &column.default {
                 None | Some(Default::Expression(_)) if column.nullable => {
@@ -388,6 +411,8 @@ impl Binder<'_> {
         let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
         for Assignment { column: name, value, .. } in &insert.on_duplicate {
             let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
+            let target = self.accesses.inserted();
+            self.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
             // A generated column is what it is anyway.
             if table.columns[ordinal].generated.is_some() && value.kind == ExprKind::Default(None) {
                 continue;
@@ -518,6 +543,8 @@ impl Binder<'_> {
                     return Err(SqlError::view_delete_merge_view(format!("{database}.{}", reached.alias)));
                 }
             };
+            // The multi-table form also needs SELECT.
+            self.accesses.delete(reached.source.as_ref(), !names.is_empty());
             targets.push(DeleteTarget { table, key: list.len(), through: None });
             list.push(key);
         }

@@ -428,6 +428,9 @@ impl Binder<'_> {
                 _ => expression.to_owned(),
             };
             let query = translate_on_row(&expression, &Arc::new(table.clone()), self.ctx)?;
+            if query.calls || !query.tables.is_empty() {
+                return Err(SqlError::functional_index_function_is_not_allowed(index_name));
+            }
             let ty = query.columns.first().map_or(ColumnType::Null, |meta| meta.ty.clone());
             if ty.is_large() {
                 return Err(SqlError::functional_index_on_lob());

@@ -18,6 +18,7 @@ use super::ast::{
 use super::binder::{Binder, ChangedTable};
 use super::columns::rename;
 use super::lexer::LexMode;
+use super::privileges::{Accesses, Usage};
 use super::scope::{AliasUse, Base, Scope, ScopeTable, Source};
 use super::select::{Selected, Wanted};
 use super::sql::{Sql, sql};
@@ -182,20 +183,27 @@ impl Binder<'_> {
         }
         let scope = self.scope();
         let changed = scope.changes_all || scope.changed.contains(&scope.tables.len());
+        let command = if changed && !scope.statement.is_empty() { scope.statement } else { "SELECT" };
+        let locking =
+            locking.filter(|locking| locking.of.is_empty() || locking.of.iter().any(|o| o == shown));
+        let usage = match locking {
+            _ if changed => Usage::Change,
+            Some(locking) if !locking.share => Usage::Lock,
+            _ => Usage::Read,
+        };
         let access = match locking {
             _ if changed => Access::Update,
-            Some(locking) if locking.of.is_empty() || locking.of.iter().any(|o| o == shown) => {
-                match locking.taken {
-                    Taken::IsAwaited if locking.share => Access::Share,
-                    Taken::IsAwaited => Access::Update,
-                    Taken::Fails => Access::NoWait,
-                    Taken::IsSkipped => Access::SkipLocked,
-                }
-            }
-            _ => self.access,
+            Some(locking) => match locking.taken {
+                Taken::IsAwaited if locking.share => Access::Share,
+                Taken::IsAwaited => Access::Update,
+                Taken::Fails => Access::NoWait,
+                Taken::IsSkipped => Access::SkipLocked,
+            },
+            None => self.access,
         };
         self.use_lock(name, shown, access.changes())?;
-        let table = self.table(name)?;
+        let table = self.table_for(command, name)?;
+        self.accesses.table(&table, usage, self.ctx.session);
         if !partitions.is_empty() && table.partitioning.is_none() {
             return Err(SqlError::partition_clause_on_nonpartitioned());
         }
@@ -254,20 +262,22 @@ impl Binder<'_> {
         let mut own = Scope::new();
         own.push(reached.clone());
         self.scopes.push(own);
+        let muted = self.accesses.mute(true);
         let filter = self.condition(&parse_expression_text(&condition)?);
+        self.accesses.mute(muted);
         (self.scopes, self.locals) = (scopes, locals);
         let name = &reached.sql;
         Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
     }
 
-    /// A view's query, which sees what it saw when it was made.
+    /// A view's query, which sees what it saw when it was made, and what that query uses.
     pub(crate) fn view_query(
         &mut self,
         table: &Arc<TableDef>,
         view: &View,
         shown: &str,
         changed: bool,
-    ) -> SqlResult<Selected> {
+    ) -> SqlResult<(Selected, Accesses)> {
         // Views that each read the one below twice take exponential time.
         self.ctx.session.kill.check()?;
         // A view may have been replaced by one that shows it.
@@ -279,8 +289,14 @@ impl Binder<'_> {
         let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.named));
         let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
         let database = self.database.replace(view.database.clone());
-        // Whoever may read the view need not be allowed to read what it shows: its definer must be.
-        let reads = std::mem::take(&mut self.reads);
+        let merged = !view.temptable && is_merged(&query);
+        let list = match &query.body {
+            // ORDER BY reads an item whether or not the statement does.
+            Body::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
+            _ => None,
+        };
+        let accesses = std::mem::replace(&mut self.accesses, Accesses::of_view(list));
+        let locals = std::mem::take(&mut self.locals);
         let definer = match view.invoker {
             true => self.definer.clone(),
             false => self.definer.replace(Who::of_definer(&view.definer)),
@@ -294,22 +310,18 @@ impl Binder<'_> {
         self.view_depth += 1;
         let outermost = self.view_read.is_none();
         self.view_read.get_or_insert_with(|| (shown.to_owned(), table.clone()));
-        let merged = !view.temptable && is_merged(&query);
         let selected = match merged {
             true => self.merged_query(&query, wanted),
             false => self.derived_query(&query, wanted),
         };
-        let selected = selected.and_then(|selected| {
-            self.authorize_reads(&self.reads, &[])?;
-            Ok(selected)
-        });
         if outermost {
             self.view_read = None;
         }
         self.view_depth -= 1;
         (self.scopes, self.named, self.text, self.database) = (scopes, named, text, database);
-        (self.reads, self.definer) = (reads, definer);
-        selected
+        (self.locals, self.definer) = (locals, definer);
+        let accesses = std::mem::replace(&mut self.accesses, accesses);
+        Ok((selected?, accesses))
     }
 
     /// A view is a derived table.
@@ -321,11 +333,13 @@ impl Binder<'_> {
         sql_name: &str,
         changed: bool,
     ) -> SqlResult<Sql> {
-        let selected = self.view_query(table, view, shown, changed).map_err(|error| match error.code {
-            1054 | 1142 | 1143 | 1146 | 1305 | 1370 => invalid_view(table),
-            _ => error,
-        })?;
+        let (selected, accesses) =
+            self.view_query(table, view, shown, changed).map_err(|error| match error.code {
+                1054 | 1146 | 1305 => invalid_view(table),
+                _ => error,
+            })?;
         let metas = rename(selected.columns, &view.columns)?;
+        self.accesses.view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
         // Whoever replaces the view makes the plan stale.
         self.use_table(table, Access::Snapshot, sql_name);
         let database = Some(table.database.clone());

@@ -257,7 +257,17 @@ impl Binder<'_> {
             return (own.translate)(self, call);
         }
         let args = self.args(call)?;
-        self.by_signature(call, args)
+        let value = self.by_signature(call, args)?;
+        Ok(match self.view_definer().filter(|_| call.name == "current_user") {
+            Some(definer) => value.written_as(definer),
+            None => value,
+        })
+    }
+
+    /// In a view that runs with a definer's privileges: `user@host` as a literal.
+    fn view_definer(&self) -> Option<Sql> {
+        let definer = self.definer.as_ref().filter(|_| self.view_depth > 0)?;
+        Some(Sql::from(quote_text(&definer.to_string())))
     }
 
     fn args(&mut self, call: &Call) -> SqlResult<Vec<Typed>> {
@@ -382,6 +392,7 @@ impl Binder<'_> {
         if found.is_none() && native {
             return Err(unsupported());
         }
+        self.refuse_hidden_function(&database, &call.name)?;
         let found = found.ok_or_else(missing)?;
         let (expected, got) = (found.routine.parameters.len(), call.args.len());
         if expected != got {
@@ -389,11 +400,13 @@ impl Binder<'_> {
             return Err(SqlError::wrong_argument_count(function, expected, got));
         }
         let mut list = vec![Sql::from(quote_text(&database)), Sql::from(quote_text(&call.name))];
+        // A view's definer is the invoker of the functions that the view calls.
+        list.push(self.view_definer().unwrap_or_else(|| Sql::text("NULL")));
         for arg in &call.args {
             list.push(self.expr(arg)?.text());
         }
         self.calls = true;
-        self.reads.function(&database, &call.name);
+        self.accesses.function(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
         let mut result = Typed::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
         (result.length, result.stored_type) = (Some(text_length(&ty)), Some(ty));

@@ -51,12 +51,13 @@ mod parse_statement;
 mod parse_types;
 mod parser;
 mod partition_rules;
+mod passwords;
 mod print;
+mod privileges;
 mod program_rules;
 mod programs;
 mod recursion;
 mod results;
-mod rights;
 mod scope;
 mod select;
 mod shows;
@@ -90,6 +91,7 @@ pub use parse_partitions::{numbered as numbered_partitions, subpartition};
 pub use parse_program::parse_program;
 use parser::Parsed;
 pub use partition_rules::{PartitionExpression, partition_expression};
+pub use passwords::without_passwords;
 pub use print::shown_expression;
 pub use program_rules::ProgramKind;
 pub use programs::{compile, compile_trigger};
@@ -154,6 +156,7 @@ fn translated_piece(program: &Program, piece: &Piece, ctx: &TranslateContext<'_>
     binder.locals = piece.locals.clone();
     binder.database = Some(program.database.clone());
     binder.definer.clone_from(&program.definer);
+    binder.trigger_table.clone_from(&program.trigger_table);
     binder.full_groups = grouping::has_full_groups(&program.sql_mode);
     let statement = binder.plan(statement)?;
     // Sessions share the plans of programs: what one of them may do says nothing of others.
@@ -181,6 +184,8 @@ pub fn translate_for_column(
     if let Some(ty) = ty {
         value = value.given_to(ty);
     }
+    // A table of an earlier release may have an expression that reads other tables.
+    binder.authorize_accesses(&Statement::Nothing)?;
     Ok(binder.finish(&sql!("SELECT {}", value.sql()), vec![ColumnMeta::expression("", value.ty)]))
 }
 

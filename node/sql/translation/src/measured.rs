@@ -1,5 +1,6 @@
 //! Changes of computed tables that say what is measured, or show what has been; histograms and checksums.
 
+use node_sql_definitions::accounts::Privileges;
 use node_sql_definitions::catalog::IndexDef;
 use node_sql_definitions::plan::{Checksum, Histograms, Measured, Statement, TableName};
 use node_sql_values::error::{SqlError, SqlResult};
@@ -7,6 +8,7 @@ use node_sql_values::literals::quoted;
 
 use super::ast::{Assignment, Body, ChangedRows, Expr, Item, Name, Query, Select, TableRef};
 use super::binder::Binder;
+use super::privileges::Usage;
 use crate::system_tables;
 
 /// What can be switched, by tables and the columns that name their rows.
@@ -37,7 +39,13 @@ impl Binder<'_> {
         }
         let (from, filter) = (Some(rows.tables.clone()), rows.filter.clone());
         let query = Query::of(Body::Select(Box::new(Select { items, from, filter, ..Select::default() })));
+        self.refuse_hidden_table("UPDATE", "performance_schema", table)?;
         let query = Box::new(self.whole_query(&query)?);
+        if let Some(defined) = system_tables::table("performance_schema", table) {
+            self.accesses.table(&defined, Usage::Change, self.ctx.session);
+        }
+        let source = ("performance_schema".to_owned(), (*table).to_owned());
+        columns.iter().for_each(|column| self.accesses.require(Some(&source), column, Privileges::UPDATE));
         Ok(Some(Statement::Measured(Measured::Set { table: (*table).to_owned(), columns, query })))
     }
 
@@ -46,9 +54,6 @@ impl Binder<'_> {
         for name in names {
             let database = self.database_of(name.database.as_deref())?;
             let found = self.ctx.catalog.table(&database, &name.name)?;
-            if let Some(table) = &found {
-                self.reads.table(table);
-            }
             tables.push((format!("{database}.{}", name.name), found));
         }
         self.cacheable = false;

@@ -93,6 +93,7 @@ impl Parser<'_> {
         let mut accounts = self.list(|p| {
             let mut spec = AccountSpec { who: p.account_name()?, ..AccountSpec::default() };
             if p.skip_word("IDENTIFIED") {
+                spec.names_plugin = p.is_word("WITH");
                 spec.credential = Some(p.credential()?);
                 spec.replaces = p.after("REPLACE", Self::string)?;
             }
@@ -104,8 +105,8 @@ impl Parser<'_> {
             self.account_option(&mut all)?;
         }
         for account in &mut accounts {
-            let AccountSpec { who, credential, replaces, .. } = std::mem::take(account);
-            *account = AccountSpec { who, credential, replaces, ..all.clone() };
+            let AccountSpec { who, credential, names_plugin, replaces, .. } = std::mem::take(account);
+            *account = AccountSpec { who, credential, names_plugin, replaces, ..all.clone() };
         }
         Ok(accounts)
     }

@@ -236,7 +236,7 @@ impl Parser<'_> {
         let mut index = IndexSpec { name, unique, spatial, ..self.index(fulltext)? };
         index.btree |= btree;
         while self.skip_setting(&["ALGORITHM", "LOCK"]) {}
-        Ok(Statement::AlterTable(table, vec![AlterItem::Action(AlterAction::AddIndex(index))]))
+        Ok(Statement::ChangeIndex(table, AlterItem::Action(AlterAction::AddIndex(index))))
     }
 
     /// `[USING …] (column, …) [options]` of an index that is not unique.
@@ -608,7 +608,7 @@ impl Parser<'_> {
             let table = self.following("ON", Self::name)?;
             self.skip_rest();
             let action = AlterAction::DropIndex { name, if_exists: false };
-            return Ok(Statement::AlterTable(table, vec![AlterItem::Action(action)]));
+            return Ok(Statement::ChangeIndex(table, AlterItem::Action(action)));
         }
         if self.skip_word("VIEW") {
             let if_exists = self.skip_word("IF EXISTS");

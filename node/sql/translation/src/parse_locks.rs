@@ -40,16 +40,17 @@ impl Parser<'_> {
         if self.skip_any(&["TABLE", "TABLES"]).is_some() {
             return self.flush_tables();
         }
-        let (mut needs, mut logins) = (Privileges::NONE, false);
+        let (mut needs, mut logins) = (Vec::new(), false);
         self.list(|p| {
             let of_log = p.skip_any(&["BINARY", "ENGINE", "ERROR", "GENERAL", "RELAY", "SLOW"]).is_some();
             let all = ["PRIVILEGES", "LOGS", "HOSTS", "STATUS", "USER_RESOURCES", "OPTIMIZER_COSTS"];
             let what = p.expect_any(if of_log { &["LOGS"] } else { &all })?;
             logins |= matches!(what, "PRIVILEGES" | "USER_RESOURCES");
-            needs = needs.and(match what {
+            needs.push(match what {
                 // Only what is counted for a session would begin anew, and nothing is.
                 "STATUS" => RELOAD.and(Privileges::FLUSH_STATUS),
                 "USER_RESOURCES" => RELOAD.and(Privileges::FLUSH_USER_RESOURCES),
+                "OPTIMIZER_COSTS" => RELOAD.and(Privileges::FLUSH_OPTIMIZER_COSTS),
                 _ => RELOAD,
             });
             Ok(())
@@ -58,7 +59,7 @@ impl Parser<'_> {
     }
 
     fn flush_tables(&mut self) -> SqlResult<Statement> {
-        let needs = Privileges::RELOAD.and(Privileges::FLUSH_TABLES);
+        let needs = vec![Privileges::RELOAD.and(Privileges::FLUSH_TABLES)];
         let all = self.at_end() || self.is_word("WITH");
         let tables = if all { Vec::new() } else { self.list(Self::table_name)? };
         if self.skip_word("FOR EXPORT") {
@@ -72,7 +73,7 @@ impl Parser<'_> {
             true => Lock::Changes,
             false => Lock::Tables(tables.into_iter().map(locked).collect()),
         };
-        Ok(plan::Statement::Lock(lock).into())
+        Ok(Statement::Restricted { needs, statement: Box::new(plan::Statement::Lock(lock).into()) })
     }
 
     /// What follows RESET and PURGE: there is no binary log, nor anything that is persisted or replicated.
@@ -83,16 +84,16 @@ impl Parser<'_> {
                 "TO" => _ = self.string()?,
                 _ => _ = self.expr()?,
             }
-            Privileges::SUPER.and(Privileges::BINLOG_ADMIN)
+            vec![Privileges::SUPER.and(Privileges::BINLOG_ADMIN)]
         } else if self.skip_word("PERSIST") {
             let if_exists = self.skip_word("IF EXISTS");
             if let Some(name) = self.try_identifier().filter(|_| !if_exists) {
                 return Err(SqlError::var_does_not_exist(&name));
             }
-            Privileges::NONE
+            Vec::new()
         } else {
             self.expect_any(&["MASTER", "REPLICA ALL", "REPLICA", "SLAVE ALL", "SLAVE"])?;
-            Privileges::RELOAD
+            vec![Privileges::RELOAD]
         };
         Ok(plan::Statement::Flush { needs, logins: false }.into())
     }

@@ -68,7 +68,9 @@ pub fn parse_program(
         database: database.map(str::to_owned),
         sql_mode: sql_mode.to_owned(),
         definer: None,
-        orphan: false,
+        definer_roles: Vec::new(),
+        refusal: None,
+        trigger_table: None,
         returns: names.returns,
     })
 }

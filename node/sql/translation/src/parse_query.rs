@@ -45,6 +45,9 @@ impl Parser<'_> {
             } else if self.is_word("INTO") {
                 self.select_into(&mut query.into)?;
             } else {
+                if let Some(locking) = &query.locking {
+                    lock_within(&mut query.body, locking);
+                }
                 return Ok(query);
             }
         }
@@ -435,4 +438,12 @@ fn join_first(left: TableRef, right: TableRef, depth: usize) -> TableRef {
 
 fn join(left: TableRef, right: TableRef, kind: JoinKind, condition: JoinCondition) -> TableRef {
     TableRef::Join { left: Box::new(left), right: Box::new(right), kind, condition }
+}
+
+/// A locking clause after parentheses applies to the query within them.
+fn lock_within(mut body: &mut Body, locking: &Locking) {
+    while let Body::Nested(inner) = body {
+        inner.locking.get_or_insert_with(|| locking.clone());
+        body = &mut inner.body;
+    }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use node_sql_definitions::accounts::Privileges;
 use node_sql_definitions::plan::{
     self, Ddl, DiagnosticItem, ExplainForm, IsolationLevel, Scope, Show, Transaction,
 };
@@ -76,7 +77,8 @@ impl Parser<'_> {
             // There is none that runs, as a warning says.
             "STOP" if self.is_any_at(1, &["REPLICA", "SLAVE"]) => {
                 self.skip_rest();
-                Ok(plan::Statement::Nothing.into())
+                let needs = vec![Privileges::SUPER.and(Privileges::REPLICATION_SLAVE_ADMIN)];
+                Ok(Statement::Restricted { needs, statement: Box::new(plan::Statement::Nothing.into()) })
             }
             "SIGNAL" | "RESIGNAL" => Ok(plan::Statement::Program(Arc::new(self.signal_alone()?)).into()),
             _ => self.command(&word),
@@ -381,8 +383,17 @@ impl Parser<'_> {
         if self.skip_word("ROLE") {
             return Ok(plan::Statement::SetRole(self.role_choice()?).into());
         }
-        let mut scope = Scope::Session;
-        Ok(Statement::Set(self.list(|p| p.set_part(&mut scope))?))
+        let (mut scope, mut persists_only) = (Scope::Session, false);
+        let set = Statement::Set(self.list(|p| {
+            let at = usize::from(*p.peek() == Tok::AtAt);
+            persists_only |= p.is_word_at(at, "PERSIST_ONLY") && !p.is_op_at(at + 1, "=");
+            p.set_part(&mut scope)
+        })?);
+        if !persists_only {
+            return Ok(set);
+        }
+        let needs = vec![Privileges::SYSTEM_VARIABLES_ADMIN, Privileges::PERSIST_RO_VARIABLES_ADMIN];
+        Ok(Statement::Restricted { needs, statement: Box::new(set) })
     }
 
     fn set_transaction(&mut self, scope: Option<Scope>) -> SqlResult<Statement> {

@@ -145,6 +145,7 @@ fn check_within(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> 
         | Statement::CreateTable(_)
         | Statement::CreateTableLike { .. }
         | Statement::CreateView(_)
+        | Statement::ChangeIndex(..)
         | Statement::AlterTable(..) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         Statement::Ready(ready) => match &**ready {
             plan::Statement::Ddl(Ddl::DropTable { temporary: true, .. }) => Ok(()),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use node_sql_definitions::accounts::Who;
 use node_sql_definitions::catalog::{ColumnDef, Event, Parameter, Routine, TableDef, Trigger};
+use node_sql_definitions::plan::TableName;
 use node_sql_definitions::program::{Compiled, Program};
 use node_sql_values::error::{SqlError, SqlResult};
 
@@ -21,7 +22,7 @@ pub fn compile(routine: Routine) -> SqlResult<Compiled> {
     if kind == ProgramKind::Function && !program.returns {
         return Err(SqlError::sp_noreturn(format!("{}.{}", routine.database, routine.name)));
     }
-    let invoker = routine.characteristics.to_ascii_uppercase().contains("SECURITY INVOKER");
+    let invoker = crate::parse_characteristics(&routine.characteristics)?.invoker == Some(true);
     let definer = (!invoker).then(|| Who::of_definer(&routine.definer));
     Ok(Compiled { routine, program: Program { definer, ..program } })
 }
@@ -38,5 +39,6 @@ pub fn compile_trigger(table: &TableDef, trigger: &Trigger) -> SqlResult<Program
     let variables: Vec<_> = variables.map(Arc::new).collect();
     let (mode, kind) = (&trigger.sql_mode, ProgramKind::Trigger);
     let program = parse_program(&trigger.body, mode, Some(&table.database), &variables, kind)?;
-    Ok(Program { definer: Some(Who::of_definer(&trigger.definer)), ..program })
+    let (definer, trigger_table) = (Some(Who::of_definer(&trigger.definer)), Some(TableName::of(table)));
+    Ok(Program { definer, trigger_table, ..program })
 }

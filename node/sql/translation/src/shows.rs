@@ -1,6 +1,6 @@
 //! SHOW: most of it is a query on `information_schema`, written in MySQL's SQL and translated like any other.
 
-use node_sql_definitions::accounts::Who;
+use node_sql_definitions::accounts::{Privileges, Who};
 use node_sql_definitions::catalog::TableDef;
 use node_sql_definitions::plan::{Show, Statement, TableName};
 use node_sql_values::error::{SqlError, SqlResult};
@@ -11,6 +11,7 @@ use super::binder::Binder;
 use super::changes::named_table;
 use super::lexer::{Tok, syntax_error};
 use super::parser::Parser;
+use super::privileges::Accesses;
 
 const ENGINES: &str = "SELECT ENGINE AS Engine, SUPPORT AS Support, COMMENT AS `Comment`, TRANSACTIONS AS Transactions, XA, SAVEPOINTS AS Savepoints FROM information_schema.engines";
 const CHARACTER_SETS: &str = "SELECT CHARACTER_SET_NAME AS `Charset`, DESCRIPTION AS Description, DEFAULT_COLLATE_NAME AS `Default collation`, MAXLEN AS Maxlen FROM information_schema.character_sets ORDER BY 1";
@@ -30,7 +31,7 @@ const SLAVE_STATUS: &str = "Slave_IO_State Master_Host Master_User Master_Port# 
 const EVENTS: &str = "SELECT EVENT_SCHEMA AS `Db`, EVENT_NAME AS `Name`, DEFINER AS `Definer`, TIME_ZONE AS `Time zone`, EVENT_TYPE AS `Type`, EXECUTE_AT AS `Execute at`, INTERVAL_VALUE AS `Interval value`, INTERVAL_FIELD AS `Interval field`, STARTS AS `Starts`, ENDS AS `Ends`, STATUS AS `Status`, ORIGINATOR AS `Originator`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.events WHERE EVENT_SCHEMA = ? ORDER BY EVENT_NAME";
 const TRIGGERS: &str = "SELECT TRIGGER_NAME AS `Trigger`, EVENT_MANIPULATION AS `Event`, EVENT_OBJECT_TABLE AS `Table`, ACTION_STATEMENT AS `Statement`, ACTION_TIMING AS `Timing`, CREATED AS `Created`, SQL_MODE AS sql_mode, DEFINER AS `Definer`, CHARACTER_SET_CLIENT AS character_set_client, COLLATION_CONNECTION AS collation_connection, DATABASE_COLLATION AS `Database Collation` FROM information_schema.triggers WHERE TRIGGER_SCHEMA = ? ORDER BY EVENT_OBJECT_TABLE, ACTION_ORDER";
 const TABLE_STATUS: &str = "SELECT TABLE_NAME AS Name, ENGINE AS Engine, VERSION AS Version, ROW_FORMAT AS Row_format, TABLE_ROWS AS `Rows`, AVG_ROW_LENGTH AS Avg_row_length, DATA_LENGTH AS Data_length, MAX_DATA_LENGTH AS Max_data_length, INDEX_LENGTH AS Index_length, DATA_FREE AS Data_free, AUTO_INCREMENT AS Auto_increment, CREATE_TIME AS Create_time, UPDATE_TIME AS Update_time, CHECK_TIME AS Check_time, TABLE_COLLATION AS `Collation`, CHECKSUM AS `Checksum`, CREATE_OPTIONS AS Create_options, TABLE_COMMENT AS `Comment` FROM information_schema.tables WHERE TABLE_SCHEMA = ? ORDER BY 1";
-const OPEN_TABLES: &str = "SELECT OBJECT_SCHEMA AS `Database`, OBJECT_NAME AS `Table`, COUNT(*) AS In_use, COUNT(NULL) AS Name_locked FROM performance_schema.metadata_locks";
+const OPEN_TABLES: &str = "SELECT OBJECT_SCHEMA AS `Database`, OBJECT_NAME AS `Table`, COUNT(*) AS In_use, COUNT(NULL) AS Name_locked FROM performance_schema.`!open_tables`";
 /// What SHOW PROFILE can be asked for, and the columns that tell it.
 const PROFILES: [(&str, &str); 8] = [
     ("ALL", ""),
@@ -74,7 +75,9 @@ impl Parser<'_> {
 
     fn show_what(&mut self) -> SqlResult<ShowWhat> {
         let query = |sql: &str, like| ShowWhat::Query(sql.to_owned(), like);
-        let empty = |columns| ShowWhat::Computed(Show::Empty(columns));
+        let empty = |columns, needs| ShowWhat::Computed(Show::Empty(columns, needs));
+        let (client, replica) =
+            (Privileges::SUPER.and(Privileges::REPLICATION_CLIENT), Privileges::REPLICATION_SLAVE);
         self.skip_word("EXTENDED");
         let full = self.skip_word("FULL");
         let global = self.skip_any(&["GLOBAL", "SESSION", "LOCAL"]) == Some("GLOBAL");
@@ -84,7 +87,7 @@ impl Parser<'_> {
         Ok(match word.to_ascii_uppercase().as_str() {
             "TABLES" => ShowWhat::Tables(self.in_database()?, full),
             "TABLE" if self.skip_word("STATUS") => {
-                ShowWhat::OfDatabase(self.in_database()?, TABLE_STATUS, "Name")
+                ShowWhat::OfDatabase(self.in_database()?, TABLE_STATUS, "Name", Privileges::NONE)
             }
             "COLUMNS" | "FIELDS" => ShowWhat::Columns(self.in_table()?, full),
             "INDEX" | "INDEXES" | "KEYS" => ShowWhat::Index(self.in_table()?),
@@ -102,31 +105,37 @@ impl Parser<'_> {
                 ShowWhat::Computed(Show::Grants { who, using })
             }
             "MASTER" | "BINARY" if self.skip_word("LOGS") => ShowWhat::BinaryLogs,
-            "MASTER" if self.skip_word("STATUS") => empty(BINARY_LOG_STATUS),
-            "BINARY" if self.skip_word("LOG STATUS") => empty(BINARY_LOG_STATUS),
+            "MASTER" if self.skip_word("STATUS") => empty(BINARY_LOG_STATUS, client),
+            "BINARY" if self.skip_word("LOG STATUS") => empty(BINARY_LOG_STATUS, client),
             kind @ ("SLAVE" | "REPLICA") if self.skip_word("STATUS") => {
-                empty(if kind == "SLAVE" { SLAVE_STATUS } else { REPLICA_STATUS })
+                empty(if kind == "SLAVE" { SLAVE_STATUS } else { REPLICA_STATUS }, client)
             }
-            "REPLICAS" => empty("Server_Id# Host Port# Source_Id# Replica_UUID"),
-            "SLAVE" if self.skip_word("HOSTS") => empty("Server_id# Host Port# Master_id# Slave_UUID"),
+            "REPLICAS" => empty("Server_Id# Host Port# Source_Id# Replica_UUID", replica),
+            "SLAVE" if self.skip_word("HOSTS") => {
+                empty("Server_id# Host Port# Master_id# Slave_UUID", replica)
+            }
             "PROFILES" => ShowWhat::Computed(Show::Profiles),
             "PROFILE" => ShowWhat::Query(self.profile()?, "Status"),
             "ENGINE" => {
                 let tells = self.is_word("INNODB") && self.is_word_at(1, "STATUS");
                 self.skip_rest();
-                if tells { ShowWhat::Computed(Show::InnodbStatus) } else { empty("Type Name Status") }
+                if tells {
+                    ShowWhat::Computed(Show::InnodbStatus)
+                } else {
+                    empty("Type Name Status", Privileges::PROCESS)
+                }
             }
             "BINLOG" | "RELAYLOG" if self.skip_word("EVENTS") => {
                 self.skip_rest();
-                empty("Log_name Pos## Event_type Server_id# End_log_pos## Info")
+                empty("Log_name Pos## Event_type Server_id# End_log_pos## Info", replica)
             }
             "OPEN" if self.skip_word("TABLES") => {
                 let of = self.in_database()?.map(|of| format!(" WHERE OBJECT_SCHEMA = {}", text(&of)));
                 let of = of.unwrap_or_default();
                 ShowWhat::Query(format!("{OPEN_TABLES}{of} GROUP BY 1, 2 ORDER BY 1, 2"), "Table")
             }
-            "EVENTS" if !full => ShowWhat::OfDatabase(self.in_database()?, EVENTS, "Name"),
-            "TRIGGERS" => ShowWhat::OfDatabase(self.in_database()?, TRIGGERS, "Table"),
+            "EVENTS" if !full => ShowWhat::OfDatabase(self.in_database()?, EVENTS, "Name", Privileges::EVENT),
+            "TRIGGERS" => ShowWhat::OfDatabase(self.in_database()?, TRIGGERS, "Table", Privileges::NONE),
             "PROCEDURE" | "FUNCTION" if self.skip_word("CODE") => {
                 return Err(SqlError::feature_disabled("SHOW PROCEDURE|FUNCTION CODE", "--with-debug"));
             }
@@ -200,7 +209,7 @@ impl Binder<'_> {
                 let (database, table) = (table.database.clone(), table.name.clone());
                 return Ok(Statement::Show(Show::CreateTable { database, table, view }));
             }
-            ShowWhat::OfDatabase(database, query, like) => {
+            ShowWhat::OfDatabase(database, query, like, _) => {
                 (query.replace('?', &text(&self.shown_database(database)?)), like.to_owned())
             }
             ShowWhat::Query(sql, "Database") => {
@@ -223,7 +232,9 @@ impl Binder<'_> {
                 let table = self.table(&table)?;
                 if table.view.is_some() {
                     // One that cannot be read has none.
+                    let accesses = std::mem::replace(&mut self.accesses, Accesses::muted());
                     self.scope_of(&named_table(&table))?;
+                    self.accesses = accesses;
                 }
                 (columns_query(&table, full), "Field".to_owned())
             }

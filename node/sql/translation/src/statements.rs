@@ -40,8 +40,10 @@ impl Binder<'_> {
 
     /// Plans a parsed statement, if it is allowed.
     pub(crate) fn plan(&mut self, statement: Ast) -> SqlResult<Statement> {
+        self.authorize(&statement)?;
         let planned = self.statement(statement)?;
-        self.authorize(&planned)?;
+        self.authorize_resolved(&planned)?;
+        self.authorize_accesses(&planned)?;
         Ok(planned)
     }
 
@@ -113,6 +115,8 @@ impl Binder<'_> {
                 Statement::Ddl(Ddl::CreateTrigger { table, trigger, beside, if_not_exists })
             }
             Ast::AlterTable(table, items) => self.altered_table(&table, items)?,
+            Ast::ChangeIndex(table, item) => self.altered_table(&table, vec![item])?,
+            Ast::Restricted { statement, .. } => self.statement(*statement)?,
         })
     }
 
@@ -122,9 +126,25 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// What the parser planned, once it has the session's database and account where it names none.
-    pub(super) fn ready(&self, mut planned: Statement) -> SqlResult<Statement> {
-        match &mut planned {
+    /// What the parser planned, once it has the session's database and account where it names none, if it is allowed.
+    pub(super) fn ready(&mut self, mut planned: Statement) -> SqlResult<Statement> {
+        self.settle_all(&mut planned)?;
+        self.authorize_ready(&planned)?;
+        Ok(match &mut planned {
+            Statement::Show(Show::CreateDatabase { name, .. }) => {
+                *name = self.known_database(name)?.name;
+                planned
+            }
+            Statement::Ddl(Ddl::Truncate(name)) => forget(name).unwrap_or(planned),
+            Statement::Ddl(Ddl::Rename(pairs)) => {
+                Measured::rotation(pairs).map_or(planned, Statement::Measured)
+            }
+            _ => planned,
+        })
+    }
+
+    fn settle_all(&mut self, planned: &mut Statement) -> SqlResult<()> {
+        match planned {
             Statement::Lock(Lock::Tables(locked)) => {
                 locked.iter_mut().try_for_each(|it| self.settle(&mut it.table.database))?;
             }
@@ -138,30 +158,29 @@ impl Binder<'_> {
                 | Ddl::DropEvent { name: TableName { database, .. }, .. },
             )
             | Statement::Show(Show::CreateProgram { database, .. }) => self.settle(database)?,
-            Statement::Show(Show::CreateDatabase { name, .. }) => *name = self.known_database(name)?.name,
-            Statement::Ddl(Ddl::Truncate(name)) => {
-                self.settle(&mut name.database)?;
-                return Ok(forget(name).unwrap_or(planned));
-            }
+            Statement::Ddl(Ddl::Truncate(name)) => self.settle(&mut name.database)?,
             Statement::Ddl(Ddl::Rename(pairs)) => {
                 for name in pairs.iter_mut().flat_map(|(from, to)| [from, to]) {
                     self.settle(&mut name.database)?;
                 }
-                return Ok(Measured::rotation(pairs).map_or(planned, Statement::Measured));
             }
             Statement::Ddl(Ddl::Accounts(change)) => {
                 if let AccountChange::DefaultRoles { roles: RoleChoice::Default, .. } = change {
                     return Err(SqlError::syntax("DEFAULT", 1));
                 }
+                // In a definer's program, `ALTER USER USER()` must not change the definer's password.
+                let session = self.ctx.session;
+                let login = session.login.as_ref().filter(|_| matches!(change, AccountChange::Alter { .. }));
+                self.cacheable = false;
                 change.each_account(&mut |who| {
                     if *who == Who::default() {
-                        who.clone_from(&self.ctx.session.account);
+                        who.clone_from(login.unwrap_or(&session.account));
                     }
                 });
             }
             _ => {}
         }
-        Ok(planned)
+        Ok(())
     }
 
     /// SELECT, perhaps INTO variables.

@@ -1,5 +1,6 @@
 //! What system tables there are: `tables.txt` says it.
 
+mod privileges;
 mod sys;
 
 use std::collections::HashMap;
@@ -11,6 +12,7 @@ use node_sql_values::collation::Collation;
 use node_sql_values::types::ColumnType;
 
 use crate::parse_column_type;
+pub(crate) use privileges::Requirement;
 
 /// Databases that exist without rows in the catalog, with the collation of most of their texts.
 const DATABASES: [(&str, &str); 4] = [
@@ -21,25 +23,31 @@ const DATABASES: [(&str, &str); 4] = [
 ];
 
 /// The tables of one database.
+#[derive(Default)]
 struct Database {
     tables: Vec<Arc<TableDef>>,
     /// How many of them, at the end, SHOW reads and nobody else: their names begin with `!`.
     hidden: usize,
     /// Where they are, by their names in lower case, and whether they are views.
     places: HashMap<String, (usize, bool)>,
+    /// What reading each table requires, in the order of `tables`.
+    requirements: Vec<Requirement>,
     /// What columns are in results, by their tables and places, where definitions say something else.
     shown: HashMap<(&'static str, usize), ColumnType>,
 }
 
 static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
     let lines = || include_str!("system_tables/tables.txt").lines().filter(|line| !line.starts_with('#'));
-    let mut types = HashMap::new();
+    let (mut types, requirements) = (HashMap::new(), privileges::declared());
     DATABASES.map(|(database, collation)| {
-        let mut all =
-            Database { tables: Vec::new(), hidden: 0, places: HashMap::new(), shown: HashMap::new() };
+        let mut all = Database::default();
         let own = lines().filter_map(|line| line.strip_prefix(database)?.strip_prefix('.'));
         for (head, columns) in own.filter_map(|line| line.split_once(": ")) {
             let name = head.trim_end_matches(" view");
+            let Some(requirement) = requirements.get(&(database, name)) else {
+                panic!("system_tables/privileges.txt does not say what {database}.{name} requires");
+            };
+            all.requirements.push(*requirement);
             all.hidden += usize::from(name.starts_with('!'));
             all.places.insert(name.to_lowercase(), (all.tables.len(), name != head));
             let columns = columns.split("; ").enumerate().map(|(ordinal, text)| {
@@ -104,6 +112,17 @@ fn place(database_name: &str, table: &str) -> Option<(&'static Arc<TableDef>, bo
 /// A computed table by its name; case does not matter.
 pub fn table(database: &str, name: &str) -> Option<Arc<TableDef>> {
     place(database, name).map(|(table, _)| table.clone())
+}
+
+/// What reading a computed table requires.
+pub(crate) fn requirement(database_name: &str, table: &str) -> Option<Requirement> {
+    let database = database(database_name)?;
+    Some(database.requirements[database.places.get(&table.to_lowercase())?.0])
+}
+
+/// Whether a table is visible without a grant: all of `information_schema`, and a few of `performance_schema`.
+pub fn is_public(database: &str, table: &str) -> bool {
+    database == "information_schema" || requirement(database, table).is_some_and(|required| required.public)
 }
 
 /// The computed tables of a database.

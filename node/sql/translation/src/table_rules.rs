@@ -80,11 +80,11 @@ pub fn check_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> SqlResu
                 return Err(SqlError::generated_column_row_value(&column.name));
             }
             of_one_row(&generated.expression, &table, place, &Owner::Generated(&column.name))?;
-            translate_on_row(&generated.expression, &table, ctx)?;
+            self_contained(&generated.expression, &table, ctx, &Owner::Generated(&column.name))?;
         }
         if let Some(Default::Expression(expression)) = &column.default {
             of_one_row(expression, &table, place, &Owner::Default(&column.name))?;
-            translate_on_row(expression, &table, ctx)?;
+            self_contained(expression, &table, ctx, &Owner::Default(&column.name))?;
         }
     }
     for Check { name, expression, .. } in &table.checks {
@@ -92,9 +92,20 @@ pub fn check_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> SqlResu
         if !is_truth(&parse_expression_text(expression)?) {
             return Err(SqlError::non_boolean_expr_for_check_constraint(name));
         }
-        translate_on_row(expression, &table, ctx)?;
+        self_contained(expression, &table, ctx, &Owner::Check(name))?;
     }
     Ok(())
+}
+
+/// Refuses an expression that reads a table or calls a stored function: it would use the privileges of each writer.
+fn self_contained(
+    text: &str,
+    table: &Arc<TableDef>,
+    ctx: &TranslateContext<'_>,
+    owner: &Owner<'_>,
+) -> SqlResult<()> {
+    let query = translate_on_row(text, table, ctx)?;
+    if query.calls || !query.tables.is_empty() { Err(owner.disallowed()) } else { Ok(()) }
 }
 
 /// Refuses what is longer than MySQL has room for.

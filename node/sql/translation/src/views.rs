@@ -16,7 +16,7 @@ pub(crate) fn invalid_view(view: &TableDef) -> SqlError {
 }
 
 /// The columns of a stored view by its tables as they are now. `None`: those of the definition count, since it is no such view
-/// or somebody lacks a right.
+/// or its query fails for another reason.
 ///
 /// # Errors
 ///
@@ -27,7 +27,7 @@ pub fn view_columns(table: &Arc<TableDef>, ctx: &TranslateContext<'_>) -> SqlRes
     let columns = deep::with_room_for(view.query.len(), || {
         let mut binder = Binder::new(&ctx, "");
         binder.collation = Collation::by_name(&view.made_with.connection).unwrap_or(binder.collation);
-        let shown = rename(binder.view_query(table, view, &table.name, false)?.columns, &view.columns)?;
+        let shown = rename(binder.view_query(table, view, &table.name, false)?.0.columns, &view.columns)?;
         shown.iter().map(|column| binder.selected_column(column)).collect::<SqlResult<Vec<_>>>()
     });
     match columns {

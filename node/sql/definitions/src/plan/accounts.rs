@@ -7,6 +7,8 @@ use crate::accounts::{Credential, Grant, Who};
 pub struct AccountSpec {
     pub who: Who,
     pub credential: Option<Credential>,
+    /// IDENTIFIED WITH: the statement chooses the plugin.
+    pub names_plugin: bool,
     /// REPLACE: what the password has to be until now.
     pub replaces: Option<String>,
     pub locked: Option<bool>,

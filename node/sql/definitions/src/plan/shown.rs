@@ -75,8 +75,8 @@ pub enum Show {
     Help(String),
     /// SHOW PROFILES.
     Profiles,
-    /// A table that is always empty here, by its columns, with blanks between.
-    Empty(&'static str),
+    /// A table that is always empty here, by its columns, with blanks between. It needs any one of the privileges.
+    Empty(&'static str, Privileges),
     /// Rows known when the statement was translated.
     Rows {
         /// Names of the columns.

@@ -173,8 +173,8 @@ pub(crate) enum ShowWhat {
     /// SHOW CREATE TABLE, or (true) VIEW.
     CreateTable(Name, bool),
     BinaryLogs,
-    /// A query with `?` for the database, and which of its columns LIKE looks at.
-    OfDatabase(Option<String>, &'static str, &'static str),
+    /// A query with `?` for the database, which of its columns LIKE looks at, and what it requires on the database.
+    OfDatabase(Option<String>, &'static str, &'static str, Privileges),
     /// What is computed: see [`Statement::Ready`].
     Computed(Show),
     /// A query in MySQL's SQL, and which of its columns LIKE looks at.
@@ -289,8 +289,14 @@ pub(crate) enum Statement {
         connection: bool,
         id: Expr,
     },
-    /// CREATE INDEX and DROP INDEX too.
     AlterTable(Name, Vec<AlterItem>),
+    /// CREATE INDEX and DROP INDEX.
+    ChangeIndex(Name, AlterItem),
+    /// A variant of a statement that also needs global privileges: any one of each set.
+    Restricted {
+        needs: Vec<Privileges>,
+        statement: Box<Statement>,
+    },
     Set(Vec<SetPart>),
     Show(ShowStatement),
     /// The name, and what gives the text.

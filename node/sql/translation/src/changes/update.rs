@@ -1,5 +1,6 @@
 //! UPDATE.
 
+use node_sql_definitions::accounts::Privileges;
 use node_sql_definitions::plan::{Statement, Update, UpdateTarget};
 use node_sql_values::error::{SqlError, SqlResult};
 use node_sql_values::types::ColumnMeta;
@@ -53,6 +54,9 @@ impl Binder<'_> {
         for (place, assignment) in in_order {
             let (target, ordinal) = (&mut targets[target_of(place)], place.ordinal);
             let defined = &target.table.columns[ordinal];
+            let named = &self.scope().tables[place.table];
+            let (source, column) = (named.source.clone(), named.columns[place.column].name.clone());
+            self.accesses.require(source.as_ref(), &column, Privileges::UPDATE);
             // A generated column is what it is anyway.
             if defined.generated.is_some() && assignment.value.kind == ExprKind::Default(None) {
                 continue;
@@ -104,7 +108,13 @@ impl Binder<'_> {
     /// A view that no statement changes alone: one with an outer join may be changed beside another table.
     pub(super) fn refuse_view(&self, tables: &TableRef, statement: &str) -> SqlResult<()> {
         let TableRef::Table { name, alias, .. } = tables else { return Ok(()) };
-        if self.table(name).is_ok_and(|table| table.view.as_ref().is_some_and(|view| !view.updatable)) {
+        // A common table expression has no database, and needs no privilege.
+        if name.database.is_none()
+            && self.named.iter().any(|named| named.name.eq_ignore_ascii_case(&name.name))
+        {
+            return Ok(());
+        }
+        if self.table_for(statement, name)?.view.as_ref().is_some_and(|view| !view.updatable) {
             return Err(SqlError::non_updatable_table(alias.as_ref().unwrap_or(&name.name), statement));
         }
         Ok(())

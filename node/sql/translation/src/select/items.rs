@@ -7,6 +7,7 @@ use super::super::ast::{Expr, ExprKind, Item, Select};
 use super::super::binder::Binder;
 use super::super::grouping::first_of_group;
 use super::super::lexer::{LexMode, Tok, narrow, tokens};
+use super::super::privileges::ColumnSource;
 use super::super::scope::Place;
 use super::super::typed::Typed;
 use super::super::windows::function_of_window;
@@ -46,8 +47,12 @@ impl Binder<'_> {
         scope.aliases.clear();
         scope.seen.clear();
         scope.ahead = select.items.iter().filter_map(Item::alias).collect();
+        // A merged view reads a plain column only if the statement uses it.
+        let defers = self.accesses.defers_items_of(select);
         for item in &select.items {
             self.scope_mut().number = items.len() + 1;
+            let deferred = defers && item.expr().is_none_or(|expr| self.column_of(expr).is_some());
+            let muted = self.accesses.mute(deferred || self.accesses.is_muted());
             match item {
                 Item::Star(qualifier) => self.star(qualifier, &mut items)?,
                 Item::Expr(expr, alias) => {
@@ -55,8 +60,17 @@ impl Binder<'_> {
                     items.push(item);
                 }
             }
+            self.accesses.mute(muted);
+        }
+        if defers {
+            let sources = items.iter().map(|item| self.source_of(item.place?)).collect();
+            self.accesses.set_sources(sources);
         }
         Ok(items)
+    }
+
+    fn source_of(&self, place: Place) -> Option<ColumnSource> {
+        Some((self.scope().tables[place.0].source.clone()?, self.scope().name_of(place).to_owned()))
     }
 
     /// An item that is no `*`.
@@ -119,7 +133,7 @@ impl Binder<'_> {
         }
         for (t, c) in places.iter().copied() {
             let column = &scope.tables[t].columns[c];
-            self.reads.column(scope.tables[t].source.as_ref(), &column.name);
+            self.accesses.column(scope.tables[t].source.as_ref(), &column.name);
             let mut value = scope.tables[t].column(c);
             if self.rolled.iter().flat_map(|rolled| &rolled.gone).any(|(_, sql)| *sql == column.sql) {
                 value = Typed::null(value.ty);

@@ -1,0 +1,159 @@
+//! Statement texts without their passwords, for logs, process lists and `performance_schema`.
+//!
+//! This works on tokens, not on the syntax tree, because a statement that fails to parse may contain a password too.
+
+use std::borrow::Cow;
+
+use crate::lexer::{LexMode, Tok, Token, readable, tokens};
+
+const SECRET: &str = "<secret>";
+/// `BY 'text'` is no password after these words.
+const BEFORE_BY: [&str; 7] = ["ORDER", "GROUP", "PARTITION", "TERMINATED", "ENCLOSED", "ESCAPED", "STARTING"];
+/// A string that begins with one of these words may be a statement for PREPARE, or a part of one.
+const STATEMENT_STARTS: [&str; 7] = ["CREATE", "ALTER", "GRANT", "SET", "CHANGE", "START", "IDENTIFIED"];
+/// Strings within strings that are examined at most. Deeper ones are hidden.
+const NESTING_MAX: usize = 4;
+
+/// The text with `<secret>` in place of its passwords.
+///
+/// An account statement is cut at its first password, so that wrong quoting cannot expose a part of it. Other statements keep
+/// their structure, so that a string cannot hide what they do.
+pub fn without_passwords<'s>(sql: &'s str, sql_mode: &str) -> Cow<'s, str> {
+    if !may_have_password(sql) {
+        return Cow::Borrowed(sql);
+    }
+    redact(sql, LexMode::of(sql_mode), 0).map_or(Cow::Borrowed(sql), Cow::Owned)
+}
+
+/// A quick test that spares most statements the lexer.
+fn may_have_password(sql: &str) -> bool {
+    let bytes = sql.as_bytes();
+    let has = |at: usize, word: &[u8]| {
+        bytes.get(at..at + word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+    };
+    bytes.iter().enumerate().any(|(at, byte)| match byte | 0x20 {
+        b'i' => has(at, b"identif"),
+        b'p' => has(at, b"password"),
+        b'b' => has(at, b"by'") || has(at, b"by '") || has(at, b"by \""),
+        _ => false,
+    })
+}
+
+/// `None`: the text has no password.
+fn redact(sql: &str, mode: LexMode, depth: usize) -> Option<String> {
+    let all = tokens(sql, mode).unwrap_or_else(|_| readable(sql, mode));
+    // The rest cannot be read, such as a string without its end.
+    let unread = all.last().map_or(0, |end| end.start);
+    let rest = sql[unread..].trim_start();
+    let cut = first_password(&all, !rest.is_empty());
+    let holds_statement = |text: &str| {
+        let first = text.split(|letter: char| !letter.is_ascii_alphabetic()).find(|word| !word.is_empty());
+        let starts =
+            first.is_some_and(|first| STATEMENT_STARTS.iter().any(|it| it.eq_ignore_ascii_case(first)));
+        (starts || text.trim_start().starts_with("/*"))
+            && may_have_password(text)
+            && (depth == NESTING_MAX || redact(text, mode, depth + 1).is_some())
+    };
+    let (mut shown, mut copied, mut hiding) = (String::new(), 0, false);
+    for token in all.iter().take_while(|token| cut.is_none_or(|cut| token.end <= cut)) {
+        let Tok::Str(text) = &token.tok else { continue };
+        // CONCAT may take the password from any later string.
+        hiding = hiding || holds_statement(text);
+        if hiding {
+            shown.push_str(&sql[copied..token.start]);
+            shown.push_str(SECRET);
+            copied = token.end;
+        }
+    }
+    let hides_rest = || !rest.is_empty() && (hiding || holds_statement(rest));
+    match cut.or_else(|| hides_rest().then_some(unread)) {
+        Some(cut) => Some(format!("{shown}{} {SECRET}", &sql[copied..cut])),
+        None => hiding.then(|| shown + &sql[copied..]),
+    }
+}
+
+/// The offset after which the first password follows. `unreadable`: more text follows the last token.
+fn first_password(all: &[Token], unreadable: bool) -> Option<usize> {
+    let token = |at: usize| all.get(at).map_or(&Tok::End, |token| &token.tok);
+    let is = |at: usize, words: &[&str]| matches!(token(at), Tok::Word(word) if words.iter().any(|known| known.eq_ignore_ascii_case(word)));
+    let is_text = |at: usize| matches!(token(at), Tok::Str(_)) || unreadable && *token(at) == Tok::End;
+    // In a query or a change of rows, PASSWORD is the name of a column.
+    let mut names_columns = false;
+    for at in 0..all.len() {
+        let after = |word: &str| at > 0 && is(at - 1, &[word]);
+        names_columns = *token(at) != Tok::Op(";")
+            && (names_columns
+                || is(at, &["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "LOAD", "TABLE", "SHOW"]));
+        let last_shown = if is(at, &["IDENTIFIED"]) && is(at + 1, &["BY"]) {
+            at + 1
+        } else if is(at, &["IDENTIFIED"])
+            && is(at + 1, &["WITH", "VIA"])
+            && is(at + 3, &["BY", "AS", "USING"])
+        {
+            at + 3
+        } else if is(at, &["BY"]) && is_text(at + 1) && !BEFORE_BY.into_iter().any(after) {
+            at
+        } else if names_columns {
+            continue;
+        } else if is(at, &["IDENTIFIED"]) && !is(at + 1, &["WITH"])
+            || is(at, &["MASTER_PASSWORD", "SOURCE_PASSWORD"])
+            || is(at, &["PASSWORD"]) && (after("SET") || is_text(at + 1) || *token(at + 1) == Tok::Op("="))
+        {
+            at
+        } else {
+            continue;
+        };
+        return Some(all[last_shown].end);
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_are_hidden() {
+        for (sql, shown) in [
+            ("ALTER USER a IDENTIFIED BY 'pw' REPLACE 'old'", "ALTER USER a IDENTIFIED BY <secret>"),
+            ("create user a identified/**/by\"pw\", b", "create user a identified/**/by <secret>"),
+            ("CREATE USER a IDENTIFIED WITH 'p' AS 0x70", "CREATE USER a IDENTIFIED WITH 'p' AS <secret>"),
+            ("/*!80000 ALTER USER a IDENTIFIED BY 'pw' */", "/*!80000 ALTER USER a IDENTIFIED BY <secret>"),
+            ("ALTER USER a IDENTIFIED BY 'p'w'", "ALTER USER a IDENTIFIED BY <secret>"),
+            ("ALTER USER a IDENTIFIED BY p-w", "ALTER USER a IDENTIFIED BY <secret>"),
+            ("ALTER USER a IDENTFIED BY 'pw", "ALTER USER a IDENTFIED BY <secret>"),
+            ("ALTER USER a IDENTIFIED 'pw'", "ALTER USER a IDENTIFIED <secret>"),
+            (
+                "GRANT SELECT ON *.* TO a IDENTIFIED BY 'pw'",
+                "GRANT SELECT ON *.* TO a IDENTIFIED BY <secret>",
+            ),
+            ("SELECT 1; SET PASSWORD FOR a = 'pw'; DO 2", "SELECT 1; SET PASSWORD <secret>"),
+            ("CHANGE MASTER TO MASTER_PASSWORD = 'pw'", "CHANGE MASTER TO MASTER_PASSWORD <secret>"),
+            ("START REPLICA USER = 'a' PASSWORD = 'pw'", "START REPLICA USER = 'a' PASSWORD <secret>"),
+            ("PREPARE s FROM 'SET PASSWORD = ''pw'''", "PREPARE s FROM <secret>"),
+            ("PREPARE s FROM 'ALTER USER a IDENTIFIED BY ''pw", "PREPARE s FROM <secret>"),
+            (
+                "SET @s = CONCAT('CREATE USER ', @a, ' IDENTIFIED BY ''', 'pw', '''')",
+                "SET @s = CONCAT('CREATE USER ', @a, <secret>, <secret>, <secret>)",
+            ),
+            ("DELETE FROM t WHERE 'SET PASSWORD' OR a = 1", "DELETE FROM t WHERE <secret> OR a = 1"),
+        ] {
+            assert_eq!(without_passwords(sql, ""), shown);
+        }
+    }
+
+    #[test]
+    fn other_statements_are_unchanged() {
+        for sql in [
+            "UPDATE users SET password = 'x' WHERE id = 1",
+            "SELECT identified, password FROM t GROUP BY identified WITH ROLLUP ORDER BY 'a'",
+            "INSERT INTO t VALUES ('a bird identified by its song')",
+            "/* IDENTIFIED BY */ DROP TABLE t",
+            "CREATE TABLE t (password TEXT, identified INT)",
+            "ALTER USER a PASSWORD EXPIRE",
+            "LOAD DATA LOCAL INFILE 'f' INTO TABLE t FIELDS TERMINATED BY ','",
+        ] {
+            assert_eq!(without_passwords(sql, ""), sql);
+        }
+    }
+}
