@@ -110,6 +110,7 @@ fn figures(status: &node_storage::StorageStatus) -> Vec<Figure> {
     let counted = status.counters.list().into_iter().map(|(name, help, value)| counter(name, help, value));
     let measured = [
         gauge("rows_waiting", "Whether the rows wait for room on the disk", u64::from(status.rows_waiting)),
+        gauge("rows_purging", "Whether deleted rows are purged", u64::from(status.purging)),
         gauge("rows_set_aside", "Committed rows that the store does not take", status.set_aside.len() as u64),
         gauge("undecided", "Undecided transactions with a record here", status.undecided as u64),
         gauge("requests_queued", "Requests waiting for the storage thread", status.requests_queued as u64),

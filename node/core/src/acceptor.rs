@@ -15,6 +15,7 @@
 //! - A COMMIT in any ballot is accepted only if no other holder conflicts with its *writes*.
 //! - A transaction that writes and checks a key *seals* it, as who deletes a row to which others may refer: it is not
 //!   accepted if somebody whom it has not seen has checked the key, in whatever version, and in no ballot are both.
+//! - Nothing is accepted in a fast vote that has not seen all that the rows may have purged ([`crate::purge`]).
 //! - A fence is a promise for every transaction of the seat's older epochs, known or not; an accepted
 //!   closing is an accepted ABORT for those that its list does not name.
 //!
@@ -49,6 +50,7 @@ use crate::ids::{
 use crate::membership::{Generation, Generations};
 use crate::mistakes::{self, Mistake};
 use crate::ordering::Ordering;
+use crate::purge::is_floor;
 use crate::quorum::{Mode, Quorum};
 use crate::storable;
 use crate::txn::{SharedTxn, Txn, Write};
@@ -72,6 +74,10 @@ pub trait Rows {
     /// every key of a large transaction; and who seals keys can do it only then.
     fn since(&mut self, _known: &Vector) -> Option<Vec<SharedTxn>> {
         None
+    }
+    /// Tombstones that this vector sees may be gone, so that [`Rows::latest`] does not find them.
+    fn purged(&mut self) -> Vector {
+        Vector::new()
     }
 }
 
@@ -242,9 +248,11 @@ impl Acceptor {
     }
     /// Forgets versions of the overlay that the rows have as well: a checkpoint repeats some of them.
     pub fn forget_applied(&mut self, rows: &mut dyn Rows) {
-        let nothing = Vector::new();
-        self.newer
-            .retain(|key, ver| rows.latest(key, &nothing).is_none_or(|latest| latest.height < ver.height));
+        let (nothing, purged) = (Vector::new(), rows.purged());
+        self.newer.retain(|key, ver| {
+            !purged.sees(ver.txn)
+                && rows.latest(key, &nothing).is_none_or(|latest| latest.height < ver.height)
+        });
     }
     /// The rows now include everything up to `applied`: the overlay of newer versions can shrink.
     pub fn applied(&mut self, applied: &Vector) {
@@ -387,6 +395,10 @@ impl Acceptor {
         if self.overtaken(txn, false, rows) || self.leaves_orphans(txn, rows) {
             return Vote::Stale;
         }
+        // After the keys were looked up: the rows may have purged more meanwhile.
+        if !txn.deps.covers(&rows.purged()) {
+            return Vote::Stale;
+        }
         if mistakes::made(Mistake::BaseNotLearnt) && self.lacks_base(txn, rows) {
             return Vote::Stale;
         }
@@ -417,7 +429,7 @@ impl Acceptor {
 
     /// Whether somebody has committed a newer version of what the transaction writes, or checks as well.
     fn overtaken(&self, txn: &Txn, writes_only: bool, rows: &mut dyn Rows) -> bool {
-        let by = |key: &Key, height: Height| claims::overtakes(txn, writes_only, key, height);
+        let by = |key: &Key, version: Ver| claims::overtakes(txn, writes_only, key, version);
         let overtaken_by = |other: &SharedTxn| claims::overtaken_by(txn, writes_only, other);
         if self.newer_large.iter().any(overtaken_by) {
             return true;
@@ -426,14 +438,14 @@ impl Acceptor {
             && let Some(recent) = rows.since(&txn.deps)
         {
             // What has changed since is little, and the transaction is long.
-            return self.newer.iter().any(|(key, version)| by(key, version.height))
+            return self.newer.iter().any(|(key, version)| by(key, *version))
                 || recent.iter().any(overtaken_by);
         }
         let writes = txn.writes.iter().map(|write| &write.key);
         let checks = txn.checks.iter().map(|check| &check.key).filter(|_| !writes_only);
         writes.chain(checks).any(|key| {
             let newer = self.newer.get(key).copied();
-            newer.into_iter().chain(rows.latest(key, &txn.deps)).any(|version| by(key, version.height))
+            newer.into_iter().chain(rows.latest(key, &txn.deps)).any(|version| by(key, version))
         })
     }
 
@@ -462,7 +474,7 @@ impl Acceptor {
     /// Whether this node has not heard yet of a version that the transaction replaces.
     fn lacks_base(&self, txn: &Txn, rows: &mut dyn Rows) -> bool {
         let lacks = |write: &Write, rows: &mut dyn Rows| {
-            let height = write.base.map_or(Height(0), |base| base.height);
+            let height = write.base.filter(|_| !is_floor(write.base)).map_or(Height(0), |base| base.height);
             self.latest(&write.key, &Vector::new(), rows).map_or(Height(0), |latest| latest.height) < height
         };
         txn.writes.iter().any(|write| lacks(write, rows))
@@ -480,7 +492,7 @@ impl Acceptor {
         let writes = txn.writes.iter().map(|write| (&write.key, write.base));
         let checks = txn.checks.iter().map(|check| (&check.key, check.base));
         for (key, base) in writes.chain(checks) {
-            let Some(base) = base else { continue };
+            let Some(base) = base.filter(|_| !is_floor(base)) else { continue };
             if self.ordering.settled(base.txn.stream()) >= base.txn.seq {
                 continue; // the rows have it, or are about to: `unapplied` keeps it
             }

@@ -1,6 +1,7 @@
 //! An instance's cache: *blocks* of rows with version chains, never overlapping, not necessarily touching.
 //!
-//! A block says everything about its range: a key that is not in it was never written. Decided
+//! A block says everything about its range: a key that is not in it was never written, or is
+//! deleted for every snapshot (`purge`). Decided
 //! transactions are applied to the blocks that are there and to the fetches under way. The race between a
 //! fetch and a change is settled here: a fetch remembers every change to its range from the moment it is
 //! registered and a while before it; its answer must include everything older than those, so that the storage
@@ -13,6 +14,7 @@
 //! Pure: the caller holds the lock, carries the fetch to a storage node and waits for it.
 
 mod block;
+mod purge;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::block::{Applied, Block, Row};
+use self::purge::Tombstones;
 use crate::ids::{Key, TxnId, Vector};
 use crate::txn::{KeyRange, SharedTxn, Write};
 use crate::wire::{self, FeedItem, RowVersion};
@@ -171,6 +174,8 @@ pub struct Cache {
     /// The clock's hand: the start of the block it passed last.
     hand: Key,
     changes: u64,
+    /// `None` until the volume purges.
+    tombstones: Option<Tombstones>,
 }
 
 impl Cache {
@@ -333,6 +338,9 @@ impl Cache {
         horizon: &Horizon,
     ) -> Result<(), InstallError> {
         let fetch = self.fetches.remove(&id).ok_or(InstallError::Void)?;
+        if answer.purged {
+            self.begin_purging();
+        }
         let (start, mut block) = validate(&fetch, answer, horizon)?;
         for (key, version) in &fetch.changes {
             if *key >= start && block.covers(key) && block.apply(key, version, horizon) == Applied::Hole {
@@ -404,12 +412,18 @@ impl Cache {
 
     fn add(&mut self, start: Key, block: Block) {
         self.stats.bytes += block.bytes();
+        if let Some(tombstones) = &mut self.tombstones {
+            tombstones.note(&start, block.first_deletion());
+        }
         self.blocks.insert(start, block);
     }
 
     fn remove(&mut self, start: &Key) -> Option<Block> {
         let block = self.blocks.remove(start)?;
         self.stats.bytes -= block.bytes();
+        if let Some(tombstones) = &mut self.tombstones {
+            tombstones.forget(start);
+        }
         Some(block)
     }
 
@@ -483,6 +497,9 @@ impl Cache {
                 break;
             }
         }
+        if let Some(tombstones) = &mut self.tombstones {
+            tombstones.note(start, writes[..done].iter().any(|write| write.value.is_none()).then_some(txn));
+        }
         let at_end = block.rows.last().is_some_and(|row| row.key == writes[done - 1].key);
         let upper = block.split(at_end);
         self.stats.bytes = self.stats.bytes - bytes + block.bytes();
@@ -500,6 +517,7 @@ impl Cache {
     /// Forgets every row and every fetch, and goes on from the vector.
     pub fn reset(&mut self, at: &Vector) {
         self.blocks.clear();
+        self.tombstones = self.tombstones.take().map(|_| Tombstones::default());
         self.fetches.clear();
         self.recent = Recent::default();
         self.stats.bytes = 0;

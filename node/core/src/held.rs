@@ -52,7 +52,9 @@ pub fn note(
         held.mode = mode;
     }
     held.check |= check;
-    held.base == base
+    // A tombstone may be purged, or read again from a storage node that still has it, between the two reads.
+    let purged = !live && !held.live && (base.is_none() || held.base.is_none());
+    held.base == base || purged
 }
 
 /// What a transaction writes and, where storage nodes look at that, checks. Each changed key is held.

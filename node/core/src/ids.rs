@@ -46,7 +46,8 @@ pub struct RecordId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StorageId(pub u8);
 
-/// How many committed writes a key has had. 0: the key was never written.
+/// Orders the versions of a key: one more with each write, and a leap where a purged key is written again. 0: the key was
+/// never written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Height(pub u64);
 

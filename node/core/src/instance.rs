@@ -116,6 +116,8 @@ pub enum Action<A: Askers> {
     Reset(Vector),
     /// Nobody anywhere reads below this vector.
     LowWater(Vector),
+    /// The volume purges tombstones: [`crate::cache::Cache::begin_purging`].
+    Purging,
     /// Reads may be served before this time; [`Millis::MAX`]: always.
     ReadsUntil(Millis),
     /// Multi-master: before this time whatever is applied is the present; 0: that has to be asked.
@@ -409,6 +411,7 @@ impl<A: Askers> Machine<A> {
                 self.unread.applied(run, applied);
                 self.tell_read(out);
             }
+            Reply::Purging => out.push(Action::Purging),
             Reply::Subscribed { number } => self.links.subscribed(node, number),
             Reply::Feed { items, low } if self.links.feeds(node) => self.feed(items, low, out),
             Reply::FeedReset { at } if self.links.feeds(node) => self.restart(node, at, out),
@@ -518,7 +521,12 @@ impl<A: Askers> Machine<A> {
         let role = if holds { Role::Writer } else { Role::Reader };
         let lag = self.lag_us.filter(|_| self.seat().is_none() || self.mode() == Mode::MultiMaster);
         let lag_us = lag.map_or(0, |us| u32::try_from(us).unwrap_or(u32::MAX));
-        let (applied, low) = (self.applied.clone(), self.low.clone());
+        // Storage nodes vote against a proposal that has not seen what they have purged.
+        let low = match self.mode() {
+            Mode::MultiMaster => self.commits.deps().fold(self.low.clone(), |low, deps| low.meet(deps)),
+            Mode::SingleMaster => self.low.clone(),
+        };
+        let applied = self.applied.clone();
         out.push(Action::Broadcast(Request::Heartbeat { beat, role, epoch, applied, low, lag_us }));
     }
 

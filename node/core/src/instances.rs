@@ -10,6 +10,7 @@ use crate::coordinator::Millis;
 use crate::ids::{ConnectionId, Epoch, RunId, TxnId, Vector};
 use crate::lease::Vigil;
 use crate::mistakes::{Mistake, made};
+use crate::purge;
 use crate::readers::Readers;
 use crate::wire::{InstanceInfo, Peer, Reply, Role, SeatInfo};
 
@@ -52,6 +53,8 @@ struct Entry {
     low: Option<Vector>,
     connection: Option<ConnectionId>,
     heard: Millis,
+    /// The wire version of its connection; 0: not told yet.
+    version: u8,
 }
 
 /// What is told at once when it changes: seats, and who is what, connected, and [`crate::wire::Request::About`] it.
@@ -133,11 +136,22 @@ impl Instances {
             .retain(|other, entry| other == run || entry.info.name != *name || entry.connection.is_some());
         let (name, ordinal, tier, run) = (name.clone(), *ordinal, *tier, *run);
         let info = InstanceInfo { name, ordinal, tier, run, ..InstanceInfo::default() };
-        let new = Entry { info, low: None, connection: None, heard: now };
+        let new = Entry { info, low: None, connection: None, heard: now, version: 0 };
         let entry = self.entries.entry(run).or_insert(new);
         (entry.heard, entry.info.tier) = (now, tier);
         // Of two at once the later one is meant.
         entry.connection = entry.connection.max(Some(connection));
+    }
+    /// The wire version in which an instance talks to this node.
+    pub fn set_version(&mut self, run: RunId, version: u8) {
+        if let Some(entry) = self.entries.get_mut(&run) {
+            entry.version = version;
+        }
+    }
+    /// Whether there are instances, and all of them, including those that just left, can read purged rows. Without any
+    /// instance the node cannot tell which release they run.
+    pub(crate) fn all_purge(&self) -> bool {
+        !self.entries.is_empty() && self.entries.values().all(|entry| entry.version >= purge::WIRE_SINCE)
     }
     /// What an instance says of itself ([`crate::wire::Request::About`]). False if this is not its connection.
     pub fn about(&mut self, run: RunId, over: ConnectionId, tier: u8, reads: u8) -> bool {

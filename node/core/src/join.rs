@@ -27,6 +27,7 @@ use crate::ids::{Key, RunId, Seat, StorageId, Vector};
 use crate::keeper::{Action as Step, News};
 use crate::membership::{Generation, Generations, JoinReport, Joiner};
 use crate::ordering::Ordering;
+use crate::purge;
 use crate::quorum::Quorum;
 use crate::wire::{Block, Membership, ReadBlock, Reply, Request, RowVersions};
 
@@ -425,6 +426,9 @@ impl Join {
         rows.reach.join(&block.at);
         let bytes = block.rows.iter().map(size).sum();
         self.bytes += bytes;
+        if block.purged {
+            self.want(Step::Purge(purge::Stage::Active));
+        }
         self.want(Step::Copy(block.rows, bytes));
         let until = around.now + self.limits.settle_ms;
         match block.end {

@@ -22,6 +22,7 @@ mod cuts;
 #[cfg(test)]
 mod garbage;
 mod peers;
+mod purging;
 #[cfg(test)]
 mod tests;
 
@@ -39,8 +40,12 @@ use crate::join::{self, Join, Setback};
 use crate::membership::{Generation, Generations};
 use crate::mistakes::{Mistake, made};
 use crate::present::Present;
+use crate::purge::{PeerStatuses, Stage};
 use crate::quorum::Mode;
+use crate::txn::frees_space;
 use crate::wire::{FeedItem, Membership, Reply, Request, RowVersions, Vote, Wire};
+
+pub use purging::Space;
 
 /// Notes are written at the latest after this, with votes or alone.
 const NOTES_DELAY_MS: Millis = 50;
@@ -163,6 +168,8 @@ pub enum Action {
     Cut(u64),
     /// There is none, and why, for a person.
     NoCut(u64, String),
+    /// Make it durable that the rows have reached this stage; then [`Keeper::set_space`]. Repeated until then.
+    Purge(Stage),
     /// Nothing is to be done.
     News(News),
 }
@@ -233,6 +240,8 @@ pub struct Keeper {
     applied: Vector,
     durable: Vector,
     trouble: Option<String>,
+    space: Space,
+    purge_peers: PeerStatuses,
     log: Log,
     /// Decided, but the log does not say so yet; and what it says, but the rows have not been given.
     unlogged: Vec<FeedItem>,
@@ -259,6 +268,8 @@ impl Keeper {
             applied: Vector::new(),
             durable: Vector::new(),
             trouble: None,
+            space: Space::default(),
+            purge_peers: PeerStatuses::new(acceptor.quorum.nodes()),
             log: Log { segments: segments.into_iter().collect(), ..Log::default() },
             unlogged: Vec::new(),
             logged: Vec::new(),
@@ -448,7 +459,11 @@ impl Keeper {
             Request::Status { settled, .. } => {
                 let (applied, durable, own) = (&self.applied, &self.durable, self.disk.membership);
                 let status = catch_up::status(&self.acceptor, applied, durable, own, settled);
-                return self.say(from, status);
+                self.say(from, status);
+                if self.is_member() {
+                    self.say(from, Reply::PurgeStatus(self.purge_status()));
+                }
+                return;
             }
             Request::Base(id) => {
                 if self.is_member() {
@@ -535,10 +550,13 @@ impl Keeper {
     }
 
     /// Why a request of the protocol is refused, for a person. With a full disk only what is new is: what was
-    /// begun is decided in the room that is reserved for it.
+    /// begun is decided in the room that is reserved for it, and so is a transaction that frees space.
     fn refusal_of(&self, request: &Request) -> Option<String> {
         match request {
-            Request::Propose(txn) if !self.acceptor.has_state(txn.id) => self.refusal(),
+            Request::Propose(txn) if !self.acceptor.has_state(txn.id) => {
+                let exempt = self.trouble.is_some() && self.space.reserve && frees_space(&txn.writes);
+                self.refusal_with(self.trouble.as_ref().filter(|_| !exempt))
+            }
             _ => self.cannot_vote(),
         }
     }
@@ -575,6 +593,10 @@ impl Keeper {
 
     /// Why this node takes no proposals now, for a person.
     pub fn refusal(&self) -> Option<String> {
+        self.refusal_with(self.trouble.as_ref())
+    }
+
+    fn refusal_with(&self, trouble: Option<&String>) -> Option<String> {
         let (id, most) = (self.disk.id.0, self.limits.undecided_max);
         let crowded = || {
             (self.acceptor.undecided() >= most).then(|| {
@@ -591,7 +613,7 @@ impl Keeper {
                 )
             })
         };
-        self.cannot_vote().or_else(|| self.trouble.clone()).or_else(crowded).or_else(behind)
+        self.cannot_vote().or_else(|| trouble.cloned()).or_else(crowded).or_else(behind)
     }
 
     /// Why this node makes no promises now, for a person.

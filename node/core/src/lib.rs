@@ -25,6 +25,7 @@
 //! | [`blocks`] | which storage node is asked for rows, and which next |
 //! | [`present`] | what a reader must have applied to see the present |
 //! | [`cache`] | blocks of rows with version chains |
+//! | [`purge`] | when tombstones are removed, and how a purged key is written again |
 //! | [`storable`] | which keys and values the row store takes |
 //! | [`mistakes`] | nothing: breaks a rule where a test asks for it |
 //! | [`wire`] | messages as bytes |
@@ -53,6 +54,7 @@ pub mod membership;
 pub mod mistakes;
 mod ordering;
 mod present;
+pub mod purge;
 pub mod quorum;
 mod readers;
 pub mod storable;

@@ -21,6 +21,12 @@ pub enum Mistake {
     IndexTooFew,
     /// A storage node sends replies before what they reveal is durable.
     RepliesBeforeWrite,
+    /// A key whose tombstone was purged is written at height 1 again.
+    HeightsRestart,
+    /// A storage node compares only heights where a write is based on a floor.
+    FloorComparedByHeight,
+    /// A tombstone is purged although a snapshot still reads the row that it deleted.
+    TombstonePurgedEarly,
     /// A storage node drops a segment of its log as soon as the rows include what it says, durably or not.
     SegmentDroppedEarly,
     /// A storage node removes versions of rows that a snapshot still reads.

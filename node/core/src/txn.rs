@@ -18,6 +18,8 @@ const WRITE_BYTES: usize = 24;
 const RANGES_MAX: usize = 256;
 /// Keys that differ in their first bytes are of different tables or indexes: no range leads from one to the other.
 const PREFIX_BYTES: usize = 6;
+/// The keys of the catalog begin with table id 0.
+const CATALOG_PREFIX: [u8; 4] = [0; 4];
 /// Keys this long are named in fewer ranges.
 const LONG_KEY_BYTES: usize = 128;
 
@@ -25,9 +27,9 @@ const LONG_KEY_BYTES: usize = 128;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
     pub key: Key,
-    /// The committed version it replaces; `None` if the key was never written.
+    /// The committed version it replaces; `None` if the key was never written, a [`crate::purge::floor`] if it may have been.
     pub base: Option<Ver>,
-    /// The new value; `None` deletes the key (the version stays, as a tombstone).
+    /// The new value; `None` deletes the key (the version stays as a tombstone until it is purged).
     pub value: Option<Bytes>,
 }
 
@@ -46,7 +48,7 @@ impl Write {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Check {
     pub key: Key,
-    /// The committed version it must still have; `None`: never written.
+    /// The committed version it must still have, as [`Write::base`].
     pub base: Option<Ver>,
 }
 
@@ -158,6 +160,13 @@ impl BulkRecord {
         let own = if bytes.len() <= OWN_BYTES_MAX { writes.clone() } else { Vec::new() };
         BulkRecord { bytes: bytes.freeze(), ranges: ranges(writes), writes: own }
     }
+}
+
+/// Whether the changes only delete rows or change the catalog, as `DELETE`, `DROP` and `TRUNCATE` do. A storage node with a
+/// full disk still accepts these. A large transaction, whose changes are elsewhere, does not qualify.
+pub fn frees_space(writes: &[Write]) -> bool {
+    !writes.is_empty()
+        && writes.iter().all(|write| write.value.is_none() || write.key.starts_with(&CATALOG_PREFIX))
 }
 
 /// About how many bytes the changes and checks take in a record.

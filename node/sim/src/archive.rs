@@ -254,10 +254,10 @@ impl World {
         archiver.write_marks();
         let now = Moment(self.context.now / MS);
         if archiver.new_seed.is_none() && archiver.known.wants_seed(now, archiver.window_ms) {
-            let (at, rows) = (node.rows.applied().clone(), node.rows.all().clone());
+            let at = node.rows.applied().clone();
             if archiver.known.reaches(&at) {
                 archiver.recorder.seeded(&at);
-                archiver.new_seed = Some(self.context.oracle.as_cut(at, rows));
+                archiver.new_seed = Some(self.context.oracle.as_cut(&node.rows));
             }
         }
         archiver.followed = Some(followed);
@@ -275,7 +275,7 @@ impl World {
                 "{} lacks something of {told}, which clients had been told",
                 mark.at
             );
-            self.context.oracle.cut(&mark.at, rows.all());
+            self.context.oracle.cut(&rows);
             self.context.oracle.last_cut.take().expect("it was just compared")
         });
         (report, cut)

@@ -21,6 +21,8 @@ pub(crate) struct Context {
     pub(crate) mixed: Option<Random>,
     /// Which wire version somebody speaks, where it is not the newest.
     pub(crate) versions: BTreeMap<Place, u8>,
+    /// A storage node has prepared its disk for purging: nobody starts an earlier release any more.
+    pub(crate) prepared: bool,
 }
 
 /// A large transaction leaves its changes behind when it becomes bytes, and a message that the peer's version does not have
@@ -35,12 +37,12 @@ impl Context {
     /// Somebody starts.
     pub(crate) fn starts(&mut self, who: Place) {
         if let Some(random) = &mut self.mixed {
-            let version = if random.chance(50) { WIRE_OLDEST } else { WIRE_VERSION };
+            let version = if random.chance(50) && !self.prepared { WIRE_OLDEST } else { WIRE_VERSION };
             self.note(|| format!("{who:?} speaks wire version {version}"));
             self.versions.insert(who, version);
         }
     }
-    fn version(&self, of: Place) -> u8 {
+    pub(crate) fn version(&self, of: Place) -> u8 {
         self.versions.get(&of).copied().unwrap_or(WIRE_VERSION)
     }
     pub(crate) fn send(&mut self, mut letter: Letter) {

@@ -8,10 +8,12 @@ use std::rc::Rc;
 
 use history::lists::{Action, Isolation, Operation, Transaction};
 use node_core::ids::{Key, Outcome, Vector};
+use node_core::purge::Stage;
 use node_core::wire::RowVersion;
 
 use crate::instance::list_elements;
 use crate::oracle::Oracle;
+use crate::rows::RowStore;
 use crate::storage::Node;
 use crate::world::World;
 
@@ -20,6 +22,8 @@ use crate::world::World;
 pub struct Cut {
     pub(crate) at: Vector,
     pub(crate) rows: BTreeMap<Key, RowVersion>,
+    /// The stage of the rows, and how far they may be purged.
+    pub(crate) purge: (Stage, Vector),
     /// How many lists and pads its world's clients know.
     pub(crate) shape: (u64, u64),
     /// Elements of lists up to here are taken.
@@ -58,24 +62,28 @@ impl Node {
         live.given.insert(number, at.clone());
         assert!(at.covers(told), "the cut at {at} lacks something of {told}, which clients had been told");
         context.note(|| format!("node {} is cut at {at}", self.index));
-        context.oracle.cut(at, self.rows.all());
+        context.oracle.cut(&self.rows);
     }
 }
 
 impl Oracle {
     /// What a storage node gives for a seed is what was decided up to its vector, and nothing else.
-    pub(crate) fn cut(&mut self, at: &Vector, rows: &BTreeMap<Key, RowVersion>) {
+    pub(crate) fn cut(&mut self, store: &RowStore) {
+        let (at, rows) = (store.applied(), store.all());
         let all: Vec<_> = rows.iter().map(|(key, version)| (key.clone(), version.clone())).collect();
         self.check_scan(&all, at);
         assert!(rows.keys().all(|key| self.knows(key)), "a row was never written");
         self.counts.cuts += 1;
-        self.last_cut = Some(self.as_cut(at.clone(), rows.clone()));
+        self.last_cut = Some(self.as_cut(store));
     }
-    pub(crate) fn as_cut(&self, at: Vector, rows: BTreeMap<Key, RowVersion>) -> Cut {
-        Cut { at, rows, shape: (self.workload.lists, self.workload.pads), elements: self.elements }
+    pub(crate) fn as_cut(&self, store: &RowStore) -> Cut {
+        let (at, rows, purge) = (store.applied().clone(), store.all().clone(), store.purge_state());
+        Cut { at, rows, purge, shape: (self.workload.lists, self.workload.pads), elements: self.elements }
     }
     /// The world begins with these rows, as if one transaction had written them.
     pub(crate) fn begin_with(&mut self, cut: &Cut) {
+        self.purging = cut.purge.0 == Stage::Active;
+        self.purged = cut.purge.1.clone();
         for (key, version) in &cut.rows {
             self.decisions.insert(version.ver.txn, Outcome::Commit);
             self.has(key, version);

@@ -29,6 +29,8 @@ use session::Session;
 pub(crate) use schema::check_indexes;
 pub(crate) use workload::{Workload, list_elements, parent};
 
+/// In so many of a hundred turns the cache is purged.
+const PURGE_PERCENT: u64 = 10;
 const BUSY_TURN: Micros = 5 * MS;
 const IDLE_TURN: Micros = 250 * MS;
 /// How long a commit and a read wait: shorter than what ships, so that a run sees them end.
@@ -240,6 +242,10 @@ impl Instance {
             self.step(Happening::Asked(ask), context);
         }
         let low = self.engine.low();
+        // Not in every turn, so that some writers find a tombstone where others find nothing.
+        if self.engine.cache.may_purge(&low) && context.random.chance(PURGE_PERCENT) {
+            self.engine.cache.purge(&low);
+        }
         self.step(Happening::Turn { low }, context);
         self.engine.check_locks(&context.oracle.keys);
         assert_eq!(self.machine.applied(), self.engine.applied(), "the machine knows what it has applied");
@@ -394,6 +400,7 @@ impl Instance {
                 self.wake_all(wakes, context);
             }
             Action::LowWater(_) => {}
+            Action::Purging => self.engine.cache.begin_purging(),
             Action::ReadsUntil(until) => self.reads_until = until,
             Action::PresentUntil(until) => self.present_until = until,
             Action::Seat(Some(_)) => {

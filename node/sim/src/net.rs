@@ -315,6 +315,7 @@ pub(crate) fn ordered(body: &Body) -> bool {
             reply,
             Reply::Welcome { .. }
                 | Reply::Beat { .. }
+                | Reply::Purging
                 | Reply::Topology { .. }
                 | Reply::Subscribed { .. }
                 | Reply::Feed { .. }

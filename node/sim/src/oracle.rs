@@ -7,6 +7,7 @@
 //! | a stream has no gaps: what is passed over was aborted, by everybody's account | [`Oracle::follow`] |
 //! | what is applied is causally closed | [`Oracle::follow`] |
 //! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
+//! | a write has seen the version that it follows, purged or not | [`Oracle::check_bases`] |
 //! | no lock outlives its transaction | `Engine::check_locks` |
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -17,6 +18,7 @@ use history::lists::{Action, History, Transaction};
 use node_core::ids::{
     Epoch, Height, Key, Outcome, Position, RecordId, Seat, Seq, StreamId, TxnId, Vector, Ver,
 };
+use node_core::purge::is_floor;
 use node_core::quorum::Mode;
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
@@ -51,6 +53,8 @@ pub struct Report {
     /// Cuts for seeds.
     pub cuts: u64,
     pub indexes_built: u64,
+    /// Tombstones that storage nodes removed.
+    pub purged: u64,
     pub messages: u64,
     /// The longest time from the end of all faults until everybody who may write has done so, in milliseconds.
     pub recovery_ms: u64,
@@ -84,6 +88,9 @@ pub(crate) struct Oracle {
     /// Of each seat, what clients were told to be committed.
     pub(crate) acknowledged: Vector,
     pub(crate) last_cut: Option<Cut>,
+    /// Some storage node has begun to purge, and how far any of them has.
+    pub(crate) purging: bool,
+    pub(crate) purged: Vector,
 }
 
 impl Oracle {
@@ -108,6 +115,8 @@ impl Oracle {
             elements: 0,
             acknowledged: Vector::new(),
             last_cut: None,
+            purging: false,
+            purged: Vector::new(),
         }
     }
     /// Whether anybody has ever written the key.
@@ -265,7 +274,7 @@ impl Oracle {
     /// A read from a snapshot.
     pub(crate) fn check_read(&self, key: &Key, at: &Vector, read: Option<&RowVersion>) {
         let truth = self.visible(key, at);
-        let same = truth == read.map(|read| (read.ver, &read.value));
+        let same = is_same(truth, read, self.purging);
         assert!(same, "the snapshot {at} of {key:?} is {truth:?}, but {read:?} was read");
     }
     /// A read of everything from a snapshot.
@@ -282,7 +291,7 @@ impl Oracle {
         for key in self.versions.keys().filter(|key| inside(key)) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
             let truth = self.visible(key, &block.at);
-            let same = truth == row.map(|row| (row.ver, &row.value));
+            let same = is_same(truth, row, block.purged);
             assert!(same, "{key:?} at {} is {truth:?}, but node {node} has {row:?}", block.at);
         }
         assert!(rows.next().is_none(), "node {node} has rows that were never written");
@@ -295,14 +304,17 @@ impl Oracle {
         for (txn, _) in self.decisions.iter().filter(|(_, outcome)| **outcome == Outcome::Commit) {
             let Some(body) = self.bodies.get(txn) else { continue };
             for write in &body.writes {
-                let Some(base) = write.base else { continue };
-                let slot = self.versions.get(&write.key).and_then(|slots| slots.get(&base.height));
-                let found = slot.map(|(found, _)| *found);
-                assert_eq!(
-                    found,
-                    Some(base.txn),
-                    "{txn} replaces a version of {:?} that is not there",
-                    write.key
+                let before = self.versions[&write.key].range(..write.height()).next_back();
+                let right = match write.base.filter(|_| !is_floor(write.base)) {
+                    Some(base) => {
+                        before.is_some_and(|(height, (by, _))| Ver { height: *height, txn: *by } == base)
+                    }
+                    None => before.is_none_or(|(_, (by, value))| value.is_none() && body.deps.sees(*by)),
+                };
+                assert!(
+                    right,
+                    "{txn} is based on {:?} of {:?}, but follows {before:?}",
+                    write.base, write.key
                 );
             }
         }
@@ -340,16 +352,21 @@ impl Oracle {
     /// Whoever was refused for a newer version was refused for one that exists, or could not have been applied.
     pub(crate) fn check_stale(&self) {
         // By somebody else: it may have been committed all the same.
-        let newest = |key: &Key, txn: TxnId| {
-            let mut versions = self.versions.get(key)?.iter().rev();
-            versions.find(|(_, (by, _))| *by != txn).map(|(height, _)| *height)
+        let replaced = |key: &Key, base: Option<Ver>, body: &SharedTxn| {
+            let mut others =
+                self.versions.get(key).into_iter().flatten().filter(|(_, (by, _))| *by != body.id);
+            others.any(|(height, (by, _))| match is_floor(base) {
+                true => !body.deps.sees(*by),
+                false => Some(*height) > base.map(|base| base.height),
+            })
         };
         let bodies = self.stale.iter().filter_map(|txn| self.bodies.get(txn));
         for body in bodies.filter(|body| storable::takes_all(&body.writes)) {
             let seals = |write: &Write| body.checks.iter().any(|check| check.key == write.key);
             let overtaken = body.writes.iter().any(seals)
-                || body.writes.iter().any(|write| newest(&write.key, body.id) >= Some(write.height()))
-                || body.checks.iter().any(|check| newest(&check.key, body.id) > Some(check.height()));
+                || body.writes.iter().any(|write| replaced(&write.key, write.base, body))
+                || body.checks.iter().any(|check| replaced(&check.key, check.base, body))
+                || !body.deps.covers(&self.purged);
             assert!(
                 overtaken,
                 "{} was refused as stale, but nothing is newer than what it replaces",
@@ -373,6 +390,12 @@ impl Oracle {
     }
 }
 
+/// Whether a read has found the true version. Where tombstones are purged, nothing is as good as one.
+fn is_same(truth: Option<(Ver, &Option<Bytes>)>, read: Option<&RowVersion>, purging: bool) -> bool {
+    let purged = purging && read.is_none() && truth.is_some_and(|(_, value)| value.is_none());
+    purged || truth == read.map(|read| (read.ver, &read.value))
+}
+
 impl std::ops::AddAssign for Report {
     fn add_assign(&mut self, other: Report) {
         self.committed += other.committed;
@@ -389,6 +412,7 @@ impl std::ops::AddAssign for Report {
         self.ballots += other.ballots;
         self.cuts += other.cuts;
         self.indexes_built += other.indexes_built;
+        self.purged += other.purged;
         self.messages += other.messages;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
     }

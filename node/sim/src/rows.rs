@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use node_core::ids::{Key, Position, Seat, TxnId, Vector, Ver};
 use node_core::instances::is_read;
+use node_core::purge::{Stage, is_purgeable};
 use node_core::storable;
 use node_core::txn::SharedTxn;
 use node_core::wire::{Block, FeedItem, ReadBlock, RowVersion, RowVersions};
@@ -26,6 +27,8 @@ struct State {
     dropped: Vector,
     /// Snapshots from here on find every version they may see.
     complete_from: Vector,
+    /// Tombstones up to here may be gone.
+    purged: Vector,
 }
 
 /// A piece of the decided history.
@@ -42,6 +45,8 @@ pub(crate) struct RowStore {
     /// Changes since the durable state.
     since: Vec<(Vec<FeedItem>, Vector)>,
     retained_max: usize,
+    /// Durable at once.
+    pub(crate) stage: Stage,
 }
 
 impl State {
@@ -91,13 +96,15 @@ impl State {
 impl RowStore {
     /// Empty rows that keep about so many records for those who are behind.
     pub(crate) fn new(retained_max: usize) -> RowStore {
-        RowStore { state: State::default(), durable: State::default(), since: Vec::new(), retained_max }
+        let (state, durable) = (State::default(), State::default());
+        RowStore { state, durable, since: Vec::new(), retained_max, stage: Stage::Inactive }
     }
     /// Rows that begin from a seed, durably.
     pub(crate) fn begin_from(&mut self, cut: &Cut) {
         let at = || cut.at.clone();
         let latest = cut.rows.clone();
         self.state = State { latest, applied: at(), dropped: at(), complete_from: at(), ..State::default() };
+        (self.stage, self.state.purged) = cut.purge.clone();
         self.durable = self.state.clone();
         self.since.clear();
     }
@@ -133,6 +140,31 @@ impl RowStore {
             self.since.clear();
         }
     }
+    /// Makes the rows durable and removes some of the tombstones that may go, as a compaction does. How many it removed.
+    pub(crate) fn purge(&mut self, low: &Vector, random: &mut Random) -> u64 {
+        if self.stage != Stage::Active {
+            return 0;
+        }
+        self.state.apply(&[], low, self.retained_max);
+        let State { latest, history, applied, purged, .. } = &mut self.state;
+        purged.join(&low.meet(applied));
+        let gone = latest.extract_if(.., |_, version| is_purgeable(version, purged) && random.chance(70));
+        let count = gone.map(|(key, _)| history.remove(&key)).count();
+        self.durable = self.state.clone();
+        self.since.clear();
+        count as u64
+    }
+    pub(crate) fn purged(&self) -> &Vector {
+        &self.state.purged
+    }
+    /// What a seed of these rows says about purging.
+    pub(crate) fn purge_state(&self) -> (Stage, Vector) {
+        (self.stage, self.state.purged.clone())
+    }
+    /// The rows that exist.
+    pub(crate) fn live(&self) -> impl Iterator<Item = (&Key, &RowVersion)> {
+        self.state.latest.iter().filter(|(_, version)| version.value.is_some())
+    }
     pub(crate) fn lose_power(&mut self, random: &mut Random) {
         let kept = random.below(self.since.len() as u64 + 1) as usize;
         self.since.truncate(kept);
@@ -159,6 +191,9 @@ impl RowStore {
     /// Everything is copied up to the vector; makes it durable.
     pub(crate) fn end_copy(&mut self, reach: &Vector) {
         self.state.complete_from.join(reach);
+        if self.stage == Stage::Active {
+            self.state.purged.join(reach);
+        }
         self.durable = self.state.clone();
         self.since.clear();
     }
@@ -172,11 +207,17 @@ impl RowStore {
     pub(crate) fn read_block(&self, request: &ReadBlock) -> Block {
         assert!(!request.reverse, "nobody here reads backwards");
         let (start, at) = (request.start.clone(), self.state.applied.clone());
-        let mut block = Block { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at };
+        let purged = self.stage == Stage::Active;
+        let mut block =
+            Block { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at, purged };
+        let oldest = if request.newest { &self.state.applied } else { &request.from };
         let inside = |key: &Key| request.end.as_ref().is_none_or(|end| key < end);
         let range = self.state.latest.range(request.start.clone()..);
         let mut bytes = 0;
         for (key, newest) in range.take_while(|(key, _)| inside(key)) {
+            if purged && is_purgeable(newest, oldest) {
+                continue;
+            }
             if bytes > 0 && bytes >= request.bytes_max as usize {
                 block.end = Some(key.clone());
                 break;

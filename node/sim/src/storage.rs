@@ -15,7 +15,7 @@ use node_core::feed::{Feed, Subscriber};
 use node_core::ids::{ConnectionId, Key, RecordId, RunId, StorageId, Vector, Ver};
 use node_core::instances::Instances;
 use node_core::join;
-use node_core::keeper::{self, Action, Disk as DiskState, Keeper, Limits, Standing};
+use node_core::keeper::{self, Action, Disk as DiskState, Keeper, Limits, Space, Standing};
 use node_core::membership::{self, Generation, Generations};
 use node_core::quorum::Quorum;
 use node_core::txn::SharedTxn;
@@ -41,6 +41,8 @@ const LIMITS: Limits = Limits {
 /// How long an instance that left is still shown: shorter than what ships, so that a run sees it end.
 const DEPARTED_MS: Millis = 1_500;
 const TICK: Micros = 50 * MS;
+/// In so many of a hundred ticks the rows are purged.
+const PURGE_PERCENT: u64 = 10;
 const STATUS_EVERY: Micros = 200 * MS;
 /// How often a node looks whether its disk is full.
 const DISK_CHECK: Micros = 500 * MS;
@@ -63,6 +65,9 @@ impl Rows for Latest<'_> {
     }
     fn since(&mut self, known: &Vector) -> Option<Vec<SharedTxn>> {
         self.rows.since(known)
+    }
+    fn purged(&mut self) -> Vector {
+        self.rows.purged().clone()
     }
     fn whole(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
         self.records.whole(txn)
@@ -363,6 +368,7 @@ impl Node {
         }
         let trouble = live.disk_full.then(|| "the disk is full".to_owned());
         let (applied, durable) = (self.rows.applied(), self.rows.durable());
+        live.keeper.set_space(Space { stage: self.rows.stage, archived: None, reserve: true });
         live.keeper.begin(Standing { now: now / MS, applied, durable, trouble }, &mut live.actions);
         for work in std::mem::take(&mut live.inbox) {
             self.take(work);
@@ -390,6 +396,7 @@ impl Node {
                 let labelled = !matches!(
                     reply,
                     Reply::StatusIs { .. }
+                        | Reply::PurgeStatus(_)
                         | Reply::Fetched { .. }
                         | Reply::Block(_)
                         | Reply::Piece { .. }
@@ -472,10 +479,22 @@ impl Node {
             self.refuse(read.from, read.request.id, "the rows are not here yet", context);
         }
         self.tell_topology(context);
+        self.purge(context);
         if status {
             self.ask_peers(context);
         }
         context.net.schedule(now + TICK, Event::Node(address, Node::tick));
+    }
+
+    /// Now and then, and sooner than what ships: as far as the low-water mark allows.
+    fn purge(&mut self, context: &mut Context) {
+        if let Some(live) = &self.live
+            && self.is_member()
+            && context.random.chance(PURGE_PERCENT)
+        {
+            context.oracle.counts.purged += self.rows.purge(&live.low, &mut context.random);
+            context.oracle.purged.join(self.rows.purged());
+        }
     }
 
     fn ask_peers(&mut self, context: &mut Context) {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use node_core::mistakes;
+use node_core::purge::Stage;
 use node_core::quorum::{Mode, Quorum};
 use node_core::wire::WIRE_VERSION;
 
@@ -201,6 +202,7 @@ impl World {
             plant: setup.plant,
             trace: setup.trace,
             mixed: setup.mixed.then(|| Random::new(seed ^ 0x0dd)),
+            prepared: begins_with.as_ref().is_some_and(|cut| cut.purge.0 != Stage::Inactive),
             versions: setup.places().into_iter().map(|place| (place, version)).collect(),
         };
         context.net.one_queue = setup.plant == Plant::HeartbeatBehindBulk;

@@ -61,7 +61,7 @@ fn find(plant: Plant) -> Option<(u64, String)> {
 }
 
 /// The heartbeat behind bulk and the forgotten lease have scenarios of their own.
-const PLANTS: [Plant; 12] = [
+const PLANTS: [Plant; 15] = [
     Plant::Core(Mistake::RepliesBeforeWrite),
     Plant::Core(Mistake::SegmentDroppedEarly),
     Plant::Core(Mistake::VersionForgotten),
@@ -72,6 +72,9 @@ const PLANTS: [Plant; 12] = [
     Plant::Core(Mistake::RecordSentAgain),
     Plant::Core(Mistake::ReadersForgotten),
     Plant::Core(Mistake::OrphansOverlooked),
+    Plant::Core(Mistake::HeightsRestart),
+    Plant::Core(Mistake::FloorComparedByHeight),
+    Plant::Core(Mistake::TombstonePurgedEarly),
     Plant::PromiseLostWithDisk,
     Plant::BarrierTrustsLease,
 ];

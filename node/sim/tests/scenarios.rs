@@ -44,36 +44,40 @@ fn nothing_goes_wrong() {
     }
 }
 
-/// Storage nodes and instances, one after the other; every second time they go back.
+fn replace_storage_nodes(world: &mut World, nodes: usize, version: u8) {
+    for node in 0..nodes {
+        world.crash_node(node, false);
+        world.install(Place::Node(node), version);
+        world.work(100);
+        world.start_node(node);
+        assert!(world.wait_for_commits(5_000), "with {} storage nodes replaced", node + 1);
+    }
+}
+
+/// Storage nodes and then instances, one after the other. Every second time the storage nodes go back instead, which is
+/// possible until the last instance is replaced and the volume begins to purge.
 #[test]
 fn a_cluster_is_replaced_node_by_node_with_the_next_wire_version() {
     for seed in 0..SEEDS {
         for mode in [Mode::SingleMaster, Mode::MultiMaster] {
+            println!("seed {seed}, {mode:?}");
             let (nodes, instances) = (if seed % 2 == 0 { 3 } else { 6 }, 3);
-            let (from, to) =
-                if seed % 4 < 2 { (WIRE_OLDEST, WIRE_VERSION) } else { (WIRE_VERSION, WIRE_OLDEST) };
+            let from = if seed < SEEDS / 2 { WIRE_OLDEST } else { WIRE_VERSION - 1 };
             let mut world = World::all_of(seed, Setup::calm(nodes, instances, mode), from);
-            assert!(world.wait_for_commits(5_000), "seed {seed}: it begins");
-            for node in 0..nodes {
-                world.crash_node(node, false);
-                world.install(Place::Node(node), to);
-                world.work(100);
-                world.start_node(node);
-                assert!(
-                    world.wait_for_commits(5_000),
-                    "seed {seed}: with {} storage nodes replaced",
-                    node + 1
-                );
-            }
-            for instance in 0..instances {
+            assert!(world.wait_for_commits(5_000), "it begins");
+            replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
+            let goes_back = seed % 4 >= 2;
+            for instance in 0..instances - usize::from(goes_back) {
+                assert!(!world.is_purging(), "instance {instance} cannot read purged rows");
                 world.kill_instance(instance, 100);
-                world.install(Place::Instance(instance), to);
-                assert!(
-                    world.wait_for_commits(10_000),
-                    "seed {seed}: with {} instances replaced",
-                    instance + 1
-                );
+                world.install(Place::Instance(instance), WIRE_VERSION);
+                assert!(world.wait_for_commits(10_000), "with {} instances replaced", instance + 1);
             }
+            if goes_back {
+                replace_storage_nodes(&mut world, nodes, from);
+            }
+            world.work(1_000);
+            assert_eq!(world.is_purging(), !goes_back);
             world.finish();
         }
     }
@@ -327,7 +331,8 @@ fn a_volume_that_is_left_with_large_undecided_transactions_is_opened_soon() {
         let mut world = World::new(seed, setup);
         world.wait_for_writer(None, 5_000).expect("somebody becomes the writer");
         world.work(500);
-        let undecided = (0..1_000).any(|_| {
+        // The writer's only session may think for seconds within a transaction.
+        let undecided = (0..5_000).any(|_| {
             world.work(1);
             world.undecided() > 0
         });

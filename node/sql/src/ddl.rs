@@ -49,6 +49,8 @@ pub(crate) use accounts::chosen;
 
 /// Keys read or deleted, or index entries written, in one transaction.
 const BATCH: usize = 2_000;
+/// A sweep deletes keys of about so many bytes at once. A full disk refuses a large transaction, even one that deletes.
+const SWEPT_KEY_BYTES_MAX: usize = 128 << 10;
 /// Entries of a new index that are sorted in memory and written in order: keys in a random order would each
 /// need another part of the index cached.
 const SORT_BYTES: usize = 8 << 20;
@@ -552,17 +554,20 @@ impl Definer<'_> {
             Some(index) => index_range(garbage.table, index),
         };
         loop {
-            let found = self.transaction(|_, txn| {
+            let next = self.transaction(|_, txn| {
                 let rows = txn.scan(&range, false, BATCH, ReadMode::Present)?;
+                let mut bytes = 0;
                 for (key, _) in &rows {
                     txn.delete(key.clone())?;
+                    bytes += key.len();
+                    if bytes >= SWEPT_KEY_BYTES_MAX {
+                        return Ok(Some(after(key)));
+                    }
                 }
-                Ok(rows)
+                Ok(rows.last().filter(|_| rows.len() == BATCH).map(|(last, _)| after(last)))
             })?;
-            match found.last() {
-                Some((last, _)) if found.len() == BATCH => range.start = after(last),
-                _ => break,
-            }
+            let Some(next) = next else { break };
+            range.start = next;
         }
         self.transaction(|_, txn| Ok(txn.delete(key.clone())?))
     }

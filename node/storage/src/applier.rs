@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use node_core::feed::{item_bytes, record_bytes};
 use node_core::ids::{Key, RecordId, TxnId, Vector};
+use node_core::purge::Stage;
 use node_core::wire::{FeedItem, RowVersions};
 use node_locks::{Condvar, Mutex};
 use rustix::process::setpriority_process;
@@ -16,6 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::disk::{self, Space};
 use crate::reads::chain;
+use crate::reclaim::{Conditions, Reclaimer};
 use crate::records::{RecordError, Records};
 use crate::rows::{FLUSH_BYTES, Files, Fix, Huge, RowWriter, RowsError, RowsHandle};
 use crate::shared::{Shared, Work};
@@ -50,6 +52,8 @@ const BEHIND_BYTES_MAX: usize = 64 << 20;
 const ASIDE_NICE: i32 = 10;
 /// How soon a read that the transaction does not touch is let through.
 const LOOK_FOR_READS: Duration = Duration::from_millis(10);
+/// When reclaiming is tried again on a disk that is no member, or whose free space is unknown.
+const RECLAIM_RETRY: Duration = Duration::from_secs(1);
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// What is done to the rows at once.
@@ -66,6 +70,10 @@ pub(crate) enum Batch {
     Repair(Vec<Fix>, oneshot::Sender<usize>),
     /// Say which files the rows are, with everything that came before.
     HandOut(oneshot::Sender<Result<Files, RowsError>>),
+    /// Move the rows on to this stage of purging.
+    Stage(Stage),
+    /// The time for the next step of [`Reclaimer`] has come.
+    Reclaim,
 }
 
 #[derive(Default)]
@@ -182,6 +190,14 @@ impl RowsQueue {
         self.queue.lock().tasks.push_back(Batch::HandOut(answer));
         self.changed.notify_one();
     }
+    /// Has the rows moved on to a stage of purging, before any later task.
+    pub(crate) fn reach_stage(&self, stage: Stage) {
+        let mut queue = self.queue.lock();
+        if !queue.tasks.iter().any(|task| matches!(task, Batch::Stage(queued) if *queued >= stage)) {
+            queue.tasks.push_back(Batch::Stage(stage));
+            self.changed.notify_one();
+        }
+    }
     /// Lets the applier end when the queue is empty.
     pub(crate) fn stop(&self) {
         self.queue.lock().stopped = true;
@@ -221,16 +237,22 @@ impl RowsQueue {
     }
 
     /// The next batch, after gathering unless it is `awaited`; a flush only behind everything that came
-    /// before it. `None` at the end.
-    fn take(&self, awaited: impl Fn() -> bool) -> Option<Batch> {
+    /// before it. [`Batch::Reclaim`] from `reclaim_at` on. `None` at the end.
+    fn take(&self, reclaim_at: Instant, awaited: impl Fn() -> bool) -> Option<Batch> {
         let mut queue = self.queue.lock();
         queue.taken = 0;
+        if !queue.stopped && reclaim_at <= Instant::now() {
+            return Some(Batch::Reclaim);
+        }
         while queue.items.is_empty() && queue.tasks.is_empty() && !queue.flush {
             if queue.stopped {
                 return None;
             }
             queue.hurry = false;
-            queue = self.changed.wait(queue);
+            if reclaim_at <= Instant::now() {
+                return Some(Batch::Reclaim);
+            }
+            queue = self.changed.wait_until(queue, reclaim_at).0;
         }
         if let Some(task) = queue.tasks.pop_front() {
             drop(queue);
@@ -274,7 +296,8 @@ impl RowsQueue {
 /// A full disk does not end it: reads go on from the rows as they are, and what could not be written is
 /// applied once there is room, the store being opened again for it.
 pub(crate) fn run(shared: &Shared, rows: &RowsHandle, mut writer: RowWriter) -> Result<(), RowsError> {
-    while let Some(batch) = shared.rows_queue.take(|| shared.reads.anybody_waits()) {
+    let (mut reclaimer, mut reclaim_at) = (Reclaimer::default(), Instant::now());
+    while let Some(batch) = shared.rows_queue.take(reclaim_at, || shared.reads.anybody_waits()) {
         let mut tries = 0;
         loop {
             let done = match &batch {
@@ -282,6 +305,9 @@ pub(crate) fn run(shared: &Shared, rows: &RowsHandle, mut writer: RowWriter) -> 
                 Batch::Begin(base) => writer.begin_copy(base),
                 Batch::Copy(rows) => writer.copy(rows),
                 Batch::End(reach) => writer.end_copy(reach),
+                Batch::Stage(stage) => writer.reach_stage(*stage),
+                Batch::Reclaim => reclaim(shared, &mut reclaimer, &mut writer)
+                    .map(|pause| reclaim_at = Instant::now() + pause),
                 Batch::Repair(..) | Batch::HandOut(_) => Ok(()),
             };
             match done {
@@ -308,7 +334,11 @@ pub(crate) fn run(shared: &Shared, rows: &RowsHandle, mut writer: RowWriter) -> 
             },
             // A full disk shows again with the next change.
             Batch::HandOut(answer) => drop(answer.send(writer.hand_out())),
-            Batch::Items(..) | Batch::Begin(_) | Batch::Copy(_) => {}
+            Batch::Stage(_) => {
+                tracing::info!(stage = ?writer.stage(), "purging of deleted rows");
+                *shared.stage.lock() = writer.stage();
+            }
+            Batch::Items(..) | Batch::Begin(_) | Batch::Copy(_) | Batch::Reclaim => {}
         }
         if tries > 0 {
             tracing::info!("the rows can be written again");
@@ -331,11 +361,32 @@ fn change(shared: &Shared, writer: &mut RowWriter, items: &[FeedItem], flush: bo
         true => writer.persist()?,
         false => writer.write_if_due()?,
     }
+    publish_durable(shared, writer);
+    Ok(())
+}
+
+fn publish_durable(shared: &Shared, writer: &RowWriter) {
     if *writer.durable() != *shared.durable.lock() {
         shared.records.durable(writer.durable());
         *shared.durable.lock() = writer.durable().clone();
     }
-    Ok(())
+}
+
+/// Takes a step to give disk space back, and says when the next one is due.
+fn reclaim(
+    shared: &Shared,
+    reclaimer: &mut Reclaimer,
+    writer: &mut RowWriter,
+) -> Result<Duration, RowsError> {
+    // The rows of a disk that is no member are about to be replaced, or are compared with those of a new volume's peers.
+    let space = disk::space(&shared.config.data_dir).ok().filter(|_| shared.is_member());
+    let Some(space) = space else { return Ok(RECLAIM_RETRY) };
+    let (low, delivered) = (shared.low.lock().clone(), shared.delivered.lock().clone());
+    let (now, free_bytes, reserve_bytes) = (Instant::now(), space.free, space.reserve());
+    let conditions = Conditions { now, low, delivered, free_bytes, reserve_bytes };
+    let pause = reclaimer.step(writer, &shared.records, &conditions)?;
+    publish_durable(shared, writer);
+    Ok(pause)
 }
 
 /// Whether its changes go from their record straight to the store: they would fill memory.
@@ -537,9 +588,10 @@ mod tests {
         let to = Position { epoch: Epoch(1), seq: Seq(1) };
         queue.push([FeedItem::Advance { seat: Seat(0), to }].into_iter());
         queue.copy(Batch::Begin(Vector::new()));
-        assert!(matches!(queue.take(|| true), Some(Batch::Begin(_))));
+        let later = Instant::now() + Duration::from_secs(3600);
+        assert!(matches!(queue.take(later, || true), Some(Batch::Begin(_))));
         queue.stop();
-        assert!(queue.take(|| true).is_none());
+        assert!(queue.take(later, || true).is_none());
     }
 
     #[test]

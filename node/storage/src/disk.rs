@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, fadvise, statvfs};
 
+/// [`Space::reserve`], unless a tenth of the disk is less.
+const RESERVE_BYTES: u64 = 64 << 20;
+
 #[derive(Debug, thiserror::Error)]
 #[error("failed to {action} {path:?}")]
 pub struct FileError {
@@ -66,6 +69,13 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 pub(crate) struct Space {
     pub(crate) total: u64,
     pub(crate) free: u64,
+}
+
+impl Space {
+    /// With less free space a storage node takes no more proposals, except those that free space.
+    pub(crate) fn reserve(&self) -> u64 {
+        RESERVE_BYTES.min(self.total / 10)
+    }
 }
 
 /// Space of the file system that holds `path`.

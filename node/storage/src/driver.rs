@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use node_core::acceptor::Rows;
 use node_core::ids::{ConnectionId, Key, RecordId, StorageId, Vector, Ver};
 use node_core::instances::Instances;
-use node_core::keeper::{self, Action, Keeper, News, Standing};
+use node_core::keeper::{self, Action, Keeper, News, Space, Standing};
 use node_core::membership::{Generation, Generations};
 use node_core::txn::SharedTxn;
 use node_core::wire::{FeedItem, Membership, Reply, Request, Vote, Wire, Writer};
@@ -32,8 +32,8 @@ use crate::status::count;
 const SWEEP: Duration = Duration::from_secs(30);
 const PUBLISH_DELAY: Duration = Duration::from_millis(50);
 const DISK_CHECK: Duration = Duration::from_millis(500);
-/// Free space below which the node takes no more proposals (or a tenth of a small disk).
-const DISK_RESERVE_BYTES: u64 = 64 << 20;
+/// Transactions that free space are taken while one of so many parts of the reserve is left.
+const RESERVE_PARTS: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
@@ -86,6 +86,10 @@ impl Rows for LatestRows {
     fn since(&mut self, known: &Vector) -> Option<Vec<SharedTxn>> {
         // Whoever has to ask for the keys instead hears of an error.
         self.store.read_patiently(|store| Ok(store.since(known))).ok().flatten()
+    }
+    fn purged(&mut self) -> Vector {
+        let horizon = self.store.read_patiently(|store| Ok(Some(store.horizon())));
+        self.note(horizon).unwrap_or_default()
     }
     fn whole(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
         match self.records.with_claims(txn) {
@@ -261,8 +265,13 @@ impl Driver {
         if self.disk_checked.is_none_or(|at| at + DISK_CHECK <= now) {
             self.disk_checked = Some(now);
             // Unknown is not full: the write itself will tell.
-            let full = disk::space(&self.shared.config.data_dir)
-                .is_ok_and(|space| space.free < DISK_RESERVE_BYTES.min(space.total / 10));
+            let space = disk::space(&self.shared.config.data_dir).ok();
+            let full = space.as_ref().is_some_and(|space| space.free < space.reserve());
+            let reserve = space.is_some_and(|space| space.free >= space.reserve() / RESERVE_PARTS)
+                && self.shared.rows_stuck.lock().is_none();
+            let (stage, archived) = (*self.shared.stage.lock(), self.shared.archive.lock().received(now));
+            self.keeper.set_space(Space { stage, archived, reserve });
+            *self.shared.delivered.lock() = self.keeper.history_delivered();
             if full != self.disk_full.is_some() {
                 tracing::warn!(full, "room on the disk");
             }
@@ -393,6 +402,8 @@ impl Driver {
                 tracing::info!("all rows are copied and all that was under way is known");
             }
             Action::Readmit(membership, generation) => self.readmit(membership, generation)?,
+            Action::Purge(stage) if stage <= *self.shared.stage.lock() => {}
+            Action::Purge(stage) => self.shared.rows_queue.reach_stage(stage),
             Action::Cut(number) => self.answer_cut(number, Ok(())),
             Action::NoCut(number, why) => self.answer_cut(number, Err(why)),
             Action::News(news) => self.tell(&news),

@@ -28,8 +28,11 @@ use crate::disk::{self, FileError, failed};
 pub(crate) const VOLUME_FORMAT: u32 = 2;
 /// Format of the accept log's segments and records.
 pub(crate) const LOG_FORMAT: u32 = 4;
-/// Format of keys and values in the row store.
-pub(crate) const ROWS_FORMAT: u32 = 1;
+/// Format of keys and values in the row store: tombstones may have been purged.
+pub(crate) const ROWS_FORMAT: u32 = 2;
+/// The rows keep this format, which has the same bytes, until all nodes run a build that purges. Until then an upgrade can
+/// be rolled back.
+pub(crate) const UNPURGED_ROWS_FORMAT: u32 = 1;
 
 /// Within the row store's directory; fjall leaves it alone.
 pub(crate) const ROWS_FILE: &str = "borealis.format";
@@ -149,9 +152,9 @@ fn check_rows(dir: &Path) -> Result<(), FormatError> {
 }
 
 /// Notes the row store's format where it can be read without opening it.
-pub(crate) fn note_rows(dir: &Path) -> Result<(), FormatError> {
+pub(crate) fn note_rows(dir: &Path, format: u32) -> Result<(), FormatError> {
     let path = dir.join(ROWS_FILE);
-    let text = format!("{ROWS_FORMAT}\n");
+    let text = format!("{format}\n");
     if disk::read(&path)?.is_none_or(|bytes| bytes != text.as_bytes()) {
         std::fs::write(&path, text).map_err(failed("write", &path))?;
     }

@@ -22,6 +22,9 @@ impl Registry {
     }
     pub(crate) fn connected(&mut self, connection: &Arc<Connection>, now: Millis) {
         self.known.connected(&connection.peer, connection.id, now);
+        if let Peer::Instance { run, .. } = connection.peer {
+            self.known.set_version(run, connection.version);
+        }
         self.connections.insert(connection.id, connection.clone());
     }
     /// A connection is gone; `ended`: because the other side closed it, or is gone itself.

@@ -31,6 +31,7 @@ mod node;
 mod peers;
 mod reads;
 mod rebuild;
+mod reclaim;
 mod records;
 mod repair;
 mod rows;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use node_core::feed::txn_bytes;
 use node_core::ids::{Key, Outcome, RecordId, TxnId, Vector};
+use node_core::purge::WIRE_SINCE;
 use node_core::wire::{FeedItem, ReadBlock, Reply};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::oneshot;
@@ -28,6 +29,9 @@ const JOBS_MAX: usize = 10_000;
 const FETCHED_BYTES_MAX: usize = 8 << 20;
 /// How long a read waits for the rows before it is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// What a node of a release from before purging is told once the volume purges.
+pub(crate) const RELEASE_TOO_OLD: &str = "the volume purges deleted rows, which this node's release does not support: upgrade it to the release of the storage nodes";
 
 enum Job {
     /// Rows, for an instance.
@@ -232,6 +236,9 @@ fn read_block(shared: &Shared, store: &RowsHandle, connection: &Connection, requ
         return;
     }
     match store.read(|store| store.read_block(request)) {
+        Ok(block) if block.purged && connection.version < WIRE_SINCE => {
+            refuse(connection, request.id, RELEASE_TOO_OLD)
+        }
         Ok(mut block) => {
             // What the rows lack of that does not touch these: [`Reads::pass`].
             block.at.join(&request.at_least);

@@ -14,7 +14,7 @@
 //! are told of every block that becomes free, for which all others that write to them wait: so it is done bit by bit.
 //!
 //! A record stays until its transaction is in the rows durably, then as one of the newest [`KEPT_BYTES`] for peers that
-//! missed it. One that no transaction names goes when its writer says so, or after [`IDLE`].
+//! missed it, until all have it. One that no transaction names goes when its writer says so, or after [`IDLE`].
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fs::{File, OpenOptions};
@@ -90,7 +90,7 @@ enum Standing {
     /// Committed; not durable in the rows yet.
     Committed(TxnId),
     /// Only for peers.
-    Kept,
+    Kept(TxnId),
 }
 
 struct Entry {
@@ -409,8 +409,10 @@ impl Records {
         }
         let mut kept = self.kept.lock();
         for (record, entry) in entries.iter_mut() {
-            if matches!(entry.standing, Standing::Committed(txn) if applied.sees(txn)) {
-                entry.standing = Standing::Kept;
+            if let Standing::Committed(txn) = entry.standing
+                && applied.sees(txn)
+            {
+                entry.standing = Standing::Kept(txn);
                 kept.push_back(*record);
             }
         }
@@ -427,6 +429,24 @@ impl Records {
         }
         gone.into_iter().for_each(|record| self.remove(record, &mut entries));
     }
+    /// Removes the oldest records that are kept for peers, down to so many bytes, as long as everybody has received their
+    /// transactions and nobody has read them for so long.
+    pub(crate) fn drop_delivered(&self, delivered: &Vector, bytes_min: u64, idle: Duration) {
+        let mut entries = self.entries.lock();
+        let mut kept = self.kept.lock();
+        let mut all: u64 =
+            kept.iter().filter_map(|record| entries.get(record)).map(|entry| entry.total).sum();
+        let may_go = |entry: &Entry| {
+            matches!(entry.standing, Standing::Kept(txn) if delivered.sees(txn))
+                && entry.touched.elapsed() >= idle
+        };
+        while all > bytes_min
+            && let Some(oldest) = kept.pop_front_if(|record| entries.get(record).is_none_or(may_go))
+        {
+            all -= entries.get(&oldest).map_or(0, |entry| entry.total);
+            self.remove(oldest, &mut entries);
+        }
+    }
     /// No transaction will name the record.
     pub(crate) fn forget(&self, record: RecordId) {
         let mut entries = self.entries.lock();
@@ -441,7 +461,7 @@ impl Records {
         let unneeded = |entry: &Entry| match entry.standing {
             Standing::Free => true,
             Standing::Committed(_) => false,
-            Standing::Kept => entry.total > KEPT_BYTES,
+            Standing::Kept(_) => entry.total > KEPT_BYTES,
         };
         let old = |entry: &Entry| unneeded(entry) && entry.touched.elapsed() >= idle;
         let old: Vec<RecordId> = entries.iter().filter(|(_, entry)| old(entry)).map(|(id, _)| *id).collect();

@@ -6,7 +6,7 @@
 //! | `latest` | row key | newest version |
 //! | `history` | row key, escaped, then height, falling | superseded version, and who superseded it |
 //! | `txns` | seat, epoch, seq | record of a committed transaction |
-//! | `meta` | name | applied vector, and what a flush under way leads to; from where on records are kept; what was set aside; format |
+//! | `meta` | name | applied vector, and what a flush under way leads to; from where on records are kept; what was set aside; what is purged; format |
 //!
 //! Invariants: the store's applied vector follows what it includes, so that after a crash the accept log brings the
 //! rest, and applying a transaction again changes nothing; a superseded version stays until every snapshot anybody may
@@ -21,6 +21,7 @@ use fjall::compaction::Leveled;
 use fjall::config::{BloomConstructionPolicy, FilterPolicy, FilterPolicyEntry, PartitioningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 use node_core::ids::{Key, Position, Seat, TxnId, Vector, Ver};
+use node_core::purge::{Stage, is_purgeable};
 use node_core::storable;
 use node_core::txn::{SharedTxn, changes_bytes};
 use node_core::wire::{
@@ -28,17 +29,21 @@ use node_core::wire::{
 };
 
 use crate::disk;
-use crate::formats::{self, FormatError, ROWS_FORMAT};
+use crate::formats::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 use crate::records::RecordError;
 
 mod aside;
+mod compaction;
 mod digest;
 mod export;
+mod filter;
 mod hand_out;
 mod handle;
 mod journal;
 mod keys;
 mod memory;
+mod purge;
+mod retention;
 mod scan;
 mod search;
 #[cfg(test)]
@@ -52,6 +57,7 @@ pub(crate) use hand_out::Files;
 pub(crate) use handle::RowsHandle;
 pub(crate) use writer::{FLUSH_BYTES, Fix, Huge, RowWriter};
 
+use filter::Purged;
 use memory::{Latest, Memory};
 
 /// The largest block, whatever a request asks for.
@@ -84,6 +90,12 @@ const COMPLETE_FROM: &str = "complete-from";
 /// What was decided and is not here.
 const ASIDE: &str = "aside";
 const FORMAT: &str = "format";
+/// The horizon: tombstones up to here may be gone. Absent until the volume purges.
+const PURGED: &str = "purged";
+/// About how many bytes of deleted rows wait for a compaction.
+const GARBAGE: &str = "garbage";
+/// The first and the last key of a range in which the store has only garbage, while its files are deleted.
+const DROPPING: &str = "dropping";
 
 #[derive(Debug, thiserror::Error)]
 pub enum RowsError {
@@ -156,6 +168,7 @@ pub(crate) struct RowStore {
     txns: Keyspace,
     meta: Keyspace,
     memory: Memory,
+    purged: Arc<Purged>,
 }
 
 /// A piece of the decided history, read back from the records, in an order in which it can be applied, and what the
@@ -170,7 +183,10 @@ impl RowStore {
     /// As [`RowStore::open`], going on with what is in memory.
     fn open_with(path: &Path, memory: Option<Memory>) -> Result<(RowStore, RowWriter), RowsError> {
         journal::forget_clearings(path).map_err(|error| failed("open", path)(error.into()))?;
+        let purged = Arc::new(Purged::default());
+        let filtered = purged.clone();
         let db = Database::builder(path)
+            .with_compaction_filter_factories(Arc::new(move |name| filter::for_keyspace(name, &filtered)))
             .cache_size(CACHE_BYTES)
             .worker_threads(1)
             // Its journal is short-lived, and every node of the volume would compress the same.
@@ -185,31 +201,35 @@ impl RowStore {
             path: path.to_owned(),
             latest: keyspace("latest", MEMTABLE_BYTES, ROW_TABLES)?,
             history: keyspace("history", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
-            // Small files, since they are deleted whole: see `RowWriter::trim`.
+            // Small files, since they are deleted whole: see `RowWriter::delete_dropped`.
             txns: keyspace("txns", MEMTABLE_BYTES, RECORD_TABLES)?,
             meta: keyspace("meta", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
             memory: memory.clone().unwrap_or_default(),
+            purged,
             db,
         };
-        store.check_format()?;
+        let format = store.check_format()?;
         if memory.is_none() {
             let complete_from = store.note(COMPLETE_FROM, "vector of complete versions")?;
             let retained_from = store.note(RETAINED_FROM, "retention")?;
             store.memory.begin(store.stored()?, complete_from, retained_from);
             store.memory.aside().begin(store.note(ASIDE, "list of what was set aside")?);
         }
+        store.load_purged(format)?;
         let writer = RowWriter::new(store.clone())?;
         Ok((store, writer))
     }
-    /// Refuses rows of a newer format; notes the format of those of this build.
-    fn check_format(&self) -> Result<(), RowsError> {
+    /// Refuses rows of a newer format; notes the format of the others, and returns it.
+    fn check_format(&self) -> Result<u32, RowsError> {
         // None: they are from before there was one.
         let found: u32 = self.note(FORMAT, "format")?;
         formats::check_newer(&self.path, u64::from(found), ROWS_FORMAT)?;
-        if found != ROWS_FORMAT {
-            self.meta.insert(FORMAT, &encode(&ROWS_FORMAT)[..]).map_err(self.failed("change"))?;
+        let format = found.max(UNPURGED_ROWS_FORMAT);
+        if found != format {
+            self.meta.insert(FORMAT, &encode(&format)[..]).map_err(self.failed("change"))?;
         }
-        Ok(formats::note_rows(&self.path)?)
+        formats::note_rows(&self.path, format)?;
+        Ok(format)
     }
     #[cfg(test)]
     pub(crate) fn set_format(&self, format: Option<u32>) -> Result<(), RowsError> {
@@ -238,7 +258,8 @@ impl RowStore {
     pub(crate) fn since(&self, known: &Vector) -> Option<Vec<SharedTxn>> {
         self.memory.since(known)
     }
-    /// The rows of a range, with every version that a snapshot from `request.from` on may see.
+    /// The rows of a range, with every version that a snapshot from `request.from` on may see. Once the volume purges,
+    /// rows that are deleted for all of these snapshots are left out.
     pub(crate) fn read_block(&self, request: &ReadBlock) -> Result<Block, RowsError> {
         let (start, end) = (request.start.clone(), request.end.clone());
         let limit = (request.bytes_max as usize).min(BLOCK_BYTES_MAX);
@@ -246,17 +267,26 @@ impl RowStore {
         if !request.newest && !request.from.covers(&scan.complete_from) {
             return Err(RowsError::TooOld);
         }
-        let mut block = Block { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone() };
-        let mut bytes = 0;
+        // After the scan has begun: whatever it lacks was purged before.
+        let purged = self.stage() == Stage::Active;
+        let mut block = Block { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
+        let oldest = if request.newest { scan.at.clone() } else { request.from.clone() };
+        let (mut bytes, mut last) = (0, Key::new());
         while let Some(found) = scan.next_row()? {
             if bytes > 0 && bytes >= limit {
                 match request.reverse {
-                    // The last row taken is the first key covered.
-                    true => block.start = block.rows.last().map_or(found.key, |row| row.key.clone()),
+                    // The last row visited is the first key covered.
+                    true => block.start = last,
                     false => block.end = Some(found.key),
                 }
                 scan.border = None;
                 break;
+            }
+            last = found.key.clone();
+            if purged && is_purgeable(found.version(), &oldest) {
+                // It counts a little, so that a read of a long deleted range ends in time.
+                bytes += 1;
+                continue;
             }
             let row = match request.newest {
                 true => found.newest(),
@@ -278,15 +308,20 @@ impl RowStore {
         if let Some(record) = self.memory.txn(txn) {
             return Ok(Some(record));
         }
+        if self.purged.records.read().sees(txn) {
+            return Ok(None);
+        }
         self.get(&self.txns, keys::txn(txn), "transaction")
     }
     /// The decided history from `from` on, about `bytes_max` of it; `None` if records from there on are gone.
     pub(crate) fn backlog(&self, from: &Vector, bytes_max: usize) -> Result<Option<Backlog>, RowsError> {
         // In this order: what leaves memory in between is in the snapshot.
-        let (end, retained) = (self.memory.applied(), self.memory.retained_from());
+        let end = self.memory.applied();
         let memory = |(seat, to)| (seat, to, self.memory.txns(seat, from.get(seat), to));
         let newest: Vec<_> = end.iter().filter(|(seat, to)| from.get(*seat) < *to).map(memory).collect();
         let snapshot = self.db.snapshot();
+        // After the snapshot: whatever that lacks had been dropped before.
+        let retained = self.memory.retained_from();
         let kept = |(seat, kept_from): &(Seat, Position)| from.get(*seat) >= *kept_from;
         if !retained.iter().all(kept) {
             return Ok(None);

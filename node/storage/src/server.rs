@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use node_core::feed::{Next, Subscriber};
 use node_core::ids::{ConnectionId, Vector};
 use node_core::instances::{Heard, Standing};
+use node_core::purge::{Stage, WIRE_SINCE};
 use node_core::wire::{Encoded, Peer, Reply, Request};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
@@ -18,7 +19,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::carrier::{Accepted, CarrierError};
 use crate::certificates::Part;
 use crate::connection::Connection;
-use crate::reads::{chain, read_piece, refuse};
+use crate::reads::{RELEASE_TOO_OLD, chain, read_piece, refuse};
 use crate::records::{Piece, RecordError};
 use crate::rows::{Backlog, RowsHandle};
 use crate::scrub::compare;
@@ -178,6 +179,9 @@ fn answer(
             let Heard { news, lease } =
                 shared.instances.lock().known.heard(run, connection.id, standing, now);
             let _ = connection.sender.send(&Reply::Beat { beat, lease });
+            if *shared.stage.lock() == Stage::Active {
+                let _ = connection.sender.send(&Reply::Purging);
+            }
             if news {
                 shared.topology_changed.notify_one();
             }
@@ -203,7 +207,7 @@ fn answer(
                 shared.inbox.push(Work::Hurry);
             }
         }
-        question @ Request::Digest { .. } => {
+        question @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
             // Whoever is not answered leaves this node out. What is not a member's counts for nothing.
             if shared.is_member() {
                 let (own, connection) = (shared.clone(), connection.clone());
@@ -227,6 +231,9 @@ fn answer(
                 shared.topology_changed.notify_one();
             }
         }
+        Request::Join(..) if connection.version < WIRE_SINCE && *shared.stage.lock() != Stage::Inactive => {
+            let _ = connection.sender.send(&Reply::Refused { reason: RELEASE_TOO_OLD.to_owned() });
+        }
         Request::Hello { .. } => {}
         request => return Some(request),
     }
@@ -235,6 +242,7 @@ fn answer(
 
 /// Says where the rows are once they have everything that is acknowledged by now.
 fn mark(shared: &Arc<Shared>, connection: &Arc<Connection>, id: u64) {
+    shared.archive.lock().heard(Instant::now());
     let (own, connection) = (shared.clone(), connection.clone());
     shared.inbox.push(Work::Cut(Box::new(move |cut| {
         if cut.is_ok() {
@@ -301,7 +309,15 @@ async fn feed(shared: &Shared, connection: &Connection, number: u64, at: Vector)
     let mut changed = shared.feed.watch();
     let mut subscriber = Subscriber::new(at);
     let gathers = matches!(connection.peer, Peer::Archive { .. });
+    if gathers {
+        let mut archive = shared.archive.lock();
+        archive.sent = subscriber.at().clone();
+        archive.heard(Instant::now());
+    }
     loop {
+        if gathers {
+            shared.archive.lock().sent = subscriber.at().clone();
+        }
         let next = subscriber.next(&changed.borrow_and_update());
         match next {
             Next::Chunk(chunk) if gathers => {

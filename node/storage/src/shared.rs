@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use node_core::coordinator::Millis;
 use node_core::feed::txn_bytes;
 use node_core::ids::{Epoch, RecordId, RunId, Seat, Seq, StorageId, Vector};
+use node_core::purge::Stage;
 use node_core::wire::{Membership, Reply, Request, SeatInfo};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::{Notify, Semaphore, oneshot};
@@ -33,6 +34,27 @@ use crate::status::{Counters, StorageStatus};
 const INBOX_REQUESTS_MAX: usize = 20_000;
 /// And how many bytes of records in them, about.
 const INBOX_BYTES_MAX: usize = 64 << 20;
+
+/// For so long after the archive was last heard of, history that it has not received is kept up to the usual limit.
+const ARCHIVE_AWAITED: Duration = Duration::from_secs(24 * 3600);
+
+/// How far the archive has come with the history of this node.
+#[derive(Default)]
+pub(crate) struct ArchiveProgress {
+    /// Sent, though perhaps to a process that is stuck.
+    pub(crate) sent: Vector,
+    /// What had been sent when the archive last asked for something, and when that was.
+    heard: Option<(Vector, Instant)>,
+}
+
+impl ArchiveProgress {
+    pub(crate) fn heard(&mut self, now: Instant) {
+        self.heard = Some((self.sent.clone(), now));
+    }
+    pub(crate) fn received(&self, now: Instant) -> Option<Vector> {
+        self.heard.as_ref().filter(|(_, at)| now < *at + ARCHIVE_AWAITED).map(|(sent, _)| sent.clone())
+    }
+}
 
 /// Something for the storage thread.
 pub(crate) enum Work {
@@ -215,6 +237,11 @@ pub(crate) struct Shared {
     pub(crate) durable: Mutex<Vector>,
     /// The oldest snapshot anybody reads.
     pub(crate) low: Mutex<Vector>,
+    /// The durable stage of the rows.
+    pub(crate) stage: Mutex<Stage>,
+    /// [`node_core::keeper::Keeper::history_delivered`].
+    pub(crate) delivered: Mutex<Vector>,
+    pub(crate) archive: Mutex<ArchiveProgress>,
     /// Connections to the other storage nodes, by number.
     pub(crate) peers: Vec<Mutex<Option<Sender<Request>>>>,
     pub(crate) published: Mutex<Published>,
@@ -260,6 +287,9 @@ impl Shared {
             applied: Mutex::new(applied),
             durable: Mutex::new(durable),
             low: Mutex::new(Vector::new()),
+            stage: Mutex::new(rows.stage()),
+            delivered: Mutex::default(),
+            archive: Mutex::default(),
             peers: config.peers.iter().map(|_| Mutex::new(None)).collect(),
             published: Mutex::new(Published::default()),
             counters: Counters::default(),
@@ -289,6 +319,7 @@ impl Shared {
             requests_queued: self.inbox.len(),
             rows_queued: self.rows_queue.len(),
             rows_waiting: self.rows_stuck.lock().is_some(),
+            purging: *self.stage.lock() == Stage::Active,
             set_aside: self.aside.list().iter().map(ToString::to_string).collect(),
             log_bytes,
             record_bytes: self.records.bytes(),
@@ -306,7 +337,7 @@ impl Shared {
         };
         format!(
             "storage node {}: its disk is full ({free} at {dir}): it reads and decides what was begun, and \
-             takes writes again by itself once there is space; free some, or enlarge the disk",
+             takes writes again by itself once there is space; free some, drop or truncate a table, or enlarge the disk",
             self.config.id.0
         )
     }

@@ -32,6 +32,8 @@ pub struct StorageStatus {
     pub rows_queued: usize,
     /// True while the rows cannot be written for want of room; they are read as they are.
     pub rows_waiting: bool,
+    /// True once all nodes run a release that purges deleted rows, and this one has begun to.
+    pub purging: bool,
     /// What was committed and the rows do not take, a sentence for each; everything else is there.
     pub set_aside: Vec<String>,
     /// Bytes of the accept log on disk.

@@ -1,4 +1,4 @@
-//! Disks of storage nodes that are full, or of a newer version.
+//! Disks of storage nodes that are full, that hold deleted rows, or that are of a newer version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,10 +11,10 @@ use crate::load::create_table;
 use crate::tmpfs::Tmpfs;
 
 /// Moves a stopped storage node's files to a small file system of its own, where that can be had.
-fn move_to_small_disk(path: &Path) -> Option<Tmpfs> {
+fn move_to_small_disk(path: &Path, mebibytes: u32) -> Option<Tmpfs> {
     let aside = path.with_extension("aside");
     std::fs::rename(path, &aside).expect("the node is stopped");
-    let disk = Tmpfs::mount(path, 96)?;
+    let disk = Tmpfs::mount(path, mebibytes)?;
     // Sparse files stay sparse.
     let mut copy = Command::new("cp");
     let copied = copy.args(["-a", "--sparse=always"]).arg(aside.join(".")).arg(path).status();
@@ -37,7 +37,7 @@ fn with_most_disks_full_writes_fail_soon_and_say_why_reads_go_on_and_space_is_al
     let mut disks = Vec::new();
     for name in &names[1..] {
         cluster.playground(&["stop", name]);
-        let Some(disk) = move_to_small_disk(&cluster.storage_dir(name)) else { return };
+        let Some(disk) = move_to_small_disk(&cluster.storage_dir(name), 96) else { return };
         disks.push(disk);
         cluster.playground(&["start", name]);
         cluster.wait_until_ready();
@@ -75,6 +75,99 @@ fn with_most_disks_full_writes_fail_soon_and_say_why_reads_go_on_and_space_is_al
     let one = format!("SELECT COUNT(*) FROM journal WHERE id BETWEEN 1000 AND 1999 OR id = {id}");
     assert_eq!(value(&mut connection, &one), 1, "a refused row is there, or the new one is not");
     assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM journal WHERE id <= 51"), 51);
+}
+
+fn wait_until_purging(cluster: &Cluster) {
+    for name in members(&cluster.status(), "storage").map(name_of) {
+        let log = cluster.data().join(format!("logs/{name}.log"));
+        let purging = || std::fs::read_to_string(&log).expect("a log").contains("stage=Active").then_some(());
+        assert!(poll(DEADLINE, purging).is_some(), "{name} does not begin to purge");
+    }
+}
+
+/// The first figure of the last line that a command prints about a path.
+fn figure(command: &[&str], path: &Path) -> u64 {
+    let output = Command::new(command[0]).args(&command[1..]).arg(path).output().expect("it starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let figure = text.lines().last().and_then(|line| line.split_whitespace().next()?.parse().ok());
+    figure.unwrap_or_else(|| panic!("{command:?} says {text:?}"))
+}
+
+#[test]
+fn drop_and_truncate_work_on_full_disks_and_give_the_space_back() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let mut connection = cluster.connect("cluster");
+    let names: Vec<String> = members(&cluster.status(), "storage").map(name_of).collect();
+    let dirs: Vec<PathBuf> = names[1..].iter().map(|name| cluster.storage_dir(name)).collect();
+    let mut disks = Vec::new();
+    for (name, dir) in names[1..].iter().zip(&dirs) {
+        cluster.playground(&["stop", name]);
+        // Large enough for the usual reserve of 64 MiB.
+        let Some(disk) = move_to_small_disk(dir, 640) else { return };
+        disks.push(disk);
+        cluster.playground(&["start", name]);
+        cluster.wait_until_ready();
+    }
+    wait_until_purging(&cluster);
+    for (table, rows) in [("kept", 1), ("dropped", 100), ("truncated", 100)] {
+        run(&mut connection, &format!("CREATE TABLE {table} (id INT PRIMARY KEY AUTO_INCREMENT, v BLOB)"));
+        let values = vec!["(RANDOM_BYTES(1000))"; 100].join(",");
+        (0..rows).for_each(|_| run(&mut connection, &format!("INSERT INTO {table} (v) VALUES {values}")));
+    }
+    let used = |dir: &PathBuf| figure(&["du", "-sm"], &dir.join("rows/keyspaces"));
+    for dir in &dirs {
+        assert!(poll(DEADLINE, || (used(dir) >= 20).then_some(())).is_some(), "the rows are not flushed");
+        let ballast = figure(&["df", "--output=avail", "--block-size=1048576"], dir) - 36;
+        let mut fallocate = Command::new("fallocate");
+        let filled = fallocate.args(["-l", &format!("{ballast}MiB")]).arg(dir.join("ballast")).status();
+        assert!(filled.expect("fallocate starts").success());
+    }
+    let refused =
+        poll(DEADLINE, || code(&connection.query_drop("INSERT INTO truncated (v) VALUES ('more')")));
+    assert_eq!(refused, Some(1030));
+
+    run(&mut connection, "DROP TABLE dropped");
+    run(&mut connection, "TRUNCATE TABLE truncated");
+    for dir in &dirs {
+        assert!(poll(3 * DEADLINE, || (used(dir) < 10).then_some(())).is_some(), "{} MiB stay", used(dir));
+    }
+    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM kept"), 100);
+    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM truncated"), 0);
+}
+
+#[test]
+fn two_writers_that_insert_and_delete_the_same_purged_keys_never_both_succeed() {
+    let cluster = Cluster::up(&Manifest { instances: 2, storage: 3, ..Manifest::multi_master() }, &[]);
+    let names: Vec<String> = members(&cluster.status(), "instances").map(name_of).collect();
+    run(&mut cluster.connect(&names[0]), "CREATE TABLE tokens (id INT PRIMARY KEY, owner INT, KEY (owner))");
+    wait_until_purging(&cluster);
+    // How many rows a writer has inserted, less those that it has deleted.
+    let balance = |owner: usize| {
+        let (mut connection, mut rows) = (cluster.connect(&names[owner]), 0);
+        for round in 0..300 {
+            let id = round / 2 % 3;
+            let (statement, sign) = match (round + round / 7) % 2 {
+                0 => (format!("INSERT INTO tokens VALUES ({id}, {owner})"), 1),
+                _ => (format!("DELETE FROM tokens WHERE id = {id}"), -1),
+            };
+            let result = connection.query_drop(statement);
+            assert!(matches!(code(&result), None | Some(1062 | 1213)), "{result:?}");
+            rows += if result.is_ok() { sign * connection.affected_rows() as i64 } else { 0 };
+        }
+        rows
+    };
+    let rows = std::thread::scope(|scope| {
+        let other = scope.spawn(|| balance(1));
+        balance(0) + other.join().expect("no panic")
+    });
+    // The second instance reads from the storage nodes after this.
+    cluster.playground(&["stop", &names[1]]);
+    cluster.playground(&["start", &names[1]]);
+    cluster.wait_until_ready();
+    for (name, index) in names.iter().flat_map(|name| [(name, "PRIMARY"), (name, "owner")]) {
+        let count = format!("SELECT COUNT(*) FROM tokens FORCE INDEX ({index}) WHERE owner >= 0");
+        assert_eq!(value(&mut cluster.connect(name), &count), rows, "{name}, {index}");
+    }
 }
 
 fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {

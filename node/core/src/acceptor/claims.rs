@@ -4,32 +4,45 @@ use std::cmp::Ordering;
 
 use smallvec::SmallVec;
 
-use crate::ids::{Height, Key, KeyMap, TxnId};
+use crate::ids::{Height, Key, KeyMap, TxnId, Ver};
+use crate::mistakes::{Mistake, made};
+use crate::purge::is_floor;
 use crate::txn::{Check, SharedTxn, Txn, Write};
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Claim {
-    Write(Height),
-    Check(Height),
+/// A write or a check of one key.
+#[derive(Clone, Copy)]
+struct Claim {
+    writes: bool,
+    /// The height of its base.
+    base: Height,
+    /// The base is a floor: its height does not tell which version came before.
+    floor: bool,
 }
 
 impl Claim {
-    /// Both write one slot, or one writes the slot that follows the height the other checks.
-    fn conflicts(self, other: Claim) -> bool {
-        match (self, other) {
-            (Claim::Write(mine), Claim::Write(theirs)) => mine == theirs,
-            (Claim::Write(write), Claim::Check(check)) | (Claim::Check(check), Claim::Write(write)) => {
-                write.0 == check.0 + 1
-            }
-            (Claim::Check(_), Claim::Check(_)) => false,
-        }
+    fn new(writes: bool, base: Option<Ver>) -> Claim {
+        let floor = is_floor(base) && !made(Mistake::FloorComparedByHeight);
+        Claim { writes, base: base.map_or(Height(0), |base| base.height), floor }
+    }
+    /// One of the two writes, and both have the same base. A floor stands for any base that its transaction has not seen
+    /// replaced.
+    fn conflicts(self, txn: &Txn, theirs: Claim, other: &Txn) -> bool {
+        let rivals = match self.floor || theirs.floor {
+            true => !txn.deps.sees(other.id) && !other.deps.sees(txn.id),
+            false => self.base == theirs.base,
+        };
+        (self.writes || theirs.writes) && rivals
+    }
+    /// Whether the version came after the base.
+    fn precedes(self, txn: &Txn, version: Ver) -> bool {
+        if self.floor { !txn.deps.sees(version.txn) } else { version.height > self.base }
     }
 }
 
 /// Which undecided transactions claim which keys.
 #[derive(Default)]
 pub(super) struct Claims {
-    keys: KeyMap<SmallVec<[(TxnId, Claim); 2]>>,
+    keys: KeyMap<SmallVec<[(SharedTxn, Claim); 2]>>,
     /// Large ones are as they came: others' keys are looked for in them.
     large: Vec<SharedTxn>,
     /// So are those that seal keys.
@@ -46,8 +59,8 @@ impl Claims {
         }
         for (key, claim) in claims(txn) {
             let entry = self.keys.entry(key.clone()).or_default();
-            if !entry.iter().any(|(id, _)| *id == txn.id) {
-                entry.push((txn.id, claim));
+            if !entry.iter().any(|(other, _)| other.id == txn.id) {
+                entry.push((txn.clone(), claim));
             }
         }
     }
@@ -58,7 +71,7 @@ impl Claims {
         self.sealing.retain(|other| other.id != txn.id);
         for (key, _) in claims(txn) {
             if let Some(entry) = self.keys.get_mut(key) {
-                entry.retain(|(id, _)| *id != txn.id);
+                entry.retain(|(other, _)| other.id != txn.id);
                 if entry.is_empty() {
                     self.keys.remove(key);
                 }
@@ -69,11 +82,13 @@ impl Claims {
     /// has checked.
     pub(super) fn against(&self, txn: &Txn, writes_only: bool) -> SmallVec<[TxnId; 2]> {
         let mut found = SmallVec::new();
-        let mut meet = |mine: Claim, held: &[(TxnId, Claim)]| {
-            let others = held.iter().filter(|(id, theirs)| *id != txn.id && mine.conflicts(*theirs));
-            found.extend(others.map(|(id, _)| *id));
+        let mut meet = |mine: Claim, held: &[(SharedTxn, Claim)]| {
+            let others = held
+                .iter()
+                .filter(|(other, theirs)| other.id != txn.id && mine.conflicts(txn, *theirs, other));
+            found.extend(others.map(|(other, _)| other.id));
         };
-        let counts = |mine: Claim| !writes_only || matches!(mine, Claim::Write(_));
+        let counts = |mine: Claim| !writes_only || mine.writes;
         if self.keys.len() < txn.writes.len() + txn.checks.len() {
             for (key, held) in &self.keys {
                 claim(txn, key).filter(|mine| counts(*mine)).into_iter().for_each(|mine| meet(mine, held));
@@ -91,9 +106,13 @@ impl Claims {
         if seals(txn) {
             let written = |check: &Check| Some((self.keys.get(&check.key)?, written(txn, &check.key)?));
             for (held, write) in txn.checks.iter().filter_map(written) {
-                let older = |theirs: Claim| matches!(theirs, Claim::Check(height) if height < write.height());
+                let older = |other: &Txn, theirs: Claim| {
+                    !theirs.writes && theirs.precedes(other, write.version(txn.id))
+                };
                 let unseen = |id: TxnId| id != txn.id && !txn.deps.sees(id);
-                found.extend(held.iter().filter(|(id, theirs)| older(*theirs) && unseen(*id)).map(|it| it.0));
+                let children =
+                    held.iter().filter(|(other, theirs)| older(other, *theirs) && unseen(other.id));
+                found.extend(children.map(|(other, _)| other.id));
             }
         }
         found
@@ -108,8 +127,9 @@ pub(super) fn put_large(large: &mut Vec<SharedTxn>, txn: &SharedTxn) {
 
 /// Whether the other has made a newer version of something that the transaction replaces or checks.
 pub(super) fn overtaken_by(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
-    meet(&txn.writes, &other.writes, |mine, theirs| theirs.height() >= mine.height())
-        || !writes_only && meet(&txn.checks, &other.writes, |mine, theirs| theirs.height() > mine.height())
+    let newer = |mine: Claim, theirs: &Write| mine.precedes(txn, theirs.version(other.id));
+    meet(&txn.writes, &other.writes, |mine, theirs| newer(mine.claim(), theirs))
+        || !writes_only && meet(&txn.checks, &other.writes, |mine, theirs| newer(mine.claim(), theirs))
 }
 
 /// Whether the transaction seals a key.
@@ -122,17 +142,20 @@ pub(super) fn seals(txn: &Txn) -> bool {
 pub(super) fn orphans(child: &Txn, parent: &Txn) -> bool {
     let sealed = |key: &Key| parent.checks.binary_search_by(|check| check.key.cmp(key)).is_ok();
     let older = |check: &Check, write: &Write| {
-        check.height() < write.height() && sealed(&write.key) && written(child, &check.key).is_none()
+        check.claim().precedes(child, write.version(parent.id))
+            && sealed(&write.key)
+            && written(child, &check.key).is_none()
     };
     !parent.deps.sees(child.id) && seals(parent) && meet(&child.checks, &parent.writes, older)
 }
 
 /// Whether one of the two may not commit if the other does.
 fn clash(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
-    let follows = |write: &Write, check: &Check| write.height().0 == check.height().0 + 1;
-    meet(&txn.writes, &other.writes, |mine, theirs| mine.height() == theirs.height())
-        || meet(&txn.writes, &other.checks, |mine, theirs| follows(mine, theirs))
-        || !writes_only && meet(&txn.checks, &other.writes, |mine, theirs| follows(theirs, mine))
+    let conflict = |mine: Claim, theirs: Claim| mine.conflicts(txn, theirs, other);
+    meet(&txn.writes, &other.writes, |mine, theirs| conflict(mine.claim(), theirs.claim()))
+        || meet(&txn.writes, &other.checks, |mine, theirs| conflict(mine.claim(), theirs.claim()))
+        || !writes_only
+            && meet(&txn.checks, &other.writes, |mine, theirs| conflict(mine.claim(), theirs.claim()))
         || orphans(txn, other)
         || orphans(other, txn)
 }
@@ -163,13 +186,20 @@ fn before<T: Keyed>(list: &[T], key: &Key) -> usize {
 
 trait Keyed {
     fn key(&self) -> &Key;
+    fn claim(&self) -> Claim;
 }
 impl Keyed for Write {
+    fn claim(&self) -> Claim {
+        Claim::new(true, self.base)
+    }
     fn key(&self) -> &Key {
         &self.key
     }
 }
 impl Keyed for Check {
+    fn claim(&self) -> Claim {
+        Claim::new(false, self.base)
+    }
     fn key(&self) -> &Key {
         &self.key
     }
@@ -179,18 +209,14 @@ impl Keyed for Check {
 fn claim(txn: &Txn, key: &Key) -> Option<Claim> {
     let check = || {
         let found = txn.checks.binary_search_by(|check| check.key.cmp(key)).ok()?;
-        Some(Claim::Check(txn.checks[found].height()))
+        Some(txn.checks[found].claim())
     };
-    written(txn, key).map(|write| Claim::Write(write.height())).or_else(check)
+    written(txn, key).map(Keyed::claim).or_else(check)
 }
 
-/// Whether a version of this height is newer than what the transaction replaces or checks.
-pub(super) fn overtakes(txn: &Txn, writes_only: bool, key: &Key, height: Height) -> bool {
-    match claim(txn, key) {
-        Some(Claim::Write(mine)) => height >= mine,
-        Some(Claim::Check(mine)) => !writes_only && height > mine,
-        None => false,
-    }
+/// Whether the version is newer than what the transaction replaces or checks.
+pub(super) fn overtakes(txn: &Txn, writes_only: bool, key: &Key, version: Ver) -> bool {
+    claim(txn, key).is_some_and(|mine| (mine.writes || !writes_only) && mine.precedes(txn, version))
 }
 
 pub(super) fn written<'a>(txn: &'a Txn, key: &Key) -> Option<&'a Write> {
@@ -198,8 +224,8 @@ pub(super) fn written<'a>(txn: &'a Txn, key: &Key) -> Option<&'a Write> {
 }
 
 fn claims(txn: &Txn) -> impl Iterator<Item = (&Key, Claim)> {
-    let writes = txn.writes.iter().map(|write| (&write.key, Claim::Write(write.height())));
-    writes.chain(txn.checks.iter().map(|check| (&check.key, Claim::Check(check.height()))))
+    let writes = txn.writes.iter().map(|write| (&write.key, write.claim()));
+    writes.chain(txn.checks.iter().map(|check| (&check.key, check.claim())))
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
 use super::{Horizon, View};
-use crate::ids::Key;
+use crate::ids::{Key, TxnId, Vector};
+use crate::purge::is_purgeable;
 use crate::wire::RowVersion;
 
 /// A block is split above this many rows.
@@ -141,7 +142,10 @@ impl Block {
         let index = self.lower_bound(key);
         match self.rows.get(index).filter(|row| row.key == *key) {
             Some(row) if row.versions[0].ver.height >= height => return Applied::Yes,
-            Some(row) if row.versions[0].ver.height.0 + 1 != height.0 => return Applied::Hole,
+            // A writer that has purged the tombstone continues from its floor.
+            Some(row) if row.versions[0].value.is_some() && row.versions[0].ver.height.0 + 1 != height.0 => {
+                return Applied::Hole;
+            }
             Some(_) => self.push(index, version, horizon),
             // Whatever came before, if anything, was a tombstone that storage no longer keeps.
             None => {
@@ -174,6 +178,32 @@ impl Block {
             }
         });
         *extra += row.spilled();
+    }
+
+    /// The transaction that deleted the first of the block's deleted rows.
+    pub(super) fn first_deletion(&self) -> Option<TxnId> {
+        self.rows
+            .iter()
+            .map(|row| &row.versions[0])
+            .find(|newest| newest.value.is_none())
+            .map(|it| it.ver.txn)
+    }
+
+    /// Removes the rows that are deleted for every snapshot from `oldest` on.
+    pub(super) fn purge(&mut self, oldest: &Vector) {
+        let Block { rows, buffer, dead, extra, .. } = self;
+        for row in rows.extract_if(.., |row| is_purgeable(&row.versions[0], oldest)) {
+            *extra -= row.spilled();
+            for bytes in iter::once(&row.key).chain(values(&row)) {
+                match outside(buffer, bytes) {
+                    0 => *dead += bytes.len(),
+                    size => *extra -= size,
+                }
+            }
+        }
+        if self.rows.len() * 4 < self.rows.capacity() {
+            self.rebuild();
+        }
     }
 
     fn rebuild(&mut self) {

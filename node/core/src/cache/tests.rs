@@ -77,7 +77,7 @@ impl Truth {
                 found.truncate(rows);
             }
         }
-        wire::Block { id: 0, start, end, rows: found, at }
+        wire::Block { id: 0, start, end, rows: found, at, purged: false }
     }
 }
 
@@ -367,4 +367,60 @@ fn rows_are_counted_as_far_as_they_are_cached() {
         Ver { height: crate::ids::Height(1), txn: TxnId { seat: Seat(0), epoch: Epoch(1), seq: Seq(100) } };
     assert_eq!(world.cache.applied().get(Seat(0)), position);
     assert!(matches!(world.cache.get(&key(99), View::Newest), Lookup::Hit(Some(v)) if v.ver == newest));
+}
+
+/// A cache of a volume that purges, which has every key.
+fn purging_world() -> World {
+    let mut world = World::default();
+    world.fetch(0, false);
+    world.step(Step::Answer { ahead: 0, rows: usize::MAX });
+    world.cache.begin_purging();
+    world
+}
+
+impl World {
+    fn commit_and_purge(&mut self, keys: std::ops::Range<u16>, delete: bool) {
+        self.step(Step::Commit { seat: 0, keys: keys.collect(), delete, size: 20 });
+        self.step(Step::Feed(1));
+        let oldest = self.horizon().newest_first().last().cloned().unwrap_or_default();
+        while self.cache.may_purge(&oldest) {
+            self.cache.purge(&oldest);
+        }
+        let blocks = || self.cache.blocks.values();
+        assert_eq!(blocks().map(Block::recount).sum::<usize>(), self.cache.stats.bytes);
+    }
+    /// How many rows a scan of everything visits.
+    fn visits(&self, view: View<'_>) -> usize {
+        let mut visits = 0;
+        let ended = self.cache.scan(&key(0), None, false, view, &mut |_, _| {
+            visits += 1;
+            true
+        });
+        assert_eq!(ended, ScanEnd::Exhausted);
+        visits
+    }
+}
+
+#[test]
+fn rows_that_pass_through_a_queue_leave_neither_tombstones_nor_blocks() {
+    let mut world = purging_world();
+    for first in (0..40_000).step_by(20_000) {
+        world.commit_and_purge(first..first + 20_000, false);
+        assert!(world.cache.stats().blocks > 50);
+        world.commit_and_purge(first..first + 20_000, true);
+        assert_eq!((world.visits(View::Newest), world.cache.stats().blocks), (0, 1));
+    }
+}
+
+#[test]
+fn a_deleted_row_stays_until_the_oldest_snapshot_sees_the_deletion() {
+    let mut world = purging_world();
+    world.commit_and_purge(0..500, false);
+    world.step(Step::Open);
+    world.commit_and_purge(0..500, true);
+    world.check();
+    assert_eq!(world.visits(View::Snapshot(&world.open[0])), 500);
+    world.step(Step::Close);
+    world.commit_and_purge(600..601, false);
+    assert_eq!(world.visits(View::Newest), 1);
 }

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use super::{Action, Answer, Askers, Level, Machine, SLOW_MS};
 use crate::coordinator::{Finish, Millis, Proposal};
-use crate::ids::{StorageId, TxnId};
+use crate::ids::{StorageId, TxnId, Vector};
 use crate::quorum::{Mode, Quorum};
+use crate::txn::frees_space;
 
 /// How often a proposal is made in all.
 const ATTEMPTS_MAX: u32 = 12;
@@ -74,6 +75,11 @@ impl<C> Commits<C> {
         let proposal = Proposal { ticket: self.next, ..waiting.proposal.clone() };
         self.proposed.insert(self.next, waiting);
         proposal
+    }
+    /// What each commit without an outcome depends on.
+    pub(super) fn deps(&self) -> impl Iterator<Item = &Vector> {
+        let parked = self.parked.iter().map(|(_, waiting)| waiting);
+        self.proposed.values().chain(parked).map(|waiting| &waiting.proposal.deps)
     }
     /// More of a large transaction has reached a storage node: it is not waited for in vain.
     pub(super) fn progress(&mut self, ticket: u64, now: Millis) {
@@ -152,7 +158,9 @@ impl<A: Askers> Machine<A> {
         if self.coordinator.nodes_up() < self.config.quorum.write() {
             return self.commits.parked.push((self.now + PARKED_MS, waiting));
         }
-        if let Some(reason) = self.cannot_write(LASTING_MS) {
+        if let Some(reason) = self.cannot_write(LASTING_MS)
+            && (waiting.attempts > 0 || !frees_space(&waiting.proposal.writes))
+        {
             if waiting.attempts > 0 || self.now < self.refusals.probe_at {
                 return answer(waiting.asker, Err(CommitError::Unavailable(reason)), out);
             }

@@ -88,7 +88,7 @@ fn checkpoint() -> Checkpoint {
 
 fn block(id: u64, end: Option<&'static str>) -> Block {
     let end = end.map(|end| Key::from_static(end.as_bytes()));
-    Block { id, start: Key::new(), end, rows: Vec::new(), at: Vector::new() }
+    Block { id, start: Key::new(), end, rows: Vec::new(), at: Vector::new(), purged: false }
 }
 
 fn announced(actions: &[Action]) -> Generation {

@@ -40,6 +40,7 @@ impl Keeper {
                     }
                 }
             }
+            Reply::PurgeStatus(status) => self.take_purge_status(peer, status, node, out),
             Reply::Fetched { id, known, bodies } => {
                 let (decisions, barren) = self.catch_up.fetched(peer, id, known, bodies, self.now);
                 if barren {
@@ -68,6 +69,7 @@ impl Keeper {
     /// The connection to another storage node is gone.
     pub fn peer_down(&mut self, peer: StorageId, node: &mut dyn Node, out: &mut Vec<Action>) {
         self.catch_up.down(peer);
+        self.purge_peers.set(peer, None);
         self.join(node, out, |join, around| join.peer_down(peer, around));
     }
     /// So much of a bulk record that a peer was asked for is here now.

@@ -255,3 +255,20 @@ fn who_waits_for_a_cut_in_vain_is_told_why() {
     });
     assert!(why.is_some_and(|why| why.contains("lost its disk")), "{late:?}");
 }
+
+#[test]
+fn a_full_disk_takes_deletions_and_changes_of_the_catalog_while_its_reserve_lasts() {
+    let votes_on = |key: &'static [u8], value: Option<Bytes>, reserve| {
+        let mut keeper = keeper(Mode::SingleMaster, Limits::default());
+        keeper.set_space(Space { reserve, ..Space::default() });
+        let (mut out, nothing) = (Vec::new(), Vector::new());
+        let trouble = Some("the disk is full".to_owned());
+        keeper.begin(Standing { now: 0, applied: &nothing, durable: &nothing, trouble }, &mut out);
+        let writes = vec![Write { key: Bytes::from_static(key), base: None, value }];
+        let proposed = Arc::new(Txn { id: txn(0, 1), writes, ..Txn::default() });
+        keeper.request(ASKER, Request::Propose(proposed), &mut Bare, &mut out);
+        keeper.acceptor().undecided() == 1
+    };
+    assert!(votes_on(b"row", None, true) && votes_on(b"\0\0\0\0table", Some(Bytes::new()), true));
+    assert!(!votes_on(b"row", Some(Bytes::new()), true) && !votes_on(b"row", None, false));
+}

@@ -104,7 +104,8 @@ fn replies() -> Vec<Reply> {
     };
     let seats = vec![SeatInfo { seat, epoch, run, active: true }];
     let items = vec![FeedItem::Commit(txn(5)), FeedItem::Advance { seat, to: id(6).position() }];
-    let block = Block { id: 300, start: key("a"), end: Some(key("b")), rows: rows(), at: up_to(5) };
+    let block =
+        Block { id: 300, start: key("a"), end: Some(key("b")), rows: rows(), at: up_to(5), purged: false };
     let reason = || "not now".to_owned();
     vec![
         Reply::Welcome { id: StorageId(5), run, membership, zone: "a".to_owned() },
@@ -239,7 +240,7 @@ fn is_read_back<M: Wire + PartialEq + std::fmt::Debug>(messages: &[M], version: 
 
 #[test]
 fn every_message_is_read_back_in_either_version_and_never_in_part() {
-    for version in [WIRE_OLDEST, WIRE_VERSION] {
+    for version in WIRE_OLDEST..=WIRE_VERSION {
         is_read_back(&requests(), version);
         is_read_back(&all_replies(), version);
     }
@@ -259,4 +260,18 @@ fn what_came_later_is_left_out_for_a_peer_of_version_4() {
     };
     assert_eq!(read(4), topology(&InstanceInfo { reads: 0, ..info.clone() }));
     assert_eq!(read(5), topology(&info));
+}
+
+#[test]
+fn what_purging_needs_is_left_out_for_a_peer_of_version_5() {
+    use crate::purge::{PurgeStatus, Stage};
+    let status = PurgeStatus { stage: Stage::Prepared, archived: Some(up_to(5)), ..PurgeStatus::default() };
+    let replies = [Reply::PurgeStatus(status), Reply::Purging];
+    let digest = Request::LiveDigest { id: 300, start: key("a"), end: None, at: up_to(5), rows: true };
+    assert!(replies.iter().all(|reply| reply.in_version(5).is_empty()) && digest.in_version(5).is_empty());
+    is_read_back(&replies, 6);
+    is_read_back(&[digest], 6);
+    let block = |purged| Block { id: 1, start: key("a"), end: None, rows: rows(), at: up_to(5), purged };
+    assert_eq!(block(true).in_version(5), block(false).in_version(4));
+    is_read_back(&[block(true), block(false)], 6);
 }

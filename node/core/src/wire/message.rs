@@ -12,6 +12,7 @@ use crate::ids::{
     Ballot, Epoch, Key, Outcome, Position, RecordId, RunId, Seat, Seq, StorageId, TxnId, Vector, Ver,
 };
 use crate::membership::{Generation, Generations, JoinReport};
+use crate::purge::PurgeStatus;
 use crate::txn::SharedTxn;
 
 /// The newest wire version that this build speaks. A new message or field says `since` which version it is there; any other
@@ -19,8 +20,8 @@ use crate::txn::SharedTxn;
 ///
 /// Two things are the same in all versions, so that any two builds can tell each other why they do not talk: a frame begins
 /// with its version, and [`Reply::Refused`] is the byte 2 and a text.
-pub const WIRE_VERSION: u8 = 5;
-/// The oldest one: that of the release before, since an upgrade replaces one node after the other.
+pub const WIRE_VERSION: u8 = 6;
+/// The oldest one: at most that of the release before, since an upgrade replaces one node after the other.
 pub const WIRE_OLDEST: u8 = 4;
 /// What is stored, and bulk records, have the layout of this version, whoever speaks what. Another one is a new format of
 /// the disks.
@@ -183,8 +184,10 @@ pub struct Block {
     pub rows: Vec<RowVersions>,
     /// What the block includes.
     pub at: Vector,
+    /// Tombstones that the snapshot of the question sees may be missing ([`crate::purge`]).
+    pub purged: bool,
 }
-wire_struct!(Block { id, start, end, rows, at });
+wire_struct!(Block { id, start, end, rows, at } since 6 { purged });
 
 /// One step of the decided history, in an order in which it can be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -308,6 +311,8 @@ pub enum Request {
     /// Between nodes: what were these rows at that vector? (to find what a disk or a bug has changed) `end`: the first key
     /// not meant; `None`: to the end of the keys. `rows`: the rows themselves are wanted.
     Digest { id: u64, start: Key, end: Option<Key>, at: Vector, rows: bool },
+    /// As Digest, without tombstones: nodes that purge have different ones.
+    LiveDigest { id: u64, start: Key, end: Option<Key>, at: Vector, rows: bool },
     /// From an archive: which vector has everything that is acknowledged by now? Whoever is not answered asks again.
     Mark(u64),
     /// From an archive: the rows as they are now, as one file (0). To an archive: as they were at that moment, in milliseconds
@@ -357,6 +362,7 @@ wire_enum!(Request {
     30 => Mark(id) since 5,
     31 => Seed(moment) since 5,
     40 => Digest { id, start, end, at, rows },
+    41 => LiveDigest { id, start, end, at, rows } since 6,
 });
 
 /// From a storage node.
@@ -474,6 +480,10 @@ pub enum Reply {
         /// The closing by which each seat's present epoch began: whoever missed it needs it.
         closings: Vec<Closing>,
     },
+    /// A member's second answer to Status.
+    PurgeStatus(PurgeStatus),
+    /// To an instance, with the answer to Heartbeat: the volume purges tombstones, and the instance's cache may.
+    Purging,
     /// The disks behind the storage nodes' numbers: everything said after it is said under these. Sent after
     /// Welcome, and whenever it changes.
     Generations(Generations),
@@ -535,6 +545,8 @@ wire_enum!(Reply {
     39 => Marked { id, at } since 5,
     40 => DigestIs { id, digest, rows },
     41 => Seed(bytes) since 5,
+    42 => PurgeStatus(status) since 6,
+    43 => Purging since 6,
 });
 
 /// The reason, if the frame is a [`Reply::Refused`] of whichever version.

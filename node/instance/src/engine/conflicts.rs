@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use node_core::cache::{Lookup, View};
 use node_core::ids::{Height, Key, Seat};
+use node_core::purge::is_floor;
 use node_core::txn::Write;
 use node_locks::Mutex;
 
@@ -45,7 +46,7 @@ pub struct Conflict {
 
 /// What to remember of a transaction that may be refused.
 pub(super) fn built_upon(writes: &[Write]) -> Built {
-    let before = |write: &Write| Height(write.height().0 - 1);
+    let before = |write: &Write| Height(if is_floor(write.base) { 0 } else { write.height().0 - 1 });
     writes.iter().take(KEYS_MAX).map(|write| (write.key.clone(), before(write))).collect()
 }
 

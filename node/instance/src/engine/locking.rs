@@ -16,7 +16,7 @@ use node_sql::store::{Isolation, StoreError};
 
 use super::is_catalog;
 use super::reads::successor;
-use super::txn::EngineTxn;
+use super::txn::{EngineTxn, live};
 use super::waits::{Cell, FENCED, News, RESET, Waited};
 
 /// What a lock takes in memory beside the key's bytes: its entries here, in the lock table and in its owner's list.
@@ -192,11 +192,11 @@ impl EngineTxn {
         }
         let read = match is_catalog(key) {
             true => self.catalog_reads.get(key).copied(),
-            false if self.has_snapshot() => Some(self.read_snapshot(key)?.map(|version| version.ver)),
+            false if self.has_snapshot() => Some(self.read_snapshot(key)?.as_ref().and_then(live)),
             false => None,
         };
         let present = self.hold(key, LockMode::Shared, true, self.options.lock_wait, None)?;
-        let present = present.map(|version| version.ver);
+        let present = present.as_ref().and_then(live);
         if read.is_some_and(|read| read != present) {
             return Err(self.conflict("a row to be checked has changed since it was read".into()));
         }

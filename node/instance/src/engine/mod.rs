@@ -258,6 +258,20 @@ impl Engine {
         self.catalog_version.fetch_add(1, Ordering::Release);
     }
 
+    /// The volume purges tombstones, and the cache may.
+    pub fn begin_purging(&self) {
+        if !self.cache.read().is_purging() {
+            self.cache.write().begin_purging();
+        }
+    }
+
+    /// Removes some of the cached rows that are deleted for every snapshot. `low` is [`Engine::low`].
+    pub fn purge(&self, low: &Vector) {
+        if self.cache.read().may_purge(low) {
+            self.cache.write().purge(low);
+        }
+    }
+
     /// What has been applied; a snapshot taken now.
     pub fn applied(&self) -> Vector {
         (*self.snapshots.published()).clone()

@@ -10,6 +10,7 @@ use node_core::cache::View;
 use node_core::held::{self, Held};
 use node_core::ids::{Height, Key, KeyMap, Position, TxnId, Vector, Ver};
 use node_core::locks::{LockMode, Owner, Span};
+use node_core::purge;
 use node_core::quorum::Mode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, takes_key};
 use node_core::txn::Write;
@@ -35,7 +36,8 @@ pub(super) struct EngineTxn {
     pub(super) options: TxnOptions,
     snapshot: Option<Snapshot>,
     /// What was there when the statement began to look for rows without locking them.
-    peeked: Option<Arc<Vector>>,
+    /// It is an open snapshot, so that the tombstone of a row that has moved since is not purged.
+    peeked: Option<Snapshot>,
     /// The statement has made sure that everything acknowledged before it is applied.
     fresh: bool,
     pub(super) overlay: Overlay,
@@ -138,6 +140,7 @@ impl EngineTxn {
         self.held.clear();
         (self.held_bytes, self.ranges) = (0, 0);
         self.ahead.clear();
+        self.end_peek();
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
@@ -216,7 +219,7 @@ impl EngineTxn {
 
     fn note_catalog(&mut self, key: &Key, version: Option<&RowVersion>) {
         if is_catalog(key) {
-            self.catalog_reads.insert(key.clone(), version.map(|version| version.ver));
+            self.catalog_reads.insert(key.clone(), version.and_then(live));
         }
     }
 
@@ -342,7 +345,13 @@ impl EngineTxn {
 
     fn note_peek(&mut self, mode: ReadMode) {
         if mode == ReadMode::Peek && self.peeked.is_none() {
-            self.peeked = Some(self.engine.snapshots.published());
+            self.peeked = Some(self.engine.snapshots.take());
+        }
+    }
+
+    fn end_peek(&mut self) {
+        if let Some(peeked) = self.peeked.take() {
+            self.engine.snapshots.release(peeked);
         }
     }
 
@@ -384,7 +393,10 @@ impl EngineTxn {
 
     fn proposal(&mut self, deps: Vector) -> Proposal {
         let mode = self.engine.config.mode;
-        let (writes, checks) = held::proposal(&mut self.held, self.overlay.take(), mode);
+        let (mut writes, mut checks) = held::proposal(&mut self.held, self.overlay.take(), mode);
+        if self.engine.cache.read().is_purging() {
+            purge::base_on_floor(&mut writes, &mut checks, &deps);
+        }
         Proposal { ticket: 0, deps, writes, checks, bulk: None }
     }
 
@@ -431,6 +443,11 @@ impl EngineTxn {
     }
 }
 
+/// The version of a row that exists. Tombstones are not compared: one may be purged between two reads.
+pub(super) fn live(version: &RowVersion) -> Option<Ver> {
+    version.value.is_some().then_some(version.ver)
+}
+
 /// The first and the last key written.
 fn span(writes: &[Write]) -> Option<(Key, Key)> {
     Some((writes.first()?.key.clone(), writes.last()?.key.clone()))
@@ -468,7 +485,7 @@ impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
         self.alive()?;
         self.fresh = false;
-        self.peeked = None;
+        self.end_peek();
         self.prefetch = SCAN_BYTES;
         if self.options.isolation == Isolation::ReadCommitted
             && let Some(snapshot) = self.snapshot.take()
@@ -529,7 +546,7 @@ impl StoreTxn for EngineTxn {
         }
         if mode == ReadMode::Peeked
             && let (Some(peeked), Some(version)) = (&self.peeked, &version)
-            && !peeked.sees(version.ver.txn)
+            && !peeked.vector.sees(version.ver.txn)
         {
             return Err(StoreError::Moved);
         }
@@ -601,7 +618,7 @@ impl StoreTxn for EngineTxn {
 
     fn put_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
         self.alive()?;
-        // Also a row that was deleted has a version.
+        // A row that was deleted has a version until it is purged; then the entry is based on the floor, as the row is.
         if self.held.get(&row).is_some_and(|row| row.base.is_none()) && !self.held.contains_key(&key) {
             self.hold_new(&key)?;
         }

@@ -359,6 +359,7 @@ impl Driver {
             Action::Reset(at) => self.engine.reset(&at),
             // The engine keeps what its own snapshots see, and no more.
             Action::LowWater(_) => {}
+            Action::Purging => self.engine.begin_purging(),
             Action::ReadsUntil(until) => self.told.reads_until.store(until, Ordering::Release),
             Action::PresentUntil(until) => self.told.present_until.store(until, Ordering::Release),
             Action::Seat(Some(stream)) => self.engine.set_seat(Some(stream.seat)),
@@ -423,8 +424,10 @@ impl Driver {
         if self.replica.fails() {
             self.step(Event::Deaf);
         }
-        self.step(Event::Turn { low: self.engine.low() });
+        let low = self.engine.low();
+        self.step(Event::Turn { low: low.clone() });
         self.send_queued();
+        self.engine.purge(&low);
         self.told.counters.reproposed.store(self.machine.proposed_again(), Ordering::Relaxed);
         let status = self.machine.status();
         self.status.send_if_modified(|old| {

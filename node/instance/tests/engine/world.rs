@@ -154,7 +154,7 @@ impl Volume for Link {
                 start = request.start.clone();
             }
         }
-        Ok(Block { id: 0, start, end, rows, at })
+        Ok(Block { id: 0, start, end, rows, at, purged: false })
     }
 
     fn commit(&self, proposal: Proposal) -> Result<TxnId, CommitError> {

@@ -12,6 +12,7 @@ use node_core::cache::View;
 use node_core::ids::{Height, Key};
 use node_core::instance::Ask;
 use node_core::locks::LockMode;
+use node_core::purge::is_floor;
 use node_core::quorum::Mode;
 use node_core::txn::SharedTxn;
 
@@ -153,8 +154,10 @@ pub(crate) fn check_indexes<'t>(committed: impl Iterator<Item = &'t SharedTxn> +
     let mut rows: BTreeMap<&Key, BTreeMap<Height, (Height, &Option<Bytes>)>> = BTreeMap::new();
     for txn in committed.clone() {
         let Some(check) = txn.checks.iter().find(|check| check.key == definition) else { continue };
+        // The definition is never deleted, so a floor stands for the time before it was first written.
+        let under = if is_floor(check.base) { Height(0) } else { check.height() };
         for write in &txn.writes {
-            rows.entry(&write.key).or_default().insert(write.height(), (check.height(), &write.value));
+            rows.entry(&write.key).or_default().insert(write.height(), (under, &write.value));
         }
     }
     let mut built = 0;

@@ -16,6 +16,7 @@ use node_core::held::{self, Held};
 use node_core::ids::{Key, KeyMap, TxnId, Vector};
 use node_core::instance::{Ask, CommitError};
 use node_core::locks::{Acquired, LockMode, Owner};
+use node_core::purge;
 use node_core::quorum::Mode;
 use node_core::txn::{BulkRecord, changes_bytes};
 use node_core::wire::{Block, ReadBlock, RowVersion};
@@ -693,7 +694,10 @@ impl Instance {
             return Err(Stop::Wait(State::Thinking(context.now + 2 * MS)));
         }
         let changes = std::mem::take(&mut txn.overlay);
-        let (writes, checks) = held::proposal(&mut txn.held, changes, self.engine.mode);
+        let (mut writes, mut checks) = held::proposal(&mut txn.held, changes, self.engine.mode);
+        if self.engine.cache.is_purging() {
+            purge::base_on_floor(&mut writes, &mut checks, self.engine.applied());
+        }
         if writes.is_empty() {
             self.end(session, Ok(()), context);
             return Err(Stop::Wait(session.state));

@@ -8,6 +8,7 @@ use super::properties::{
     AGREEMENT, ALL_ABORTED, ALL_COMMITTED, ALL_DECIDED, BOTH_COMMIT, EXCLUSIVITY, FAST_COMMIT, NO_ORPHAN,
     NO_REJECT, ONE_OWNER, ORDER, RECOVERED_COMMIT, RECOVERY, SUCCEEDED, TAKEN_OVER,
 };
+use super::purge::{NO_STALE_WRITE, ROWS_RIGHT, WRITTEN_AGAIN};
 use super::reads::{LAPSED, PRESENT, TOLD};
 use super::rules::{Mistake, Rules};
 use super::run::{Bound, Case, Expect, Subject, Tier};
@@ -27,7 +28,7 @@ const T1: TxnSet = TxnSet(1);
 pub fn all() -> Vec<Case> {
     let mistakes = [votes(), seals(), fences(), streams_and_reads(), barriers()].concat();
     let rules = [writes(), six_nodes(), checks(), sealed_keys(), takeovers(), others()].concat();
-    [mistakes, rules].concat()
+    [mistakes, rules, purging()].concat()
 }
 
 // ---- transactions ----
@@ -333,6 +334,26 @@ impl Case {
     fn despite(self, mistake: Mistake) -> Case {
         Case { rules: Rules::with(&[mistake]), ..self }
     }
+}
+
+/// The mistakes of purging, and its rules.
+fn purging() -> Vec<Case> {
+    let stale = |name, mistake| found(name, Subject::Purging, &[mistake], &[NO_STALE_WRITE]);
+    let wrong = |name, mistake| found(name, Subject::Purging, &[mistake], &[ROWS_RIGHT]);
+    let purged = |case: Case| case.despite(SecondRoundFindsNoVersion);
+    vec![
+        wrong("purge D1 heights begin again", HeightsRestart),
+        stale("purge D2 a floor is overtaken by height", FloorOvertakenByHeight),
+        stale("purge D3 a floor is held by height", FloorHeldByHeight),
+        stale("purge D4 a vote ignores what is purged", PurgedHistoryIgnored),
+        wrong("purge D5 a new disk purges while it copies", PurgedWhileCopying),
+        stale("purge D6 a copy counts as not purged", CopyCountsAsUnpurged),
+        standard("purge: one key, two writers, a new disk", Subject::Purging).reaches(&[WRITTEN_AGAIN]),
+        purged(standard("purge: N=3 rivals, versions gone in the second round", three(rivals())))
+            .reaches(USUAL),
+        purged(standard("purge: N=6 rivals from 3-3, versions gone", six(rivals()).from(&SPLITS[..1])))
+            .reaches(RECOVERED),
+    ]
 }
 
 fn writes() -> Vec<Case> {

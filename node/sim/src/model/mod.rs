@@ -9,12 +9,14 @@
 //! - `setup`: quorums, transactions, who recovers and fences.
 //! - `state`, `node`, `voting`, `recovery`, `properties`: votes, ballots, checks, fences, folding.
 //! - `streams`: order, vectors, acknowledgement. `reads`: of the present, without a question. `barrier`: schema changes.
+//! - `purge`: tombstones that are removed, and keys that are written again.
 //! - [`catalogue`]: what is run; [`run`]: running it.
 
 mod barrier;
 pub mod catalogue;
 mod node;
 mod properties;
+mod purge;
 mod reads;
 mod recovery;
 mod rules;

@@ -173,6 +173,7 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         let lasting = self.lasting_conflicts(txn);
         let tested = if checks_too { self.relations[txn].conflicts } else { lasting };
         let stale = self.stale_writes(node, txn) || checks_too && self.stale_checks(node, txn);
+        let stale = stale && !self.rules.has(Mistake::SecondRoundFindsNoVersion);
         !stale && self.holders(node, txn, tested).is_empty()
     }
 

@@ -88,6 +88,23 @@ pub(crate) enum Mistake {
     /// ballot. What was built at first.
     UntoldPromisesCounted,
 
+    // ---- purging ----
+    /// A key whose tombstone was purged is written at height 1 again (D1).
+    HeightsRestart,
+    /// A write on a floor is stale only if a higher version is committed (D2).
+    FloorOvertakenByHeight,
+    /// A write on a floor conflicts only with holders of the same height (D3).
+    FloorHeldByHeight,
+    /// A node votes for a transaction that has not seen what the node has purged (D4).
+    PurgedHistoryIgnored,
+    /// A new disk purges before its copy is complete (D5).
+    PurgedWhileCopying,
+    /// A new disk votes as if its copy had every tombstone (D6).
+    CopyCountsAsUnpurged,
+    /// The second round finds no committed version, as if each were purged at once. It does no harm: the fast votes that any
+    /// COMMIT needs have looked.
+    SecondRoundFindsNoVersion,
+
     // ---- streams ----
     /// A transaction's vector covers the instance's snapshot, but not what a read of the present returned (S1).
     VectorWithoutReads,

@@ -8,6 +8,7 @@ use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use super::barrier::Barrier;
 use super::properties::{RECOVERY, TIME_LEFT, trouble};
+use super::purge::Purging;
 use super::reads::Reads;
 use super::rules::Rules;
 use super::setup::Setup;
@@ -24,6 +25,7 @@ pub(crate) enum Subject {
     Reads,
     /// The barrier of a schema change.
     Barrier,
+    Purging,
 }
 
 impl From<Setup> for Subject {
@@ -98,6 +100,7 @@ pub fn run(case: &Case, patience: Duration) -> Report {
         Subject::Streams => check(case, Streams { rules, deadline }, |_, _| None),
         Subject::Reads => check(case, Reads { rules, deadline }, |_, _| None),
         Subject::Barrier => check(case, Barrier { rules, deadline }, |_, _| None),
+        Subject::Purging => check(case, Purging { rules, deadline }, |_, _| None),
         Subject::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
             (3, 2) => vote::<3, 2>(case, setup, deadline),
             (3, 3) => vote::<3, 3>(case, setup, deadline),

@@ -3,6 +3,7 @@
 use node_core::ids::{ConnectionId, Outcome, Vector};
 use node_core::keeper::{Action, News};
 use node_core::membership::Generation;
+use node_core::purge::Stage;
 use node_core::wire::{FeedItem, Membership, Reply, Request};
 
 use super::{Node, WaitingRead, Work};
@@ -65,9 +66,15 @@ impl Node {
             Action::Copy(rows, _) => self.rows.copy(&rows),
             Action::Finish(ordered) => {
                 self.rows.end_copy(&ordered);
+                context.oracle.purged.join(self.rows.purged());
                 live.copied = true;
             }
             Action::Readmit(membership, generation) => self.readmit(membership, generation, context),
+            Action::Purge(stage) => {
+                self.rows.stage = self.rows.stage.max(stage);
+                context.prepared = true;
+                context.oracle.purging |= stage == Stage::Active;
+            }
             Action::Cut(number) => self.cut(number, context),
             Action::NoCut(number, why) => {
                 context.note(|| format!("node {} has no cut {number}: {why}", self.index));

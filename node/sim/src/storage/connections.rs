@@ -3,11 +3,12 @@
 use node_core::feed::{Next, Subscriber};
 use node_core::ids::{ConnectionId, RunId, Vector};
 use node_core::instances::Standing;
+use node_core::purge::{Stage, WIRE_SINCE};
 use node_core::wire::{ReadBlock, Reply, Request};
 
 use super::{Node, WaitingRead, Work, id};
 use crate::context::Context;
-use crate::net::{Body, Letter, Link, MS, Micros, Place, connection_of, run_of};
+use crate::net::{Body, Letter, Link, MS, Micros, Place, connection_of, end_of, run_of};
 use crate::rows::Backlog;
 
 /// How long a read waits for the rows before it is refused.
@@ -39,6 +40,7 @@ impl Node {
         match request {
             Request::Hello { peer, .. } => {
                 live.instances.connected(&peer, from, now);
+                live.instances.set_version(run, context.version(end_of(from).0));
                 let (id, run) = (id(self.index), RunId(self.run));
                 let zone = format!("zone-{}", self.index % 3);
                 self.say(from, Reply::Welcome { id, run, membership: self.membership, zone }, context);
@@ -53,6 +55,9 @@ impl Node {
                 let standing = Standing { role, epoch, applied, low, lag_us };
                 let heard = live.instances.heard(run, from, standing, now);
                 self.say(from, Reply::Beat { beat, lease: heard.lease }, context);
+                if self.rows.stage == Stage::Active {
+                    self.say(from, Reply::Purging, context);
+                }
                 if heard.news {
                     self.tell_topology(context);
                 }
@@ -138,6 +143,12 @@ impl Node {
             return self.refuse(from, request.id, TOO_OLD, context);
         }
         let block = self.rows.read_block(request);
+        let asker = end_of(from).0;
+        if block.purged && context.version(asker) < WIRE_SINCE {
+            // It was away while the others were upgraded. The refusal tells its administrator to upgrade it.
+            context.versions.remove(&asker);
+            return self.refuse(from, request.id, "the release is too old for purged rows", context);
+        }
         context.oracle.check_block(&block, self.index);
         self.say(from, Reply::Block(block), context);
     }

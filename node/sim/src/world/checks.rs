@@ -103,8 +103,12 @@ impl World {
                 assert!(right, "{txn} ended with {outcome:?}, but is {known:?} on node {}", node.index);
             }
         }
-        let rows = self.members().next().expect("a quorum of nodes is left").rows.all();
-        assert!(self.members().all(|node| node.rows.all() == rows), "the nodes' rows differ");
+        let first = &self.members().next().expect("a quorum of nodes is left").rows;
+        let rows = first.all();
+        let same = |node: &Node| {
+            if oracle.purging { node.rows.live().eq(first.live()) } else { node.rows.all() == rows }
+        };
+        assert!(self.members().all(same), "the nodes' rows differ");
         self.context.oracle.check_orphans(rows);
         let ends = list_elements(rows);
         let oracle = &mut self.context.oracle;

@@ -103,6 +103,10 @@ impl World {
     pub fn undecided(&self) -> usize {
         self.nodes.iter().filter_map(Node::acceptor).map(Acceptor::undecided).max().unwrap_or(0)
     }
+    /// Whether a storage node has begun to purge.
+    pub fn is_purging(&self) -> bool {
+        self.context.oracle.purging
+    }
     /// What has been counted so far.
     pub fn counts(&self) -> Report {
         self.context.oracle.counts

@@ -3,11 +3,17 @@
 
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use node_locks::Mutex;
 use node_sql_values::error::SqlResult;
 
 use super::{Session, Sessions};
+
+/// MySQL's code for what the storage nodes refuse.
+const STORAGE_ERROR: u16 = 1030;
+const RETRIES_MAX: usize = 600;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 struct State {
@@ -35,7 +41,7 @@ impl Sweeper {
         let sweeper = self.clone();
         let work = move || {
             // What cannot be deleted now stays named, and is with the next change of the catalog.
-            while sweep(&sessions).is_ok() && sweeper.goes_on() {}
+            while sweep_with_retries(&sessions).is_ok() && sweeper.goes_on() {}
             sweeper.state.lock().running = false;
         };
         if thread::Builder::new().name("sweep".to_owned()).spawn(work).is_err() {
@@ -48,6 +54,17 @@ impl Sweeper {
         state.running = std::mem::take(&mut state.again);
         state.running
     }
+}
+
+/// A full disk may refuse deletions for a moment, and only the rest of the sweep frees it.
+fn sweep_with_retries(sessions: &Sessions) -> SqlResult<()> {
+    for _ in 0..RETRIES_MAX {
+        match sweep(sessions) {
+            Err(error) if error.code == STORAGE_ERROR && sessions.writable() => thread::sleep(RETRY_PAUSE),
+            result => return result,
+        }
+    }
+    sweep(sessions)
 }
 
 fn sweep(sessions: &Sessions) -> SqlResult<()> {

@@ -2,6 +2,7 @@
 //! hold although each has applied another amount.
 
 use node_core::ids::{Height, Key, Vector};
+use node_core::purge::Stage;
 use node_core::wire::RowVersions;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -23,16 +24,19 @@ pub(crate) fn digest(rows: &[RowVersions]) -> Digest {
 impl RowStore {
     /// The rows from `start` to `end` with their versions at a vector; if they are more than `bytes_max`, no more than
     /// that of them. `None`: not everything up to the vector is here yet, or versions of then have been removed.
+    /// `live`: without tombstones; a node that purges can tell nothing else.
     pub(crate) fn range_at(
         &self,
         start: &Key,
         end: Option<&Key>,
         at: &Vector,
         bytes_max: usize,
+        live: bool,
     ) -> Result<Option<Vec<RowVersions>>, RowsError> {
         // In whole: what lies in memory of such a range is little, or the answer is cut below.
         let mut scan = self.scan((start, end), false, usize::MAX)?;
-        if !scan.at.covers(at) {
+        let (stage, complete) = (self.stage(), at.covers(&scan.complete_from));
+        if !scan.at.covers(at) || stage == Stage::Active && !live || stage != Stage::Inactive && !complete {
             return Ok(None);
         }
         let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -41,11 +45,14 @@ impl RowStore {
             let seen = row.versions.iter().position(|version| at.sees(version.ver.txn));
             let Some(seen) = seen else {
                 let oldest = row.versions.last().map_or(Height(0), |version| version.ver.height);
-                if oldest > Height(1) {
+                if oldest > Height(1) && stage == Stage::Inactive {
                     return Ok(None);
                 }
                 continue; // it did not exist then
             };
+            if live && row.versions[seen].value.is_none() {
+                continue;
+            }
             row.versions = vec![row.versions.swap_remove(seen)];
             bytes += row_bytes(&row);
             rows.push(row);

@@ -58,6 +58,8 @@ struct Inner {
     flushed: Option<Frozen>,
     bytes: usize,
     copying: bool,
+    /// The store has only garbage from the first to the last key, whatever it shows.
+    dropping: Option<(Key, Key)>,
     /// What the store does not take.
     aside: Aside,
 }
@@ -83,6 +85,7 @@ pub(super) struct Part {
     pub(super) at: Vector,
     pub(super) complete_from: Vector,
     pub(super) copying: bool,
+    pub(super) dropping: Option<(Key, Key)>,
     pub(super) snapshot: Snapshot,
     /// In the order of the read.
     pub(super) rows: Vec<(Key, Chain)>,
@@ -159,6 +162,16 @@ impl Memory {
     }
     pub(super) fn is_copying(&self) -> bool {
         self.0.read().copying
+    }
+    pub(super) fn set_dropping(&self, range: Option<(Key, Key)>) {
+        self.0.write().dropping = range;
+    }
+    pub(super) fn dropping(&self) -> Option<(Key, Key)> {
+        self.0.read().dropping.clone()
+    }
+    /// Looks at what has come since the last flush began. Only for the writer: nobody else waits for the lock then.
+    pub(super) fn with_young<T>(&self, look: impl FnOnce(&Table) -> T) -> T {
+        look(&self.0.read().young)
     }
     pub(super) fn set_retained_from(&self, retained_from: Vec<(Seat, Position)>) {
         self.0.write().retained_from = retained_from;
@@ -251,6 +264,7 @@ impl Memory {
             at: inner.applied.clone(),
             complete_from: inner.complete_from.clone(),
             copying: inner.copying,
+            dropping: inner.dropping.clone(),
             snapshot: db.snapshot(),
             rows: Vec::new(),
             border: None,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use fjall::{Readable, Snapshot};
-use node_core::ids::{Height, Key, TxnId, Vector};
+use node_core::ids::{Height, Key, TxnId, Vector, Ver};
 use node_core::wire::{RowVersion, RowVersions};
 
 use super::memory::{Chain, Part};
@@ -18,6 +18,8 @@ pub(super) struct Scan<'a> {
     pub(super) border: Option<Key>,
     /// The store may have newer rows than that, and these count.
     copying: bool,
+    /// See [`Part::dropping`].
+    dropping: Option<(Key, Key)>,
     snapshot: Snapshot,
     reverse: bool,
     memory: std::iter::Peekable<std::vec::IntoIter<(Key, Chain)>>,
@@ -32,6 +34,10 @@ pub(super) struct Found {
 }
 
 impl Found {
+    /// Its newest version.
+    pub(super) fn version(&self) -> &RowVersion {
+        &self.versions[0]
+    }
     /// With its newest version alone.
     pub(super) fn newest(mut self) -> RowVersions {
         self.versions.truncate(1);
@@ -50,7 +56,7 @@ impl RowStore {
         // An empty range must not begin behind its end.
         let end = end.map(|end| end.max(start).clone());
         let part = self.memory.part(&self.db, (start, end.as_ref()), reverse, bytes_max);
-        let Part { at, complete_from, copying, snapshot, rows, border } = part;
+        let Part { at, complete_from, copying, dropping, snapshot, rows, border } = part;
         let (from, to) = match (&border, reverse) {
             (Some(border), false) => (start, Some(border)),
             (Some(border), true) => (border, end.as_ref()),
@@ -65,6 +71,7 @@ impl RowStore {
             complete_from,
             border,
             copying,
+            dropping,
             snapshot,
             reverse,
             memory,
@@ -108,7 +115,9 @@ impl Scan<'_> {
                 None => Vec::new(),
             };
             if let Some((_, stored)) = self.ahead.take_if(|(next, _)| *next == key) {
-                if self.copying || self.at.sees(stored.ver.txn) {
+                if self.dropping.as_ref().is_some_and(|(first, last)| (first..=last).contains(&&key)) {
+                    // Garbage, even if its tombstone has gone first.
+                } else if self.copying || self.at.sees(stored.ver.txn) {
                     add(&mut versions, stored);
                 } else if versions.is_empty() {
                     versions.extend(self.before(&key)?);
@@ -120,20 +129,23 @@ impl Scan<'_> {
             }
         }
     }
-    /// Superseded versions of a row that are in the store, newest first.
-    fn older(&self, key: &Key) -> impl Iterator<Item = Result<RowVersion, RowsError>> {
+    /// Superseded versions of a row that are in the store, newest first, each with the transaction that superseded it.
+    fn older(&self, key: &Key) -> impl Iterator<Item = Result<(TxnId, RowVersion), RowsError>> {
         let stored = self.snapshot.prefix(&self.store.history, keys::history_prefix(key));
         stored.map(move |guard| {
             let value = guard.value().map_err(self.store.failed("read"))?;
-            let (_, older): (TxnId, RowVersion) = decode("old row", &value)?;
-            Ok(older)
+            decode("old row", &value)
         })
     }
     /// What a row was before a large transaction of which the store has a part.
     fn before(&self, key: &Key) -> Result<Option<RowVersion>, RowsError> {
-        let seen =
-            |older: &Result<RowVersion, _>| older.as_ref().map_or(true, |older| self.at.sees(older.ver.txn));
-        self.older(key).find(seen).transpose()
+        for older in self.older(key) {
+            let (by, older) = older?;
+            if self.at.sees(older.ver.txn) {
+                return Ok(Some(if self.at.sees(by) { deletion(by, &older) } else { older }));
+            }
+        }
+        Ok(None)
     }
     /// A row with its newest version and those older ones that a snapshot from `from` on may see.
     pub(super) fn versions(&self, found: Found, from: &Vector) -> Result<RowVersions, RowsError> {
@@ -141,7 +153,18 @@ impl Scan<'_> {
         let mut seen = versions.iter().position(|version| from.sees(version.ver.txn));
         if seen.is_none() && versions.last().is_some_and(|oldest| oldest.ver.height > Height(1)) {
             for older in self.older(&key) {
-                let older = older?;
+                let (by, older) = older?;
+                // For an older snapshot the successor may be missing for another reason: nobody was to read it any more.
+                if from.covers(&self.complete_from)
+                    && self.at.sees(by)
+                    && versions.iter().all(|newer| newer.ver.txn != by)
+                {
+                    add(&mut versions, deletion(by, &older));
+                    if from.sees(by) {
+                        seen = Some(versions.len() - 1);
+                        break;
+                    }
+                }
                 let last = from.sees(older.ver.txn);
                 add(&mut versions, older);
                 if last {
@@ -153,6 +176,12 @@ impl Scan<'_> {
         versions.truncate(seen.map_or(versions.len(), |seen| seen + 1));
         Ok(RowVersions { key, versions })
     }
+}
+
+/// The successor of a version, where that is not stored. It can only have been a tombstone: one that was purged, or that a
+/// write on a floor replaced without looking for it.
+fn deletion(by: TxnId, of: &RowVersion) -> RowVersion {
+    RowVersion { ver: Ver { height: Height(of.ver.height.0 + 1), txn: by }, value: None }
 }
 
 /// Adds an older version, or one that is there already, or, while rows are copied, a newer one.

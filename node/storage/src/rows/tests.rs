@@ -7,6 +7,8 @@ use node_core::txn::{Txn, Write};
 use super::search::Search;
 use super::*;
 
+mod purge;
+
 fn id(seat: u16, seq: u64) -> TxnId {
     TxnId { seat: Seat(seat), epoch: Epoch(1), seq: Seq(seq) }
 }

@@ -1,23 +1,27 @@
 //! The one writer of the rows.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::BytesMut;
-use fjall::{AbstractTree, OwnedWriteBatch, UserKey};
+use fjall::{OwnedWriteBatch, UserKey};
 use node_core::ids::{Height, Key, Position, Seat, TxnId, Vector, Ver};
 use node_core::instances::is_read;
+use node_core::purge::{Stage, is_above_floor, is_floor};
 use node_core::storable;
-use node_core::txn::Write;
+use node_core::txn::{SharedTxn, Write};
 use node_core::wire::{FeedItem, RowVersion, RowVersions, Wire, Writer};
 
-use crate::formats::ROWS_FORMAT;
+use crate::formats::{ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
 
+use super::compaction::Compaction;
 use super::memory::{Frozen, Table};
+use super::purge::{Garbage, TOMBSTONE_BYTES};
+use super::retention::{Retained, as_vector};
 use super::search::Search;
 use super::{
-    APPLIED, ASIDE, Aside, COMPLETE_FROM, FORMAT, HEAD_BYTES_MAX, Left, REACHED, RETAINED_BYTES,
-    RETAINED_FROM, RowStore, RowsError, decode, encode, keys,
+    APPLIED, ASIDE, Aside, COMPLETE_FROM, FORMAT, GARBAGE, HEAD_BYTES_MAX, Left, PURGED, REACHED,
+    RETAINED_BYTES, RETAINED_FROM, RowStore, RowsError, decode, encode, keys, version_bytes,
 };
 
 /// The store is written to when so much has come since the last time.
@@ -25,16 +29,12 @@ pub(crate) const FLUSH_BYTES: usize = 16 << 20;
 /// Or so many epochs have begun: they are forgotten once the rows are written behind them, and until then every instance that
 /// takes a seat has to hear of all.
 const FLUSH_EPOCHS: usize = 256;
-/// Files of dropped records are deleted once so much of what may be kept has been dropped since: one part of this many.
-const TRIM_PARTS: u64 = 16;
 /// Versions that one transaction superseded are listed if they are no more.
 const LISTED_MAX: usize = 65_536;
 /// One table of a huge transaction has about so much: whoever begins to wait for all of it has the next one written quicker.
 const HUGE_TABLE_BYTES: usize = 32 << 20;
 /// Superseded versions are removed so many at a time.
 const REMOVED_AT_ONCE: usize = 4_096;
-/// How many records share one entry of the retention list.
-const RETAINED_PER_ENTRY: usize = 256;
 
 /// How far a transaction has come that goes to the store past the memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,15 +64,10 @@ pub(crate) struct Fix {
     pub(crate) right: Option<RowVersion>,
 }
 
-/// Some records of one seat, in order.
-struct Retained {
-    seat: Seat,
-    records: Vec<Position>,
-    bytes: u64,
-}
-
 /// Applies decided transactions; there is one.
 pub(crate) struct RowWriter {
+    /// First, so that it ends before the store is closed.
+    pub(super) compaction: Option<Compaction>,
     pub(super) store: RowStore,
     pub(super) applied: Vector,
     /// Epochs that have begun since the store was last written to.
@@ -80,19 +75,22 @@ pub(crate) struct RowWriter {
     /// Nobody reads older snapshots.
     low: Vector,
     /// What the rows in the store include.
-    durable: Vector,
+    pub(super) durable: Vector,
     /// What they may include: a flush that did not end, a huge transaction.
     reached: Vector,
     /// What the store says of itself: versions that older snapshots may see are gone.
     complete_from: Vector,
     /// In the store.
     superseded: VecDeque<Superseded>,
-    retained: VecDeque<Retained>,
+    pub(super) retained: VecDeque<Retained>,
     pub(super) retained_bytes: u64,
     pub(super) retained_limit: u64,
     pub(super) retained_from: Vec<(Seat, Position)>,
     /// Bytes of records dropped since files of such were last deleted.
-    untrimmed: u64,
+    pub(super) untrimmed: u64,
+    pub(super) garbage: Garbage,
+    /// The flush that has begun waits until no snapshot is older than this.
+    deferred: Option<Vector>,
     dirty: bool,
     /// How much of what was set aside the store names.
     aside: usize,
@@ -102,7 +100,14 @@ impl RowWriter {
     pub(super) fn new(store: RowStore) -> Result<RowWriter, RowsError> {
         let (applied, retained_from) = (store.memory.applied(), store.memory.retained_from());
         let (durable, reached) = (store.stored()?, store.note(REACHED, "reached vector")?);
+        let mut garbage = Garbage::default();
+        garbage.add(&durable, store.note(GARBAGE, "amount of garbage")?);
+        let noted: Vec<(Seat, Position)> = store.note(RETAINED_FROM, "retention")?;
+        *store.purged.records.write() = as_vector(&noted);
         let mut writer = RowWriter {
+            compaction: None,
+            garbage,
+            deferred: None,
             low: Vector::new(),
             reached,
             complete_from: store.memory.complete_from(),
@@ -121,14 +126,6 @@ impl RowWriter {
         };
         writer.load()?;
         Ok(writer)
-    }
-
-    /// Has the store say from where on it keeps records.
-    pub(super) fn note_retained_from(&mut self) -> Result<(), RowsError> {
-        let noted = self.store.meta.insert(RETAINED_FROM, &encode(&self.retained_from)[..]);
-        noted.map_err(self.store.failed("change"))?;
-        self.store.memory.set_retained_from(self.retained_from.clone());
-        self.store.sync()
     }
 
     /// Finds what is superseded and what is retained after a restart.
@@ -153,12 +150,12 @@ impl RowWriter {
         }
         superseded.sort_by_key(|entry| entry.by.position());
         self.superseded = superseded.into();
-        let mut records = Vec::new();
+        let (mut records, dropped) = (Vec::new(), as_vector(&self.retained_from));
         for guard in self.store.txns.iter() {
             let (_, value) = guard.into_inner().map_err(self.store.failed("read"))?;
             let head = &value[..value.len().min(HEAD_BYTES_MAX)];
             let txn = decode::<TxnId>("transaction", head)?;
-            if !self.is_dropped(txn) {
+            if !dropped.sees(txn) {
                 records.push((txn, value.len() as u64));
             }
         }
@@ -246,7 +243,7 @@ impl RowWriter {
         }
         let (latest, aside) = (self.store.latest.clone(), self.store.aside());
         let mut ingestion = latest.start_ingestion().map_err(self.store.failed("change"))?;
-        let (mut bytes, mut whole) = (0, false);
+        let (mut bytes, mut deleted, mut whole) = (0, 0, false);
         while bytes < HUGE_TABLE_BYTES && !whole {
             let part = next_part()?;
             whole = part.is_empty();
@@ -258,15 +255,21 @@ impl RowWriter {
                 }
                 *last = write.key.clone();
                 let version = RowVersion { ver: write.version(txn), value: write.value };
-                let stored = if write.base.is_some() || self.store.memory.is_copying() {
-                    self.read_latest(&write.key)?
-                } else {
-                    None
-                };
+                let stored =
+                    if write.base.is_some() && !is_floor(write.base) || self.store.memory.is_copying() {
+                        self.read_latest(&write.key)?
+                    } else {
+                        None
+                    };
                 match stored {
                     // It was there already, or is copied in a newer version.
                     Some(stored) if stored.ver.height >= version.ver.height => continue,
-                    Some(stored) => drop(self.keep(&mut batch, &write.key, &stored, txn)),
+                    Some(stored) => {
+                        self.keep(&mut batch, &write.key, &stored, txn);
+                        if version.value.is_none() {
+                            deleted += 2 * write.key.len() + version_bytes(&stored) + TOMBSTONE_BYTES;
+                        }
+                    }
                     None => {}
                 }
                 let value = encode(&version);
@@ -278,6 +281,9 @@ impl RowWriter {
             batch.commit().map_err(self.store.failed("change"))?;
         }
         ingestion.finish().map_err(self.store.failed("change"))?;
+        if self.stage() == Stage::Active {
+            self.garbage.add(&self.reached, deleted as u64);
+        }
         self.dirty = true;
         if !whole {
             return Ok(Huge::Part);
@@ -289,31 +295,60 @@ impl RowWriter {
     /// Writes to the store if that is due, or was begun and failed.
     pub(crate) fn write_if_due(&mut self) -> Result<(), RowsError> {
         let due = self.store.memory.bytes() >= FLUSH_BYTES || self.epochs >= FLUSH_EPOCHS;
-        if due || self.store.memory.is_flushing() { self.persist() } else { Ok(()) }
+        let waits = self.deferred.as_ref().is_some_and(|until| !self.low.covers(until));
+        if self.store.memory.is_flushing() && (due || !waits) {
+            self.flush_oldest()?;
+        }
+        if due { self.flush_soon() } else { Ok(()) }
+    }
+
+    /// Flushes what is in memory. If that is mostly deletions the flush waits for the low-water mark, or for the next flush:
+    /// every deleted row that a snapshot may still read would be written once more, as a superseded version.
+    pub(crate) fn flush_soon(&mut self) -> Result<(), RowsError> {
+        let deletes = |table: &Table| {
+            2 * table.rows.values().filter(|chain| chain[0].value.is_none()).count() > table.rows.len()
+        };
+        let memory = &self.store.memory;
+        if memory.is_flushing() || self.low.covers(&self.applied) || !memory.with_young(deletes) {
+            return self.persist();
+        }
+        self.deferred = Some(memory.freeze().0.applied);
+        Ok(())
+    }
+
+    /// About how many bytes are in memory only.
+    pub(crate) fn unflushed_bytes(&self) -> u64 {
+        let frozen = if self.store.memory.is_flushing() { FLUSH_BYTES } else { 0 };
+        (self.store.memory.bytes() + frozen) as u64
     }
 
     /// Makes everything applied so far durable: writes to the store what came since the last time.
     pub(crate) fn persist(&mut self) -> Result<(), RowsError> {
-        loop {
-            let (Frozen { table, applied }, all) = self.store.memory.freeze();
-            let same = applied == self.durable && self.store.memory.complete_from() == self.complete_from;
-            if !same || !table.txns.is_empty() || !table.rows.is_empty() {
-                self.flush(&table, &applied)?;
-            } else if self.dirty {
-                self.store.sync()?;
-            }
-            self.store.memory.thaw();
-            (self.dirty, self.epochs) = (false, 0);
-            self.durable = applied;
-            if all {
-                return Ok(());
-            }
+        while !self.flush_oldest()? {}
+        Ok(())
+    }
+
+    /// Ends the flush that has begun, or else flushes everything: true.
+    fn flush_oldest(&mut self) -> Result<bool, RowsError> {
+        self.finish_dropping()?;
+        self.deferred = None;
+        let (Frozen { table, applied }, all) = self.store.memory.freeze();
+        let same = applied == self.durable && self.store.memory.complete_from() == self.complete_from;
+        if !same || !table.txns.is_empty() || !table.rows.is_empty() {
+            self.flush(&table, &applied)?;
+        } else if self.dirty {
+            self.store.sync()?;
         }
+        self.store.memory.thaw();
+        (self.dirty, self.epochs) = (false, 0);
+        self.durable = applied;
+        Ok(all)
     }
 
     fn flush(&mut self, table: &Table, applied: &Vector) -> Result<(), RowsError> {
         self.reached.join(applied);
         self.note_reached()?;
+        let deleted = if self.stage() == Stage::Active { self.store.deleted_bytes(table)? } else { 0 };
         let (superseded, overtaken) = self.write_history(table)?;
         let mut records = Vec::with_capacity(table.txns.len());
         let mut ingestion = self.store.txns.start_ingestion().map_err(self.store.failed("change"))?;
@@ -330,7 +365,8 @@ impl RowWriter {
             self.retain(txn, bytes);
         }
         let mut batch = self.store.db.batch();
-        self.drop_retained(&mut batch);
+        self.garbage.add(applied, deleted);
+        batch.insert(&self.store.meta, GARBAGE, &encode(&self.garbage.total())[..]);
         batch.insert(&self.store.meta, APPLIED, &encode(applied)[..]);
         let complete_from = self.store.memory.complete_from();
         batch.insert(&self.store.meta, COMPLETE_FROM, &encode(&complete_from)[..]);
@@ -343,7 +379,7 @@ impl RowWriter {
         self.store.sync()?;
         self.superseded.extend(superseded);
         (self.durable, self.complete_from) = (applied.clone(), complete_from);
-        self.trim()
+        self.drop_excess()
     }
 
     /// Writes the newest version of each row. False: the store has failed on one, which is set aside now.
@@ -407,6 +443,11 @@ impl RowWriter {
             if seen && !copying || oldest.ver.height == Height(1) {
                 continue;
             }
+            // At most a tombstone came before a floor, and readers conclude that from the version which it deleted.
+            let on_floor = |txn: &SharedTxn| is_above_floor(oldest.ver.height, &txn.deps);
+            if !copying && table.txns.get(&oldest.ver.txn).is_some_and(on_floor) {
+                continue;
+            }
             let Some(stored) = stored.find(key)? else { continue };
             if stored.ver.height > chain[0].ver.height {
                 overtaken.insert(key.clone());
@@ -414,14 +455,32 @@ impl RowWriter {
                 superseded.push(self.keep(&mut batch, key, &stored, oldest.ver.txn));
             }
         }
+        batch.commit().map_err(self.store.failed("change"))?;
+        self.forget_history()?;
+        Ok((superseded, overtaken))
+    }
+
+    /// Whether the store has superseded versions.
+    pub(super) fn keeps_history(&self) -> bool {
+        !self.superseded.is_empty()
+    }
+
+    /// Removes the superseded versions that no snapshot reads any more.
+    pub(crate) fn forget_history(&mut self) -> Result<(), RowsError> {
+        if self.superseded.front().is_none_or(|entry| is_read(&self.low, entry.by)) {
+            return Ok(());
+        }
+        // First, so that no restart serves the snapshots that would miss them.
+        let complete_from = encode(&self.store.memory.complete_from());
+        self.store.meta.insert(COMPLETE_FROM, &complete_from[..]).map_err(self.store.failed("change"))?;
+        let mut batch = self.store.db.batch();
         while let Some(entry) = self.superseded.pop_front_if(|entry| !is_read(&self.low, entry.by)) {
             match entry.key {
                 Some(key) => batch.remove(&self.store.history, key),
                 None => self.remove_superseded(entry.by)?,
             }
         }
-        batch.commit().map_err(self.store.failed("change"))?;
-        Ok((superseded, overtaken))
+        batch.commit().map_err(self.store.failed("change"))
     }
 
     /// Removes every version that the transaction superseded.
@@ -446,6 +505,11 @@ impl RowWriter {
 
     /// Forgets everything: what follows is a copy of another node's rows, as of `base` and later.
     pub(crate) fn begin_copy(&mut self, base: &Vector) -> Result<(), RowsError> {
+        self.await_compaction()?;
+        // Nothing is purged until the copy is complete: a copied row may be older than a tombstone that is here.
+        *self.store.purged.tombstones.write() = Vector::new();
+        *self.store.purged.records.write() = base.clone();
+        (self.garbage, self.deferred) = (Garbage::default(), None);
         for keyspace in [&self.store.latest, &self.store.history, &self.store.txns, &self.store.meta] {
             keyspace.clear().map_err(self.store.failed("clear"))?;
         }
@@ -455,7 +519,11 @@ impl RowWriter {
         // Records of what came before are elsewhere.
         self.retained_from = base.iter().collect();
         let mut batch = self.store.db.batch();
-        batch.insert(&self.store.meta, FORMAT, &encode(&ROWS_FORMAT)[..]);
+        let format = if self.stage() == Stage::Inactive { UNPURGED_ROWS_FORMAT } else { ROWS_FORMAT };
+        batch.insert(&self.store.meta, FORMAT, &encode(&format)[..]);
+        if self.stage() == Stage::Active {
+            batch.insert(&self.store.meta, PURGED, &encode(&Vector::new())[..]);
+        }
         batch.insert(&self.store.meta, APPLIED, &encode(base)[..]);
         batch.insert(&self.store.meta, RETAINED_FROM, &encode(&self.retained_from)[..]);
         batch.commit().map_err(self.store.failed("change"))?;
@@ -475,6 +543,8 @@ impl RowWriter {
         self.store.meta.insert(COMPLETE_FROM, &complete[..]).map_err(self.store.failed("change"))?;
         self.dirty = true;
         self.persist()?;
+        // The copy lacks the tombstones that its sources had purged.
+        self.raise_horizon(&self.durable.clone())?;
         self.store.memory.set_copying(false);
         Ok(())
     }
@@ -514,14 +584,16 @@ impl RowWriter {
         // Then the store alone says what there is.
         self.persist()?;
         let mut batch = self.store.db.batch();
-        let mut count = 0;
+        let (mut count, mut replaced) = (0, BTreeMap::new());
         for fix in fixes {
             let current = self.read_latest(&fix.key)?;
-            if current == fix.found {
-                match &fix.right {
-                    Some(right) => batch.insert(&self.store.latest, &fix.key[..], &encode(right)[..]),
-                    None => batch.remove(&self.store.latest, &fix.key[..]),
-                }
+            // A node that purges compares live rows only. A deletion that follows the right version is no mistake.
+            let hidden = |current: &RowVersion| {
+                let older = fix.right.as_ref().is_some_and(|right| current.ver.height <= right.ver.height);
+                self.stage() == Stage::Active && fix.found.is_none() && current.value.is_none() && older
+            };
+            if current == fix.found || current.as_ref().is_some_and(hidden) {
+                replaced.insert(&fix.key, fix.right.as_ref());
                 count += 1;
             } else if let (Some(found), Some(right)) = (&fix.found, &fix.right) {
                 let key = keys::history(&fix.key, found.ver.height);
@@ -538,70 +610,24 @@ impl RowWriter {
         }
         batch.commit().map_err(self.store.failed("change"))?;
         self.store.sync()?;
+        if replaced.values().any(Option::is_none) {
+            // The right version may be a tombstone that nobody sent.
+            self.raise_horizon(&self.durable.clone())?;
+        }
+        // Past the journal: see `filter::ANCHOR`.
+        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.failed("change"))?;
+        for (key, right) in replaced {
+            let written = match right {
+                Some(right) => ingestion.write(&key[..], &encode(right)[..]),
+                None => ingestion.write_tombstone(&key[..]),
+            };
+            written.map_err(self.store.failed("change"))?;
+        }
+        ingestion.finish().map_err(self.store.failed("change"))?;
         Ok(count)
     }
 
     pub(super) fn read_latest(&self, key: &Key) -> Result<Option<RowVersion>, RowsError> {
         self.store.get(&self.store.latest, key, "row")
-    }
-
-    fn retain(&mut self, txn: TxnId, bytes: u64) {
-        self.retained_bytes += bytes;
-        let last = self.retained.iter_mut().rev().take(4).find(|entry| entry.seat == txn.seat);
-        match last {
-            Some(entry) if entry.records.len() < RETAINED_PER_ENTRY => {
-                entry.records.push(txn.position());
-                entry.bytes += bytes;
-            }
-            _ => self.retained.push_back(Retained { seat: txn.seat, records: vec![txn.position()], bytes }),
-        }
-    }
-
-    /// Removes the oldest records while there are too many.
-    fn drop_retained(&mut self, batch: &mut OwnedWriteBatch) {
-        let mut changed = false;
-        while self.retained_bytes > self.retained_limit && self.retained.len() > 1 {
-            let Some(entry) = self.retained.pop_front() else { break };
-            self.retained_bytes -= entry.bytes;
-            self.untrimmed += entry.bytes;
-            for position in &entry.records {
-                let txn = TxnId { seat: entry.seat, epoch: position.epoch, seq: position.seq };
-                batch.remove(&self.store.txns, keys::txn(txn));
-            }
-            let Some(last) = entry.records.last() else { continue };
-            match self.retained_from.iter_mut().find(|(seat, _)| *seat == entry.seat) {
-                Some((_, from)) => *from = (*from).max(*last),
-                None => self.retained_from.push((entry.seat, *last)),
-            }
-            changed = true;
-        }
-        if changed {
-            batch.insert(&self.store.meta, RETAINED_FROM, &encode(&self.retained_from)[..]);
-            self.store.memory.set_retained_from(self.retained_from.clone());
-        }
-    }
-
-    /// Deletes files that hold nothing but dropped records. Compaction alone would hardly do it: records only come behind
-    /// those that are there, so nothing overlaps with the old ones but their own tombstones, which are few bytes and
-    /// stay where they are. A file in part may lose its tombstones: hence [`RowWriter::is_dropped`].
-    fn trim(&mut self) -> Result<(), RowsError> {
-        if self.untrimmed < self.retained_limit / TRIM_PARTS {
-            return Ok(());
-        }
-        self.untrimmed = 0;
-        for (seat, from) in &self.retained_from {
-            let range = &keys::first(*seat)[..]..&keys::after(*seat, *from)[..];
-            self.store
-                .txns
-                .tree
-                .drop_range(range)
-                .map_err(|error| self.store.failed("trim")(error.into()))?;
-        }
-        Ok(())
-    }
-
-    /// Whether the record of this transaction was dropped, if it is there or not.
-    fn is_dropped(&self, txn: TxnId) -> bool {
-        self.retained_from.iter().any(|(seat, from)| *seat == txn.seat && txn.position() <= *from)
     }
 }

@@ -200,7 +200,11 @@ impl Pass {
         self.next_id += 1;
         let id = self.next_id;
         let (start, end, at) = (start.clone(), range.end.clone(), range.at.clone());
-        let question = Request::Digest { id, start, end, at, rows: rows_of.is_some() };
+        let rows = rows_of.is_some();
+        let question = match range.purged {
+            true => Request::LiveDigest { id, start, end, at, rows },
+            false => Request::Digest { id, start, end, at, rows },
+        };
         let mut asked = 0;
         for (number, peer) in (0u8..).zip(&self.shared.peers) {
             if rows_of.is_none_or(|only| only == StorageId(number))
@@ -251,10 +255,13 @@ fn names(fixes: &[Fix]) -> String {
 
 /// Answers a peer's question: what a range was at a vector.
 pub(crate) fn answer(shared: &Shared, rows: &RowsHandle, connection: &Connection, question: &Request) {
-    let Request::Digest { id, start, end, at, rows: wanted } = question else {
+    let (Request::Digest { id, start, end, at, rows: wanted }
+    | Request::LiveDigest { id, start, end, at, rows: wanted }) = question
+    else {
         panic!("only Digest is answered here");
     };
-    let found = match rows.read(|store| store.range_at(start, end.as_ref(), at, ANSWER_BYTES_MAX)) {
+    let live = matches!(question, Request::LiveDigest { .. });
+    let found = match rows.read(|store| store.range_at(start, end.as_ref(), at, ANSWER_BYTES_MAX, live)) {
         Ok(found) => found,
         Err(RowsError::Closed { .. }) => return,
         Err(error) if error.is_damage() => return repair::rows_damaged(shared, chain(&error)),

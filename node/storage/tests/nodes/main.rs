@@ -5,6 +5,7 @@ mod apart;
 mod bounds;
 mod full;
 mod promises;
+mod purge;
 mod scrub;
 mod seeds;
 mod strangers;

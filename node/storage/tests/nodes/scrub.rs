@@ -84,18 +84,20 @@ async fn a_flipped_bit_in_a_file_of_rows_is_found_and_the_node_comes_back_with_a
     }
     nodes[2].wait_for("rows", |status| status.applied == at(COUNT)).await;
     // Rows that are still in memory have no file.
-    let table = until("a file of rows", || {
+    let large_file = || {
         let mut found = Vec::new();
         files(&dir.path().join("node-2/rows/keyspaces"), &mut found);
         let large = |path: &PathBuf| std::fs::metadata(path).is_ok_and(|data| data.len() > 1 << 20);
         found.into_iter().find(large)
-    })
-    .await;
+    };
+    until("a file of rows", large_file).await;
     another_pass(&mut nodes[2]).await;
     assert_eq!(nodes[2].status().counters.scrub_tables_damaged, 0);
     for node in &mut nodes[..2] {
         node.wait_for("the others' rows", |status| status.applied == at(COUNT)).await;
     }
+    // Looked for again: a compaction may have replaced the first one.
+    let table = until("a file of rows", large_file).await;
     flip(&table, 500_000);
     let node = nodes.pop().expect("three nodes");
     let ended = tokio::time::timeout(PATIENCE, node.task).await.expect("it stops");
