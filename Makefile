@@ -137,6 +137,9 @@ bench-options: ## Measures what TLS between the nodes and a backtrackWindow cost
 bench-bounds: ## Updates the same rows ten million times and draws memory and disk
 	@bench/bounds.sh
 
+bench-purge: ## Passes ROWS (ten million) through a queue table, and drops a gigabyte: scans stay quick, disk space comes back
+	@bench/purge.sh --rows $(or $(ROWS),10000000)
+
 bench-growth: ## Draws speed over rows, instances, transactions and restarts, and loads a dump next to MariaDB
 	@bench/growth.sh
 
@@ -214,4 +217,4 @@ volume: ## Keeps a volume of this build, with questions and answers, for the tes
 slow-test: ## The integration tests with the full number of rounds
 	RUN_SLOW_TESTS=1 $(tests) --test it -- --nocapture
 
-.PHONY: aws-test bench bench-analytics bench-bounds bench-console bench-failover bench-growth bench-options bench-outdated bench-readmission bench-snapshots bench-translation build check check-gen checker compat compat-check console-test container-test demo e2e failovers faults fix fuzz gen help image model moments packages packages-test playground pools-test scripts setup sim slow-test store-test terraform-test test upgrades volume
+.PHONY: aws-test bench bench-analytics bench-bounds bench-console bench-failover bench-growth bench-options bench-outdated bench-purge bench-readmission bench-snapshots bench-translation build check check-gen checker compat compat-check console-test container-test demo e2e failovers faults fix fuzz gen help image model moments packages packages-test playground pools-test scripts setup sim slow-test store-test terraform-test test upgrades volume
