@@ -5,7 +5,7 @@ use std::process::Command;
 use mysql::prelude::Queryable;
 use mysql::{Compression, Conn};
 
-use crate::harness::{Cluster, DEADLINE, Manifest, poll, port_of, run};
+use crate::harness::{Cluster, DEADLINE, Manifest, code, poll, port_of, run};
 
 /// What a statement gives through the command line client, over TLS: only to a server that the cluster's own authority has
 /// certified for its name.
@@ -64,4 +64,30 @@ fn accounts_hold_on_every_instance_and_tls_proves_whose_they_are() {
     let old = cluster.address("cluster");
     assert!(Conn::new(old.clone()).is_err());
     Conn::new(old.pass(Some("changed"))).expect("the new password");
+}
+
+#[test]
+fn the_process_list_hides_passwords_and_only_a_system_user_ends_the_administrators_sessions() {
+    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let mut admin = cluster.connect("cluster");
+    run(&mut admin, "CREATE USER watcher IDENTIFIED BY 'first'");
+    run(&mut admin, "GRANT SELECT, PROCESS, CONNECTION_ADMIN ON *.* TO watcher");
+    let address = cluster.address("cluster").user(Some("watcher")).pass(Some("first"));
+    let mut watcher = Conn::new(address).expect("the account");
+    let id = admin.connection_id();
+    // The lock holds the administrator's statements in the process list.
+    run(&mut watcher, "DO GET_LOCK('gate', 0)");
+    std::thread::scope(|scope| {
+        scope.spawn(|| run(&mut admin, "DO GET_LOCK('gate', 120); CREATE USER bob IDENTIFIED BY 'hunter2'"));
+        let sql =
+            format!("SELECT INFO FROM information_schema.processlist WHERE ID = {id} AND INFO LIKE 'DO %'");
+        let shown: Option<String> = poll(DEADLINE, || watcher.query_first(&sql).expect("the process list"));
+        let killed = watcher.query_drop(format!("KILL {id}"));
+        run(&mut watcher, "DO RELEASE_LOCK('gate')");
+        let expected = "DO GET_LOCK('gate', 120); CREATE USER bob IDENTIFIED BY <secret>";
+        assert_eq!(shown.as_deref(), Some(expected));
+        assert_eq!(code(&killed), Some(1095));
+    });
+    run(&mut admin, "GRANT SYSTEM_USER ON *.* TO watcher");
+    run(&mut watcher, &format!("KILL {id}"));
 }
