@@ -132,6 +132,7 @@ back() {
   write_numbers 2>/dev/null &
   expect "shop: transactions are written" more_written 500 || return
   expect "shop: a snapshot by name" aurora snapshot shop before-v2 || return
+  expect "shop: its backups can be restored" aurora verify shop
   more_written 500
   sql_at shop -e 'DROP TABLE two'
   rm -f "$work/writing"

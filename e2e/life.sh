@@ -190,11 +190,14 @@ machine_lost() {
 life() {
   ln -sf "$target/borealis-operator" "$work/kubectl-aurora"
   kubectl create priorityclass databases --value=1000 --dry-run=client -o yaml | kubectl apply -f - >/dev/null
-  k apply -f - <<<"$(manifest shop '{instances: 2, storage: {nodes: 3, size: 1Gi}, storageTemplate: {priorityClassName: databases,
+  k apply -f - <<<"$(manifest shop '{instances: 2, storage: {nodes: 3, size: 1Gi}, parameters: {innodb_flush_log_at_trx_commit: "2"},
+    storageTemplate: {priorityClassName: databases,
     imagePullSecrets: [{name: registry}], topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 2, whenUnsatisfiable: DoNotSchedule}],
     affinity: {podAntiAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: noisy}}}}]}}}}')" >/dev/null
   expect "shop is Ready" becomes_ready shop || return
   open_to_outside shop
+  warned() { condition_of shop ParametersIneffective message | grep innodb_flush_log_at_trx_commit; }
+  expect "shop: a condition names the parameter without effect" wait_until 20 "the warning" warned
   expect "shop: pods run where their template says" placed
   expect "shop: a new password in the Secret counts, without a restart" password_changes
   expect "shop: hands off, but for the endpoints" hands_off

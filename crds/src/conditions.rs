@@ -29,6 +29,8 @@ pub enum ConditionType {
     Backup,
     /// The snapshots that somebody has asked for are there.
     Snapshots,
+    /// A warning, present only while some parameter has no effect or only a partial one.
+    ParametersIneffective,
 }
 
 /// Why a condition is as it is.
@@ -104,6 +106,8 @@ pub enum Reason {
     SnapshotTrouble,
     /// An object that the cluster does not own has a name that the cluster needs.
     NameConflict,
+    /// The instances have accepted parameters that do not take effect.
+    NoEffect,
 }
 
 /// The one word for the state of a cluster.
@@ -180,6 +184,8 @@ pub enum EventReason {
     BacktrackIgnored,
     /// An object that the cluster does not own has a name that the cluster needs.
     NameConflict,
+    /// The instances have accepted parameters that do not take effect.
+    ParametersIneffective,
 }
 
 macro_rules! display_as_variant {

@@ -74,7 +74,7 @@ pub struct AuroraClusterStatus {
     /// Name of the Secret with the administrator's user name and password.
     pub credentials_secret: String,
     /// Conditions: Ready, WriterAvailable, StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack,
-    /// Bootstrapped, Backup, Snapshots.
+    /// Bootstrapped, Backup, Snapshots, ParametersIneffective.
     pub conditions: Vec<Condition>,
 }
 

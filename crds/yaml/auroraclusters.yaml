@@ -2093,7 +2093,7 @@ spec:
                 default: []
                 description: |-
                   Conditions: Ready, WriterAvailable, StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack,
-                  Bootstrapped, Backup, Snapshots.
+                  Bootstrapped, Backup, Snapshots, ParametersIneffective.
                 items:
                   description: One condition, as Kubernetes defines them.
                   properties:

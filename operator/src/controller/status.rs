@@ -6,6 +6,7 @@ mod backup;
 pub(crate) mod bootstrap;
 mod conflicts;
 mod hibernation;
+mod parameters;
 mod protection;
 mod snapshots;
 mod volumes;
@@ -87,6 +88,8 @@ pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &
     conditions.extend(stored.map(|draft| draft.finish(old, seen.generation, seen.now)));
     let kept = snapshots::condition(want, seen, done);
     conditions.extend(kept.map(|draft| draft.finish(old, seen.generation, seen.now)));
+    let ineffective = parameters::warning(want, seen);
+    conditions.extend(ineffective.map(|draft| draft.finish(old, seen.generation, seen.now)));
     let (earliest_restorable_time, latest_restorable_time) = backtrack::times(want, seen);
     // Epochs of the moment to come have been used before.
     let keeps_writer = want.mode == Mode::SingleMaster && seen.kept.backtracks.is_none();
@@ -457,6 +460,7 @@ pub(crate) fn notes(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Vec
     update_notes(old, new, &mut tell);
     volumes::tell(old, new, &mut tell);
     conflicts::tell(old, new, &mut tell);
+    parameters::tell(old, new, &mut tell);
     protection::tell(old, new, &mut tell);
     if let (false, true) = changed(ConditionType::Ready) {
         let text = format!("{} instances are ready, {} storage nodes vote", new.ready, new.storage.ready);

@@ -55,6 +55,7 @@ fn describe(cluster: &AuroraCluster) -> String {
         ("hands off", because(Reason::Paused)),
         ("not protected", because(Reason::Unprotected)),
         ("volumes", in_force("Resizing")),
+        ("warning", in_force("ParametersIneffective")),
     ];
     lines.extend(told.iter().filter_map(|(what, one)| Some(format!("  {what}: {}", one.as_ref()?.message))));
     lines.extend(status.upgrade_available.as_ref().map(|to| {

@@ -1,10 +1,10 @@
-{{- if and .Values.crds.create (include "operator.definition.ours" (list . "651cd2cce5dda339")) }}
+{{- if and .Values.crds.create (include "operator.definition.ours" (list . "f7b5876a7a003511")) }}
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    borealis.dev/fingerprint: "651cd2cce5dda339"
+    borealis.dev/fingerprint: "f7b5876a7a003511"
   name: auroraclusters.borealis.dev
 spec:
   group: borealis.dev
@@ -2097,7 +2097,7 @@ spec:
                 default: []
                 description: |-
                   Conditions: Ready, WriterAvailable, StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack,
-                  Bootstrapped, Backup, Snapshots.
+                  Bootstrapped, Backup, Snapshots, ParametersIneffective.
                 items:
                   description: One condition, as Kubernetes defines them.
                   properties:

@@ -186,7 +186,12 @@ fn awaited(seen: &Observed, stage: BacktrackStage) -> Vec<(String, Option<&PodSe
         (BacktrackStage::Stopping, Some(_)) => true,
         _ => false,
     });
-    let archive = (stage != BacktrackStage::Stopping && !archive_answers(seen))
+    let needs_archive = match stage {
+        BacktrackStage::Stopping => false,
+        BacktrackStage::Beginning => !seen.storage.iter().any(has_begun),
+        BacktrackStage::Preparing | BacktrackStage::Recording | BacktrackStage::Replacing => true,
+    };
+    let archive = (needs_archive && !archive_answers(seen))
         .then(|| ("the archive".to_owned(), seen.archive.as_ref().map(|archive| &archive.pod)));
     let storage = storage.map(|node| (node.name.clone(), node.pod.as_ref()));
     storage.chain(instances.map(|one| (one.name.clone(), one.pod.as_ref()))).chain(archive).collect()
