@@ -24,7 +24,7 @@ pub struct PlaygroundArgs {
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
     /// Starts a cluster and prints its endpoints: that of a manifest, or the usual one.
-    Up(UpArgs),
+    Up(Box<UpArgs>),
     /// Shows endpoints, instances and storage nodes.
     Status {
         /// Form of the answer.

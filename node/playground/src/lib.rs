@@ -50,7 +50,7 @@ pub use args::PlaygroundArgs;
 pub use clusters::Export;
 pub use container::{Check, ContainerArgs, ContainerError, Refusal, run as run_container};
 
-use args::{Command, NameArgs, UpArgs};
+use args::{Command, NameArgs};
 use control::{ControlError, Order, Verb};
 use layout::{Layout, LayoutError, hint};
 use links::CutKind;
@@ -130,8 +130,10 @@ pub fn run(args: &PlaygroundArgs, check: Check, export: Export) -> Result<(), Er
     let layout = Layout::of(args.data_dir.as_deref())?;
     let process = |verb, whom: &NameArgs| commands::tell(&layout, &Order::Process(verb, whom.name.clone()));
     match &args.command {
-        Command::Up(args @ UpArgs { aws: Some(port), .. }) => aws::up(args, *port, &layout, check),
-        Command::Up(args) => commands::up(args, layout),
+        Command::Up(args) => match args.aws {
+            Some(port) => aws::up(args, port, &layout, check),
+            None => commands::up(args, layout),
+        },
         Command::Status { output } => commands::status(&layout, *output),
         Command::Kill(whom) => process(Verb::Kill, whom),
         Command::Stop(whom) => process(Verb::Stop, whom),

@@ -72,7 +72,7 @@ const IN_A_SESSION: &[(&str, &str, &str, &str)] = &[
     ("transaction_read_only", "1", "UPDATE t SET n = n", "1792"),
 ];
 
-/// The same for variables whose effect must not show in a session that has set another value.
+/// `(variable, two values, statements)`: the statements give different results with the two values.
 const AGAINST_ANOTHER_VALUE: &[(&str, [&str; 2], &str)] = &[
     (
         "sql_big_selects",
@@ -85,8 +85,10 @@ const AGAINST_ANOTHER_VALUE: &[(&str, [&str; 2], &str)] = &[
 const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other; \
     SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
 
+type Scenario = fn(&Cluster);
+
 /// Variables whose effect takes more than statements of one session.
-const SCENARIOS: &[(&[&str], fn(&Cluster))] = &[
+const SCENARIOS: &[(&[&str], Scenario)] = &[
     (&["innodb_lock_wait_timeout", "lock_wait_timeout"], waits_end),
     (&["transaction_isolation", "innodb_snapshot_isolation"], isolation_changes),
     (
