@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use node_locks::Mutex;
+use node_sql_definitions::context::Kill;
 use node_sql_values::error::SqlResult;
 
 use super::{Session, Sessions};
@@ -60,7 +61,9 @@ impl Sweeper {
 fn sweep_with_retries(sessions: &Sessions) -> SqlResult<()> {
     for _ in 0..RETRIES_MAX {
         match sweep(sessions) {
-            Err(error) if error.code == STORAGE_ERROR && sessions.writable() => thread::sleep(RETRY_PAUSE),
+            Err(error) if error.code == STORAGE_ERROR && sessions.writable() => {
+                Kill::default().wait(RETRY_PAUSE);
+            }
             result => return result,
         }
     }
