@@ -99,7 +99,7 @@ impl Seed {
         self.lay(into)?;
         self.about.write(into)
     }
-    /// Puts its files into another directory, where somebody goes on with them. Files of an earlier attempt are replaced, and
+    /// Puts the seed's files into the directory of a new row store. Files of an earlier attempt are replaced, and
     /// every file that is copied is verified.
     pub fn lay(&self, into: &Path) -> Result<(), SeedError> {
         let mut synced = files::directories(into, &self.about.files)?;

@@ -1,7 +1,7 @@
 //! Purging (RFC 16): one key that two writers create and delete in turn, on three storage nodes that purge, lag and are
 //! copied at any time.
 //!
-//! The history of one key is linear, so a vector is the number of its versions that somebody has applied. Ballots are left
+//! The history of one key is linear, so a vector is the number of its versions that have been applied. Ballots are left
 //! to `voting`: here two fast accepts commit, and the nodes that accepted learn of it at once. Rejects and aborts change
 //! nothing that a later step looks at, so they are left out.
 
