@@ -18,8 +18,8 @@ from privileges.accounts import ACCOUNTS, Account
 
 HERE = Path(__file__).parent
 RECORDED = ROOT / "node/sql/src/tests/privileges.tsv"
-SYSTEM_TABLES = ROOT / "node/sql/translation/src/system_tables/tables.txt"
-VARIABLES = ROOT / "node/sql/definitions/src/variables/table.txt"
+SYSTEM_TABLES = ROOT / "node/sql/frontend/src/system_tables/tables.txt"
+VARIABLES = ROOT / "node/sql/catalog/src/variables/table.txt"
 RESET = "DROP USER tested, carrier; CREATE USER tested; CREATE ROLE carrier"
 # MySQL lacks a few of Aurora's tables and variables, and no account can set its read-only variables.
 NOT_IN_MYSQL = {"1109", "1146", "1193", "1621"}

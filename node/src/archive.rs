@@ -6,8 +6,8 @@ use std::time::Duration;
 use crds::node_api::{self, NodeStatus, SnapshotStatus};
 use futures::future::OptionFuture;
 use node_archive::Moment;
+use node_object_store::StoreStatus;
 use node_storage::{Apart, ArchiveConfig, ArchiveStatus, Beginning, Snapshot};
-use node_store::StoreStatus;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 

@@ -1,4 +1,4 @@
-//! The archive's copy in an object store: arguments in, `node_store` works.
+//! The archive's copy in an object store: arguments in, `node_object_store` works.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use clap::Args;
 use node_archive::Moment;
+use node_object_store::{
+    Access, Bucket, Copier, Keys, Place, StoreError, StoreStatus, fetch, fetch_snapshot,
+};
 use node_storage::{Copying, moment_of};
-use node_store::{Access, Bucket, Copier, Keys, Place, StoreError, StoreStatus, fetch, fetch_snapshot};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

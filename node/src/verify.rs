@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use crds::backup::BackupPart;
 use node_archive::{Archive, Fault, Moment};
-use node_seed::Seed;
+use node_base_backup::Seed;
+use node_object_store::{audit, fetch};
 use node_storage::{chain, read_rows, rebuild};
-use node_store::{audit, fetch};
 
 use crate::role::RoleError;
 use crate::store::StoreArgs;

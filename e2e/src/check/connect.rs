@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use history::Outcome;
+use consistency_checker::Outcome;
 use mysql::prelude::{FromRow, Queryable};
 use mysql::{Conn, OptsBuilder};
 

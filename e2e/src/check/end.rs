@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use history::bank;
+use consistency_checker::bank;
 use mysql::Conn;
 use mysql::prelude::Queryable;
 

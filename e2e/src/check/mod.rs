@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use history::lists::{self, History};
+use consistency_checker::lists::{self, History};
 
 pub use args::Arguments;
 pub use cluster::ClusterError;

@@ -8,9 +8,9 @@ use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use consistency_checker::bank::{End, Transfer};
+use consistency_checker::{Anomaly, Micros};
 use crds::moments::shown;
-use history::bank::{End, Transfer};
-use history::{Anomaly, Micros};
 
 use self::judge::{Interrupted, MARKED, SECOND};
 use super::clients::bank;

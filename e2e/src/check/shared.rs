@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use history::{Micros, Outcome};
+use consistency_checker::{Micros, Outcome};
 
 /// Texts of unexpected errors that are kept, of each code.
 const TEXTS_MAX: usize = 3;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use history::ledger::{self, Entry};
-use history::lists::{self, History, Transaction};
-use history::{Anomaly, Kind, bank};
+use consistency_checker::ledger::{self, Entry};
+use consistency_checker::lists::{self, History, Transaction};
+use consistency_checker::{Anomaly, Kind, bank};
 
 use super::clients::bank::{INITIAL, Seen};
 use super::end::End;

@@ -6,8 +6,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use node_base_backup::Seed;
 use node_core::ids::RecordId;
-use node_seed::Seed;
 
 use crate::integrity::read_chunk;
 use crate::{ArchiveError, Base, Content, Fault, Known, Moment, Summary, vector};

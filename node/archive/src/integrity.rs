@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use node_seed::{ABOUT, SeedError};
+use node_base_backup::{ABOUT, SeedError};
 
 use crate::directory::content;
 use crate::{ArchiveError, ChunkError, Content, Moment};

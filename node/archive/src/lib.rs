@@ -2,7 +2,7 @@
 //! moment (`docs/rfcs/0013-archive.md`).
 //!
 //! ```text
-//! DIR/VOLUME/seeds/MOMENT/    a seed (`node_seed`), and the first moment that it serves
+//! DIR/VOLUME/seeds/MOMENT/    a seed (`node_base_backup`), and the first moment that it serves
 //! DIR/VOLUME/seeds/new/       one that waits for its first mark
 //! DIR/VOLUME/chunks/NUMBER    history and marks
 //! DIR/VOLUME/records/         what large transactions wrote, as storage nodes keep it
@@ -38,8 +38,8 @@ pub use search::Found;
 pub use writer::Writer;
 
 use jiff::Timestamp;
+use node_base_backup::{About, SeedError};
 use node_core::ids::{Epoch, Position, Seat, Seq, Vector};
-use node_seed::{About, SeedError};
 
 /// Milliseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use node_base_backup::Seed;
 use node_core::ids::Vector;
 use node_core::wire::FeedItem;
-use node_seed::Seed;
 
 use crate::directory::{self, chunk_path, record_path, seed_path};
 use crate::integrity::{Head, is_record_intact, read_chunk};

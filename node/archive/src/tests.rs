@@ -2,10 +2,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use node_base_backup::{About, Maker};
 use node_core::ids::{Epoch, Position, Seat, Seq, TxnId, Vector};
 use node_core::txn::{Txn, Write};
 use node_core::wire::FeedItem;
-use node_seed::{About, Maker};
 
 use crate::*;
 
@@ -68,7 +68,7 @@ fn place_seed(archive: &Archive, volume: u64, seq: u64) {
     let dir = archive.place_of_new(&format!("{volume:016x}"));
     std::fs::create_dir_all(&dir).expect("made");
     let about = About {
-        format: node_seed::FORMAT,
+        format: node_base_backup::FORMAT,
         rows_format: 1,
         cluster: "shop".into(),
         volume: format!("{volume:016x}"),

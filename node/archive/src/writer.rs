@@ -4,9 +4,9 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use node_base_backup::Seed;
 use node_core::ids::Vector;
 use node_core::wire::FeedItem;
-use node_seed::Seed;
 
 use crate::directory::{self, NEW, SEED_REQUEST, chunk_path, record_path, seed_path};
 use crate::{

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crds::moments::When;
 use crds::validate::ValidatedCluster;
-use node_seed::Seed;
+use node_base_backup::Seed;
 
 use crate::Error;
 use crate::args::{BacktrackArgs, CloneArgs, SnapshotsArgs};

@@ -29,7 +29,7 @@ use crds::certificates::{self, CertificateError};
 use crds::cluster::AuroraClusterSpec;
 use crds::names::Component;
 use crds::peers::Authorities;
-use node_seed::Seed;
+use node_base_backup::Seed;
 use serde::{Deserialize, Serialize};
 
 use crate::roster::Named;

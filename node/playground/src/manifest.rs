@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crds::cluster::IntOrText;
 use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
-use node_seed::About;
+use node_base_backup::About;
 
 use crate::layout::{Layout, Record, hint};
 

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use crds::moments::When;
 use node_archive::{Archive, ArchiveError, Moment};
-use node_seed::Seed;
+use node_base_backup::Seed;
 
 use crate::Error;
 use crate::commands::system;

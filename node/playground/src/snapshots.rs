@@ -1,7 +1,7 @@
 //! The snapshots of a playground: where they are, what they are called, and what is done with them.
 //!
 //! ```text
-//! DATA_DIR/snapshots/NAME/       a snapshot (`node_seed`)
+//! DATA_DIR/snapshots/NAME/       a snapshot (`node_base_backup`)
 //! DATA_DIR/snapshots/.NAME/      one in the making, or for a moment
 //! ```
 //! They share files with the disks from which they were made and with those that begin from them, and outlive both.
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crds::snapshots::is_name;
-use node_seed::{About, Seed, SeedError};
+use node_base_backup::{About, Seed, SeedError};
 
 use crate::layout::{Layout, LayoutError, hint, sync_dir};
 use crate::status::table;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use history::lists::{Action, Isolation, Operation, Transaction};
+use consistency_checker::lists::{Action, Isolation, Operation, Transaction};
 use node_core::ids::{Key, Outcome, Vector};
 use node_core::purge::Stage;
 use node_core::wire::RowVersion;
@@ -100,7 +100,7 @@ impl Oracle {
             place: 0,
             began: 0,
             ended: 0,
-            outcome: history::Outcome::Committed,
+            outcome: consistency_checker::Outcome::Committed,
             fresh: false,
             isolation: Isolation::Snapshot,
             operations,

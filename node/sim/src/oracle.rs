@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use history::lists::{Action, History, Transaction};
+use consistency_checker::lists::{Action, History, Transaction};
 use node_core::ids::{
     Epoch, Height, Key, Outcome, Position, RecordId, Seat, Seq, StreamId, TxnId, Vector, Ver,
 };
@@ -192,7 +192,7 @@ impl Oracle {
         );
     }
     /// A client has learnt how its transaction ended.
-    pub(crate) fn told(&mut self, record: usize, outcome: history::Outcome, now: u64) {
+    pub(crate) fn told(&mut self, record: usize, outcome: consistency_checker::Outcome, now: u64) {
         let txn = &mut self.history.transactions[record];
         (txn.outcome, txn.ended) = (outcome, now);
     }
@@ -378,7 +378,7 @@ impl Oracle {
     pub(crate) fn committed_since(&self, run: u64, since: u64) -> bool {
         let acknowledged = |txn: &Transaction| {
             let mut actions = txn.operations.iter().map(|operation| &operation.action);
-            txn.outcome == history::Outcome::Committed
+            txn.outcome == consistency_checker::Outcome::Committed
                 && actions.any(|action| matches!(action, Action::Append { .. }))
         };
         let recent = self.history.transactions.iter().rev().take_while(|txn| txn.began >= since);

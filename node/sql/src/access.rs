@@ -3,17 +3,15 @@
 
 mod joined;
 
-use node_sql_definitions::catalog::{IndexDef, TableDef};
-use node_sql_definitions::convert::{integer_value, rounded_integer};
-use node_sql_definitions::encoding::{
-    ROW_INDEX, index_prefix, index_range, prefix_range, push_key, successor,
-};
-use node_sql_definitions::statistics::Statistics;
-use node_sql_definitions::store::{Key, KeyRange};
-use node_sql_values::numeric_order::decimal_parts;
-use node_sql_values::temporal::parse_datetime;
-use node_sql_values::types::{ColumnType, Storage, Value};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::convert::{integer_value, rounded_integer};
+use node_sql_catalog::encoding::{ROW_INDEX, index_prefix, index_range, prefix_range, push_key, successor};
+use node_sql_catalog::statistics::Statistics;
+use node_sql_catalog::store::{Key, KeyRange};
+use node_sql_types::numeric_order::decimal_parts;
+use node_sql_types::temporal::parse_datetime;
+use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::zone::Zone;
 
 pub(crate) use self::joined::Joined;
 

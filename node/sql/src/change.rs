@@ -10,19 +10,19 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{
+use node_sql_catalog::catalog::{
     Catalog, ColumnDef, Default as ColumnDefault, Event, TableDef, TableState, Trigger,
 };
-use node_sql_definitions::catalog_rows::{definition_key, is_row_of};
-use node_sql_definitions::context::Level;
-use node_sql_definitions::convert::{Conversion, counted, default_literal, implicit_default, no_member};
-use node_sql_definitions::plan::{InsertKind, Statement, Through};
-use node_sql_definitions::store::{Key, LockWait, ReadMode, Store};
-use node_sql_definitions::table_locks::Use;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::temporal::{DateTime, ZeroDates, in_zone};
-use node_sql_values::types::{ColumnType, Value};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::catalog_rows::{definition_key, is_row_of};
+use node_sql_catalog::context::Level;
+use node_sql_catalog::convert::{Conversion, counted, default_literal, implicit_default, no_member};
+use node_sql_catalog::plan::{InsertKind, Statement, Through};
+use node_sql_catalog::store::{Key, LockWait, ReadMode, Store};
+use node_sql_catalog::table_locks::Use;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::{DateTime, ZeroDates, in_zone};
+use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::zone::Zone;
 
 use crate::connection::{BindValues, Engine};
 use crate::interpreter::run;

@@ -11,19 +11,19 @@ use std::sync::{Arc, Once, atomic};
 
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::catalog_rows::stamp_of;
-use node_sql_definitions::context::{Context, SessionState};
-use node_sql_definitions::convert::{decimal_text, rounded_integer};
-use node_sql_definitions::plan::{Bind, PARAMETERS_MAX, Query, Statement, TableUse, Translated};
-use node_sql_definitions::store::{ReadMode, Store};
-use node_sql_definitions::table_locks::{Holds, Place, Use};
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog_rows::stamp_of;
+use node_sql_catalog::context::{Context, SessionState};
+use node_sql_catalog::convert::{decimal_text, rounded_integer};
+use node_sql_catalog::plan::{Bind, PARAMETERS_MAX, Query, Statement, TableUse, Translated};
+use node_sql_catalog::store::{ReadMode, Store};
+use node_sql_catalog::table_locks::{Holds, Place, Use};
+use node_sql_frontend::{TranslateContext, translate};
 use node_sql_functions::{Registered, looks_at_operands};
-use node_sql_translation::{TranslateContext, translate};
-use node_sql_values::collation::{Comparison, compare, comparison_named};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::numeric_order::{compare_decimal, decimal_parts, time_micros};
-use node_sql_values::types::{ColumnType, Storage, Value, format_double};
+use node_sql_types::collation::{Comparison, compare, comparison_named};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::numeric_order::{compare_decimal, decimal_parts, time_micros};
+use node_sql_types::types::{ColumnType, Storage, Value, format_double};
 use rusqlite::config::DbConfig;
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags};
@@ -509,7 +509,7 @@ fn take(from: ValueRef<'_>, ty: Option<&ColumnType>, cell: &mut Value) {
     };
 }
 
-/// See [`node_sql_translation::TranslateContext::constant`].
+/// See [`node_sql_frontend::TranslateContext::constant`].
 pub(crate) fn constant_value(sql: &str, binds: &[Value], context: &Context) -> Option<Value> {
     if !looks_at_operands(sql) {
         return None;

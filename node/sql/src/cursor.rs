@@ -7,16 +7,16 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_sql_definitions::catalog::{IndexDef, TableDef};
-use node_sql_definitions::catalog_rows::{after, definition_key};
-use node_sql_definitions::encoding::{Cell, Located, cell_at, decode_row, index_entry, push_key};
-use node_sql_definitions::performance::Reads;
-use node_sql_definitions::plan::Access;
-use node_sql_definitions::store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::temporal::in_zone;
-use node_sql_values::types::{ColumnType, Value};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::catalog_rows::{after, definition_key};
+use node_sql_catalog::encoding::{Cell, Located, cell_at, decode_row, index_entry, push_key};
+use node_sql_catalog::performance::Reads;
+use node_sql_catalog::plan::Access;
+use node_sql_catalog::store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::in_zone;
+use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::zone::Zone;
 
 use self::gathered::Gathered;
 use self::repeated::Repeated;

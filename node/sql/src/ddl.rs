@@ -26,22 +26,22 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node_sql_definitions::accounts::Account;
-use node_sql_definitions::catalog::{Catalog, Child, DatabaseDef, ForeignKey, TableDef, TableState, WEIGHTS};
-use node_sql_definitions::catalog_rows::{
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::catalog::{Catalog, Child, DatabaseDef, ForeignKey, TableDef, TableState, WEIGHTS};
+use node_sql_catalog::catalog_rows::{
     Garbage, Pending, after, all_tables_range, database_key, decode, definition_key, encode, encode_as,
     events_range, garbage_key, garbage_range, next_table_id_key, pending_key, routines_ranges, scan_all,
     stamp_of, table_key, tables_range, temporaries_range, temporary_key,
 };
-use node_sql_definitions::context::Host;
-use node_sql_definitions::encoding::{index_range, table_range};
-use node_sql_definitions::forms;
-use node_sql_definitions::plan::{Ddl, TableName};
-use node_sql_definitions::schedule::Scheduled;
-use node_sql_definitions::store::{Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions};
-use node_sql_values::collation::Collation;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::context::Host;
+use node_sql_catalog::encoding::{index_range, table_range};
+use node_sql_catalog::forms;
+use node_sql_catalog::plan::{Ddl, TableName};
+use node_sql_catalog::schedule::Scheduled;
+use node_sql_catalog::store::{Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::zone::Zone;
 
 use crate::connection::Engine;
 use crate::events::run_key;

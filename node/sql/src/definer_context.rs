@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::context::{Context, SessionState};
-use node_sql_definitions::program::Program;
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::context::{Context, SessionState};
+use node_sql_catalog::program::Program;
+use node_sql_types::error::SqlResult;
 
 /// While this exists, the session's account is a definer. That applies to everything the session does meanwhile: programs with
 /// invoker privileges, prepared statements, `information_schema` and CURRENT_USER().

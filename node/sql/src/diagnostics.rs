@@ -1,9 +1,9 @@
 //! GET DIAGNOSTICS: what is known of the conditions that a statement has raised.
 
-use node_sql_definitions::context::{Level, SessionState, Warning};
-use node_sql_definitions::plan::{DiagnosticItem, Diagnostics, Target};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::context::{Level, SessionState, Warning};
+use node_sql_catalog::plan::{DiagnosticItem, Diagnostics, Target};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 /// What is asked for. `condition` is the number of the condition that it is asked of, `handled` what a handler handles.
 pub(crate) fn answers(

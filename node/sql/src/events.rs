@@ -10,13 +10,13 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use node_sql_definitions::catalog::Catalog;
-use node_sql_definitions::catalog_rows::{decode, encode, event_key};
-use node_sql_definitions::context::Kill;
-use node_sql_definitions::encoding::index_prefix;
-use node_sql_definitions::schedule::{Scheduled, Status};
-use node_sql_definitions::store::{Key, LockWait, ReadMode, Store, TxnOptions};
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::catalog_rows::{decode, encode, event_key};
+use node_sql_catalog::context::Kill;
+use node_sql_catalog::encoding::index_prefix;
+use node_sql_catalog::schedule::{Scheduled, Status};
+use node_sql_catalog::store::{Key, LockWait, ReadMode, Store, TxnOptions};
+use node_sql_types::error::SqlResult;
 
 use crate::session::{Session, SessionInterrupt, Sessions};
 

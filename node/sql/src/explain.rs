@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use node_sql_definitions::catalog::ColumnDef;
-use node_sql_definitions::plan::{ExplainForm, Explained, ShownTable};
-use node_sql_values::types::{ColumnMeta, ColumnType, Value};
+use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::plan::{ExplainForm, Explained, ShownTable};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use serde_json::{Map, Value as Json, json};
 
 /// A line of SQLite's plan: its number, that of the line it belongs to, and what it says.

@@ -6,14 +6,14 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, Child, ForeignKey, IndexDef, TableDef, TableState, places};
-use node_sql_definitions::catalog_rows::after as after_key;
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
-use node_sql_definitions::store::{Key, ReadMode, StoreError, StoreTxn};
-use node_sql_definitions::table_locks::Use;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::literals::quoted;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::{Catalog, Child, ForeignKey, IndexDef, TableDef, TableState, places};
+use node_sql_catalog::catalog_rows::after as after_key;
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
+use node_sql_catalog::store::{Key, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::table_locks::Use;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::quoted;
+use node_sql_types::types::Value;
 
 use crate::change::Change;
 use crate::rows::with_txn;

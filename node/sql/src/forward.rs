@@ -4,13 +4,13 @@
 //! An *order* is a statement with everything of the session that it can depend on. The writer's answer comes in *parts*:
 //! what the client is to get, as it comes, and at the end what has changed of the session.
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::context::{Level, Warning};
-pub use node_sql_definitions::door::{Door, Forwarder, Unanswered};
-use node_sql_definitions::encoding::{push_values, take_values};
-use node_sql_definitions::plan::IsolationLevel;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{ColumnMeta, Value};
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::context::{Level, Warning};
+pub use node_sql_catalog::door::{Door, Forwarder, Unanswered};
+use node_sql_catalog::encoding::{push_values, take_values};
+use node_sql_catalog::plan::IsolationLevel;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

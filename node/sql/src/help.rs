@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use node_sql_definitions::catalog::TableDef;
-use node_sql_translation::functions;
-use node_sql_values::like::like_matches;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_frontend::functions;
+use node_sql_types::like::like_matches;
+use node_sql_types::types::Value;
 
 use crate::information_schema::row_of;
 

@@ -17,18 +17,18 @@ mod views;
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, Check, ColumnDef, Counts, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::fulltext::STOP_WORDS;
-use node_sql_definitions::status;
+use node_sql_catalog::catalog::{Catalog, Check, ColumnDef, Counts, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::fulltext::STOP_WORDS;
+use node_sql_catalog::status;
 use node_sql_geometry::System;
-use node_sql_values::charset::OTHERS;
-use node_sql_values::collation::COLLATIONS;
-use node_sql_values::error::SqlResult;
-use node_sql_values::keywords::keywords;
-use node_sql_values::temporal::{DateTime, in_zone};
-use node_sql_values::types::{ColumnType, Storage, Value};
-use node_sql_values::zone::Zone;
+use node_sql_types::charset::OTHERS;
+use node_sql_types::collation::COLLATIONS;
+use node_sql_types::error::SqlResult;
+use node_sql_types::keywords::keywords;
+use node_sql_types::temporal::{DateTime, in_zone};
+use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::zone::Zone;
 
 use accounts::{granted, privileges, role_rows, seen_accounts, seen_attributes};
 use columns::{escaped_expression, geometry_columns, statistics};

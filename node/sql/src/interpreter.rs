@@ -8,14 +8,14 @@ mod signal;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use node_sql_definitions::again::TRIES_MAX;
-use node_sql_definitions::catalog::Mode;
-use node_sql_definitions::context::{Context, Kill, Level, Warning};
-use node_sql_definitions::plan::{Call, Query, SetItem, SetValue, Statement, Target, Translated};
-use node_sql_definitions::program::{Block, Compiled, Handler, Piece, Program, Step};
-use node_sql_definitions::variables::NO_EFFECT;
-use node_sql_values::error::{Again, SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::again::TRIES_MAX;
+use node_sql_catalog::catalog::Mode;
+use node_sql_catalog::context::{Context, Kill, Level, Warning};
+use node_sql_catalog::plan::{Call, Query, SetItem, SetValue, Statement, Target, Translated};
+use node_sql_catalog::program::{Block, Compiled, Handler, Piece, Program, Step};
+use node_sql_catalog::variables::NO_EFFECT;
+use node_sql_types::error::{Again, SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use crate::connection::BindValues;
 use crate::diagnostics::answers;
@@ -190,7 +190,7 @@ pub(crate) fn run(
 }
 
 fn is_true(value: &Value) -> bool {
-    !value.is_null() && node_sql_values::numeric_order::leading_double(&value.text()) != 0.0
+    !value.is_null() && node_sql_types::numeric_order::leading_double(&value.text()) != 0.0
 }
 
 /// 1329: neither an error nor a warning, but a handler may want to know.

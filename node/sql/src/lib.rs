@@ -31,10 +31,10 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use node_sql_definitions::administrator::Administrator;
-pub use node_sql_definitions::live_rows::LiveRows;
-pub use node_sql_definitions::{accounts, context, convert, encoding, faults, forms, store, variables};
-pub use node_sql_values::{charset, coercibility, collation, error, temporal, types};
+pub use node_sql_catalog::administrator::Administrator;
+pub use node_sql_catalog::live_rows::LiveRows;
+pub use node_sql_catalog::{accounts, context, convert, encoding, faults, forms, store, variables};
+pub use node_sql_types::{charset, coercibility, collation, error, temporal, types};
 
 pub use events::Scheduler;
-pub use {node_sql_functions as functions, node_sql_translation as translate};
+pub use {node_sql_frontend as translate, node_sql_functions as functions};

@@ -5,12 +5,10 @@
 //! restart or a failover either.
 
 use bytes::Bytes;
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::convert::counted;
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
-use node_sql_definitions::store::{
-    Isolation, Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions,
-};
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::convert::counted;
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
+use node_sql_catalog::store::{Isolation, Key, LockWait, ReadMode, Store, StoreError, StoreTxn, TxnOptions};
 
 /// Where the numbers are, as if they were an index of the table.
 const NUMBERS_INDEX: u32 = 0;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, ColumnDef, Default, TableDef};
-use node_sql_definitions::plan::Query;
-use node_sql_translation::{translate_for_column, translate_on_row};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_catalog::catalog::{Catalog, ColumnDef, Default, TableDef};
+use node_sql_catalog::plan::Query;
+use node_sql_frontend::{translate_for_column, translate_on_row};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, Value};
 
 use crate::connection::{BindValues, Engine, with_translation};
 
@@ -107,7 +107,7 @@ impl RowRules {
         for (name, query) in &self.checks {
             // NULL does not violate it.
             let value = value_of(query, row)?;
-            if !value.is_null() && node_sql_values::numeric_order::leading_double(&value.text()) == 0.0 {
+            if !value.is_null() && node_sql_types::numeric_order::leading_double(&value.text()) == 0.0 {
                 return Err(SqlError::new(3819, format!("Check constraint '{name}' is violated.")));
             }
         }

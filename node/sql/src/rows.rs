@@ -1,15 +1,15 @@
 //! One table's rows and index entries in the transaction: what a change of one row does to the store.
 
-use node_sql_definitions::catalog::{IndexDef, TableDef};
-use node_sql_definitions::convert::counted;
-use node_sql_definitions::encoding::{
+use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::convert::counted;
+use node_sql_catalog::encoding::{
     Entry, ROW_INDEX, decode_row, encode_row, hidden_row_key, hidden_row_number, index_entries, index_entry,
     index_range, row_key,
 };
-use node_sql_definitions::performance::Reads;
-use node_sql_definitions::store::{HIDDEN_COUNTER, Key, LockWait, ReadMode, Store, StoreError, StoreTxn};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::performance::Reads;
+use node_sql_catalog::store::{HIDDEN_COUNTER, Key, LockWait, ReadMode, Store, StoreError, StoreTxn};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use crate::access::ROWS;
 use crate::numbers::{largest, lose};

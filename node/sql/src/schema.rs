@@ -10,24 +10,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_locks::RwLock;
-use node_sql_definitions::accounts::{Accounts, Privileges, Rights, Who};
-use node_sql_definitions::catalog::{Catalog, Child, Counts, DatabaseDef, Routine, TableDef, TableState};
-use node_sql_definitions::catalog_rows::{
+use node_sql_catalog::accounts::{Accounts, Privileges, Rights, Who};
+use node_sql_catalog::catalog::{Catalog, Child, Counts, DatabaseDef, Routine, TableDef, TableState};
+use node_sql_catalog::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
     routines_ranges, scan_all, stamp_of, table_key, tables_range,
 };
-use node_sql_definitions::context::{Context, Instance};
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_definitions::program::{Compiled, Program};
-use node_sql_definitions::schedule::Scheduled;
-use node_sql_definitions::store::{
+use node_sql_catalog::context::{Context, Instance};
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::program::{Compiled, Program};
+use node_sql_catalog::schedule::Scheduled;
+use node_sql_catalog::store::{
     Freshness, Isolation, Key, KeyRange, OpenTransaction, ReadMode, Store, StoreTxn, TxnOptions,
 };
-use node_sql_translation::system_tables;
-use node_sql_translation::{compile, compile_trigger};
-use node_sql_values::collation::Collation;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_frontend::system_tables;
+use node_sql_frontend::{compile, compile_trigger};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 use serde::Deserialize;
 
 use crate::events::{run_key, time_of_run};

@@ -10,15 +10,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
-use node_sql_definitions::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_definitions::catalog_rows::after;
-use node_sql_definitions::encoding::{decode_row, index_prefix, prefix_range};
-use node_sql_definitions::fulltext::{
+use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
+use node_sql_catalog::catalog_rows::after;
+use node_sql_catalog::encoding::{decode_row, index_prefix, prefix_range};
+use node_sql_catalog::fulltext::{
     Counted, Mode, OF_ROW, Search, comparison, form, is_kept, kept, texts, word_prefix, words,
 };
-use node_sql_definitions::store::{Key, KeyRange, ReadMode};
-use node_sql_values::collation::Comparison;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::store::{Key, KeyRange, ReadMode};
+use node_sql_types::collation::Comparison;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::connection::Engine;
 use crate::rows::with_txn;

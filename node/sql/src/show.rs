@@ -2,19 +2,19 @@
 
 use std::fmt::Write as _;
 
-use node_sql_definitions::accounts::{Account, Privileges, Who};
-use node_sql_definitions::catalog::{
+use node_sql_catalog::accounts::{Account, Privileges, Who};
+use node_sql_catalog::catalog::{
     Catalog, Check, ColumnDef, Default, ForeignKey, IndexDef, MadeWith, Mode, Parameter, TableDef, View,
 };
-use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::plan::{RoleChoice, Show};
-use node_sql_definitions::schedule::{Schedule, Status};
-use node_sql_translation::{option_place, shown_expression};
-use node_sql_values::collation::Collation;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::keywords::is_keyword;
-use node_sql_values::literals::{hex_text, quoted, text};
-use node_sql_values::types::{ColumnMeta, ColumnType, Value};
+use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::plan::{RoleChoice, Show};
+use node_sql_catalog::schedule::{Schedule, Status};
+use node_sql_frontend::{option_place, shown_expression};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::keywords::is_keyword;
+use node_sql_types::literals::{hex_text, quoted, text};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use crate::ddl::chosen;
 use crate::information_schema::{Viewer, event_name, innodb_status, moment, surroundings};

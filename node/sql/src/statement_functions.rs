@@ -3,10 +3,10 @@
 
 use std::fmt::Write as _;
 
-use node_sql_definitions::context::Context;
+use node_sql_catalog::context::Context;
 use node_sql_functions::{Args, Outcome, Scalar};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use crate::connection::with_running;
 use crate::stored_programs::call_function;

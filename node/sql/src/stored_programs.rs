@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::plan::{Query, SetItem, SetValue, Statement, Transaction, Translated};
-use node_sql_definitions::program::{Compiled, Piece, Program};
-use node_sql_definitions::store::Mark;
-use node_sql_definitions::variables::SetTo;
-use node_sql_translation::{TranslateContext, translate_piece};
-use node_sql_values::error::{Again, SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, Transaction, Translated};
+use node_sql_catalog::program::{Compiled, Piece, Program};
+use node_sql_catalog::store::Mark;
+use node_sql_catalog::variables::SetTo;
+use node_sql_frontend::{TranslateContext, translate_piece};
+use node_sql_types::error::{Again, SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use crate::change::Change;
 use crate::connection::{BindValues, Engine, with_running, with_translation};

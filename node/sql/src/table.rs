@@ -12,16 +12,16 @@ use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
 use node_locks::Mutex;
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::context::{Context, Instance};
-use node_sql_definitions::encoding::{Cell, ROW_INDEX, index_range, value_before};
-use node_sql_definitions::performance::Touched;
-use node_sql_definitions::plan::{Access, IsolationLevel};
-use node_sql_definitions::store::{ReadMode, Store, StoreTxn};
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::context::{Context, Instance};
+use node_sql_catalog::encoding::{Cell, ROW_INDEX, index_range, value_before};
+use node_sql_catalog::performance::Touched;
+use node_sql_catalog::plan::{Access, IsolationLevel};
+use node_sql_catalog::store::{ReadMode, Store, StoreTxn};
 use node_sql_functions::{SHARED_BYTES_MIN, set_large_result};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{Storage, Value};
-use node_sql_values::zone::Zone;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{Storage, Value};
+use node_sql_types::zone::Zone;
 
 use crate::access::{AccessPath, Argument, Choice, Constraint, Joined, Op, OrderTerm, choose};
 use crate::cursor::Cursor;

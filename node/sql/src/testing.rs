@@ -11,8 +11,8 @@ use bytes::Bytes;
 use node_core::locks::{Acquired, LockMode, LockTable, Owner};
 use node_core::storable::{KEY_BYTES_MAX, takes_key};
 use node_locks::{Condvar, Mutex, RwLock};
-use node_sql_definitions::catalog_rows::after;
-use node_sql_definitions::store::{
+use node_sql_catalog::catalog_rows::after;
+use node_sql_catalog::store::{
     Isolation, Key, KeyRange, LockWait, Mark, ReadMode, Store, StoreError, StoreTxn, TxnOptions,
 };
 

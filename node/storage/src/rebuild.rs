@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use node_archive::{Archive, ArchiveError, Entry, Found, Mark, Moment};
+use node_base_backup::{Seed, SeedError};
 use node_core::wire::{FeedItem, ReadBlock};
-use node_seed::{Seed, SeedError};
 
 use crate::applier;
 use crate::disk::removed;

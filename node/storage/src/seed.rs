@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use node_archive::Moment;
+use node_base_backup::{About, FORMAT, Maker, Seed, SeedError};
 use node_core::ids::Vector;
 use node_core::wire::Membership;
-use node_seed::{About, FORMAT, Maker, Seed, SeedError};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 

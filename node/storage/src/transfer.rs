@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use node_base_backup::{Seed, SeedError};
 use node_core::ids::RunId;
 use node_core::wire::{Membership, Peer, Reply, Request};
-use node_seed::{Seed, SeedError};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use history::bank::{self, End, Transfer};
-use history::ledger::Entry;
-use history::{Micros, Outcome};
+use consistency_checker::bank::{self, End, Transfer};
+use consistency_checker::ledger::Entry;
+use consistency_checker::{Micros, Outcome};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use node_archive::{Mark, Moment};

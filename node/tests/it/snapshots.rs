@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use mysql::prelude::Queryable;
-use node_seed::Seed;
+use node_base_backup::Seed;
 
 use crate::harness::{Cluster, Manifest, borealis_node, code, members, run, value};
 use crate::load::{Load, Seen, create_table};

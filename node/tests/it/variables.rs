@@ -10,7 +10,7 @@ use mysql::{Conn, LocalInfileHandler, OptsBuilder, Row};
 
 use crate::harness::{Cluster, DEADLINE, Manifest, code, instance, poll, port_of, run, value};
 
-const TABLE: &str = include_str!("../../sql/definitions/src/variables/table.txt");
+const TABLE: &str = include_str!("../../sql/catalog/src/variables/table.txt");
 
 /// `(variable, value, statements, result)`: the statements give the result in a session that has set the value, and another
 /// result in a session that has not. A result is the first row of the last statement, or the code of the first error.
@@ -132,7 +132,7 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     ),
     (
         &["aurora_mm_session_consistency_level"],
-        include_str!("../../sql/definitions/src/variables/tests.rs"),
+        include_str!("../../sql/catalog/src/variables/tests.rs"),
         "instance_raw_reads_without_asking_the_volume",
     ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use history::Outcome;
-use history::bank::{Total, Transfer};
-use history::ledger::Entry;
+use consistency_checker::Outcome;
+use consistency_checker::bank::{Total, Transfer};
+use consistency_checker::ledger::Entry;
 
 use super::super::connect::{Failed, Link, Way};
 use super::super::random::Random;

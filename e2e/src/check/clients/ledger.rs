@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use history::Outcome;
-use history::ledger::Entry;
+use consistency_checker::Outcome;
+use consistency_checker::ledger::Entry;
 
 use super::super::connect::{Failed, Way};
 use super::super::random::Random;

@@ -8,8 +8,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use history::Outcome;
-use history::lists::{Action, Isolation, Operation, Transaction};
+use consistency_checker::Outcome;
+use consistency_checker::lists::{Action, Isolation, Operation, Transaction};
 
 use super::super::connect::{Failed, Link, Way};
 use super::super::random::Random;

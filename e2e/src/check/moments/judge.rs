@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::ops::Range;
 
-use history::bank::{self, End, Transfer};
-use history::ledger::Entry;
-use history::{Anomaly, Micros, Outcome};
+use consistency_checker::bank::{self, End, Transfer};
+use consistency_checker::ledger::Entry;
+use consistency_checker::{Anomaly, Micros, Outcome};
 
 use crate::check::clients::bank::INITIAL;
 

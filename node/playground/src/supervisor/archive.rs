@@ -12,7 +12,7 @@ use crds::node_api::{ArchiveStatus, NodeStatus};
 use crds::tls::BetweenNodes;
 use crds::validate::validate;
 use node_archive::Archive;
-use node_seed::Seed;
+use node_base_backup::Seed;
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crds::names::Component;
 use crds::node_api::{NodeStatus, SeedRequest};
-use node_seed::Seed;
+use node_base_backup::Seed;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use history::Outcome;
-use history::lists::{Action, Isolation, Operation, Transaction};
+use consistency_checker::Outcome;
+use consistency_checker::lists::{Action, Isolation, Operation, Transaction};
 use node_core::cache::{FetchId, Gap, InstallError, Lookup, ScanEnd, View};
 use node_core::coordinator::Proposal;
 use node_core::held::{self, Held};

@@ -1,6 +1,6 @@
 //! The end: everything heals, makes progress, comes to rest, and is looked at.
 
-use history::lists;
+use consistency_checker::lists;
 use node_core::acceptor::Acceptor;
 use node_core::ids::Outcome;
 use node_core::wire::Settled;

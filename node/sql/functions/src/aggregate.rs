@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
-use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::large;
-use node_sql_values::error::SqlError;
-use node_sql_values::numeric_order::{push_decimal_key, time_micros};
-use node_sql_values::types::Value;
+use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::large;
+use node_sql_types::error::SqlError;
+use node_sql_types::numeric_order::{push_decimal_key, time_micros};
+use node_sql_types::types::Value;
 use num_bigint::BigInt;
 
 use super::number::{Number, decimal_text, parse_decimal, rescale, unsigned};

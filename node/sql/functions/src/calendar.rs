@@ -1,12 +1,12 @@
 //! Parts of dates and times, weeks, and numbers of days.
 
-use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlError;
-use node_sql_values::interval::units;
-use node_sql_values::temporal::{
+use node_sql_catalog::context::Context;
+use node_sql_types::error::SqlError;
+use node_sql_types::interval::units;
+use node_sql_types::temporal::{
     DateTime, begin_of_datetime, civil_from_days, days_from_civil, days_in_month,
 };
-use node_sql_values::types::Value;
+use node_sql_types::types::Value;
 
 use super::clock::names_of_time;
 use super::date::{day_number, is_time, read_datetime, read_parts, read_time};
@@ -196,7 +196,7 @@ fn period_diff(args: &Args<'_>, _: &Context) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node_sql_values::temporal::parse_datetime;
+    use node_sql_types::temporal::parse_datetime;
 
     #[test]
     fn weeks_are_numbered_in_all_eight_modes() {

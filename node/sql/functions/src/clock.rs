@@ -2,10 +2,10 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use node_sql_definitions::context::Context;
-use node_sql_values::locales::{self, Names};
-use node_sql_values::temporal::{DateTime, time_text};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::context::Context;
+use node_sql_types::locales::{self, Names};
+use node_sql_types::temporal::{DateTime, time_text};
+use node_sql_types::zone::Zone;
 
 use super::date::digits;
 use super::raw::{Args, Outcome, Scalar};

@@ -2,17 +2,17 @@
 
 use std::borrow::Cow;
 
-use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::encoding::Cell;
-use node_sql_values::error::SqlError;
-use node_sql_values::interval::{Span, composite, micros, shifted, units};
-use node_sql_values::numeric_order::leading_double;
-use node_sql_values::temporal::{
+use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::encoding::Cell;
+use node_sql_types::error::SqlError;
+use node_sql_types::interval::{Span, composite, micros, shifted, units};
+use node_sql_types::numeric_order::leading_double;
+use node_sql_types::temporal::{
     Begin, DateTime, MAX_TIME_MICROS, ZeroDates, begin_of_datetime, begin_of_time, date_digits,
     days_from_civil, odd_delimiter, parse_datetime, parse_time, parse_zero_date, time_text,
 };
-use node_sql_values::types::Value;
-use node_sql_values::zone::{Zone, local};
+use node_sql_types::types::Value;
+use node_sql_types::zone::{Zone, local};
 
 use super::clock::{local_now, names_of_time, zone};
 use super::format::date_text;
@@ -472,7 +472,7 @@ pub(super) fn day_number(at: DateTime) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node_sql_values::interval::months;
+    use node_sql_types::interval::months;
 
     fn at(text: &str) -> DateTime {
         parse_datetime(text).expect("a date")

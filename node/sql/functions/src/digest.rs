@@ -10,12 +10,12 @@ use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use flate2::{Compression, Crc};
 use md5::Md5;
-use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::performance;
-use node_sql_values::error::SqlError;
-use node_sql_values::literals::lower_hex;
-use node_sql_values::types::Value;
+use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::performance;
+use node_sql_types::error::SqlError;
+use node_sql_types::literals::lower_hex;
+use node_sql_types::types::Value;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 

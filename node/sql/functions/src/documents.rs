@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use node_sql_definitions::context::{Context, Kill};
-use node_sql_values::error::SqlError;
-use node_sql_values::json::{Json, Map, sorted_members};
-use node_sql_values::like::like_matches_until;
+use node_sql_catalog::context::{Context, Kill};
+use node_sql_types::error::SqlError;
+use node_sql_types::json::{Json, Map, sorted_members};
+use node_sql_types::like::like_matches_until;
 
 use super::json::{
     Mode, Step, arguments_fit, change, document, found, parse_path, same, shown, single_path, value_of,

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use node_sql_definitions::context::{Context, Level};
-use node_sql_values::locales::{Names, names};
-use node_sql_values::temporal::{
+use node_sql_catalog::context::{Context, Level};
+use node_sql_types::locales::{Names, names};
+use node_sql_types::temporal::{
     DateTime, ZeroDates, civil_from_days, days_from_civil, parse_zero_date, time_text, two_digit_year,
 };
 
@@ -363,11 +363,11 @@ fn str_to_date(args: &Args<'_>, ctx: &Context) -> Outcome {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node_sql_values::temporal::parse_datetime;
+    use node_sql_types::temporal::parse_datetime;
 
     #[test]
     fn dates_are_formatted_as_mysql_documents() {
-        let english = node_sql_values::locales::locale("en_US").expect("the first").1;
+        let english = node_sql_types::locales::locale("en_US").expect("the first").1;
         let at = parse_datetime("2009-10-04 22:23:00").expect("a date");
         assert_eq!(date_text(at, "%W %M %Y", english), "Sunday October 2009");
         assert_eq!(date_text(at, "%H:%i:%s", english), "22:23:00");

@@ -1,13 +1,13 @@
 //! Functions of points, lines and areas: their arguments and errors. What they compute is in `node-sql-geometry`.
 
-use node_sql_definitions::context::Context;
-use node_sql_definitions::encoding::Cell;
+use node_sql_catalog::context::Context;
+use node_sql_catalog::encoding::Cell;
 use node_sql_geometry::{
     Axes, Geometry, Merge, Relation, Shape, System, envelope, holds, hull, invalid, is_empty, is_valid,
     kind_of, made_of, merged, parts, simplified, sphere_distance, unit_length,
 };
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{GeometryKind as Kind, Value};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{GeometryKind as Kind, Value};
 
 use super::raw::{Args, Outcome, Stop};
 use super::signature::{Function, function};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::context::{Context, Kill};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::context::{Context, Kill};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::digest::uuid_text;
 use super::raw::{Args, Outcome, Scalar};

@@ -4,12 +4,12 @@ use std::collections::HashSet;
 use std::ffi::c_int;
 use std::fmt::{self, Write};
 
-use node_sql_definitions::context::{Context, Kill};
-use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::large;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::json::{Json, Map, Number, TOO_DEEP, Wrong, sorted_members};
-use node_sql_values::types::Value;
+use node_sql_catalog::context::{Context, Kill};
+use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::large;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::json::{Json, Map, Number, TOO_DEEP, Wrong, sorted_members};
+use node_sql_types::types::Value;
 
 use super::digest::base64;
 use super::packet::{PACKET_BYTES_DEFAULT, PACKET_BYTES_MIN, too_large};

@@ -2,14 +2,14 @@
 
 use std::iter::repeat_n;
 
-use node_sql_definitions::catalog::ColumnDef;
-use node_sql_definitions::context::{Context, Kill};
-use node_sql_definitions::convert::Conversion;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::json::Json;
-use node_sql_values::temporal::ZeroDates;
-use node_sql_values::types::{ColumnType, Value};
-use node_sql_values::zone::Zone;
+use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::context::{Context, Kill};
+use node_sql_catalog::convert::Conversion;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::json::Json;
+use node_sql_types::temporal::ZeroDates;
+use node_sql_types::types::{ColumnType, Value};
+use node_sql_types::zone::Zone;
 use serde::{Deserialize, Serialize};
 
 use super::json::{document, found, parse_path};

@@ -11,8 +11,8 @@ use std::ffi::c_void;
 use std::sync::{Arc, Weak};
 
 use libsqlite3_sys as ffi;
-use node_sql_definitions::large;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::large;
+use node_sql_types::error::{SqlError, SqlResult};
 
 /// Shorter strings are copied.
 pub const SHARED_BYTES_MIN: usize = 1 << 20;

@@ -30,8 +30,8 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::c_int;
 use std::sync::OnceLock;
 
-use node_sql_definitions::context::{Context, Level};
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::context::{Context, Level};
+use node_sql_types::error::SqlResult;
 use rusqlite::Connection;
 
 pub use digest::base64;

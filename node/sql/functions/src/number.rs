@@ -1,11 +1,11 @@
 //! Numbers: exact decimals as text, integers that do not overflow silently.
 
-use node_sql_definitions::context::{Context, Level};
-use node_sql_definitions::convert::integer_value;
-use node_sql_definitions::encoding::Cell;
-use node_sql_values::error::SqlError;
-use node_sql_values::numeric_order::{leading_double, leading_number};
-use node_sql_values::types::{Value, format_float};
+use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::convert::integer_value;
+use node_sql_catalog::encoding::Cell;
+use node_sql_types::error::SqlError;
+use node_sql_types::numeric_order::{leading_double, leading_number};
+use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
 
 use super::raw::{Args, Outcome, Scalar, Stop};

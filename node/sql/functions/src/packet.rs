@@ -3,10 +3,10 @@
 //! A function for which MySQL checks `max_allowed_packet` checks it here too ([`Args::fits`]). MySQL lets the others return
 //! more, so they get a higher limit that only protects the instance's memory ([`Args::fits_in_memory`]).
 
-use node_sql_definitions::context::Level;
-use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::large;
-use node_sql_values::error::SqlError;
+use node_sql_catalog::context::Level;
+use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::large;
+use node_sql_types::error::SqlError;
 
 use super::raw::{Args, Outcome, Stop};
 

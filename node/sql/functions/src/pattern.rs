@@ -6,10 +6,10 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use fancy_regex::{Captures, CompileError, Error, ParseError, Regex, RegexBuilder};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::large;
-use node_sql_values::error::SqlError;
-use node_sql_values::types::Value;
+use node_sql_catalog::context::Context;
+use node_sql_catalog::large;
+use node_sql_types::error::SqlError;
+use node_sql_types::types::Value;
 
 use super::raw::{Args, Outcome, Scalar};
 

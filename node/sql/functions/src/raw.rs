@@ -9,11 +9,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use libsqlite3_sys as ffi;
-use node_sql_definitions::context::{Context, Kill};
-use node_sql_definitions::encoding::Cell;
-use node_sql_definitions::large;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::context::{Context, Kill};
+use node_sql_catalog::encoding::Cell;
+use node_sql_catalog::large;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 use rusqlite::Connection;
 
 use super::large_results::{SHARED_BYTES_MIN, set_large_result};

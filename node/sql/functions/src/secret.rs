@@ -3,9 +3,9 @@
 use aes::cipher::generic_array::GenericArray;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
 use aes::{Aes128, Aes192, Aes256};
-use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlError;
-use node_sql_values::types::Value;
+use node_sql_catalog::context::Context;
+use node_sql_types::error::SqlError;
+use node_sql_types::types::Value;
 
 use super::raw::{Args, Outcome, Stop};
 use super::signature::{Function, function};

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use node_sql_definitions::plan::Bind;
-use node_sql_values::types::{GeometryKind, Value};
+use node_sql_catalog::plan::Bind;
+use node_sql_types::types::{GeometryKind, Value};
 use serde::Deserialize;
 use serde::de::value::{BorrowedStrDeserializer, Error};
 

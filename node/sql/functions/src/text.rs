@@ -1,13 +1,13 @@
 //! Strings.
 
-use node_sql_definitions::context::Context;
-use node_sql_definitions::encoding::Cell;
-use node_sql_values::charset::{Charset, fitted};
-use node_sql_values::collation::{Comparison, compare, comparison_named, push_weights};
-use node_sql_values::error::SqlError;
-use node_sql_values::like::like_matches_until;
-use node_sql_values::literals::hex_text;
-use node_sql_values::types::Value;
+use node_sql_catalog::context::Context;
+use node_sql_catalog::encoding::Cell;
+use node_sql_types::charset::{Charset, fitted};
+use node_sql_types::collation::{Comparison, compare, comparison_named, push_weights};
+use node_sql_types::error::SqlError;
+use node_sql_types::like::like_matches_until;
+use node_sql_types::literals::hex_text;
+use node_sql_types::types::Value;
 
 use super::raw::{Args, Outcome, Scalar, Stop};
 use super::signature::{Function, Operands, function};

@@ -1,8 +1,8 @@
 //! Decimals with more digits than 128 bits hold: MySQL computes with up to 81.
 
-use node_sql_definitions::encoding::Cell;
-use node_sql_values::error::SqlError;
-use node_sql_values::types::Value;
+use node_sql_catalog::encoding::Cell;
+use node_sql_types::error::SqlError;
+use node_sql_types::types::Value;
 use num_bigint::BigInt;
 
 use super::raw::{Outcome, Stop};

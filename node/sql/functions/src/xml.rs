@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlError;
-use node_sql_values::numeric_order::leading_double;
+use node_sql_catalog::context::Context;
+use node_sql_types::error::SqlError;
+use node_sql_types::numeric_order::leading_double;
 
 use super::raw::{Args, Outcome, Stop};
 use super::signature::{Function, function};
@@ -172,7 +172,7 @@ impl<'p> Path<'_, 'p> {
     fn text(&self, found: &Found) -> String {
         match found {
             Found::Nodes(nodes) => nodes.first().map_or(String::new(), |node| self.texts(*node).concat()),
-            Found::Number(number) => node_sql_values::types::format_double(*number),
+            Found::Number(number) => node_sql_types::types::format_double(*number),
             Found::Text(text) => text.clone(),
             Found::Truth(truth) => u8::from(*truth).to_string(),
         }

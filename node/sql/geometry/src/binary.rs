@@ -1,7 +1,7 @@
 //! WKB: bytes of either order in, little-endian out.
 
 use geo::{Coord, LineString, Polygon};
-use node_sql_values::types::GeometryKind;
+use node_sql_types::types::GeometryKind;
 
 use crate::{DEPTH_MAX, Shape, kind_of, line, parts, polygon, several};
 

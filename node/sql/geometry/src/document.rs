@@ -1,7 +1,7 @@
 //! GeoJSON.
 
 use geo::{BoundingRect, Coord};
-use node_sql_values::types::{GeometryKind, format_double};
+use node_sql_types::types::{GeometryKind, format_double};
 use serde_json::Value;
 
 use crate::{DEPTH_MAX, Geometry, Shape, kind_of, line, parts, polygon, several};

@@ -15,8 +15,8 @@ mod systems;
 mod text;
 
 use geo::{Coord, CoordsIter, LineString, MapCoords, Polygon};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::GeometryKind;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::GeometryKind;
 
 pub use measure::{envelope, hull, simplified, sphere_distance};
 pub use relations::{Merge, Relation, holds, is_empty, is_valid, merged};

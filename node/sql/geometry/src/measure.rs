@@ -7,7 +7,7 @@ use geo::{
     GeodesicArea, HasDimensions, HaversineClosestPoint, Intersects, Length, LineString, Point, Polygon, Rect,
     Simplify,
 };
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::systems::check_degrees;
 use crate::{Geometry, Shape, kind_of, parts};

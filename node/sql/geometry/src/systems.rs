@@ -1,7 +1,7 @@
 //! Reference systems: what coordinates mean. Few of them are known: a plane, the usual globes, and maps in metres.
 
 use geo::{Coord, Distance, Point};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_types::error::{SqlError, SqlResult};
 
 /// An ellipsoid, whose coordinates are degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use geo::Coord;
-use node_sql_values::types::{GeometryKind, format_double};
+use node_sql_types::types::{GeometryKind, format_double};
 
 use crate::{DEPTH_MAX, Shape, kind_of, line, parts, polygon, several};
 

@@ -4,8 +4,8 @@
 //! enough gathers the table's rows by these columns, and then looks them up: see [`crate::cursor`]. Until then the index
 //! is used alone, and SQLite throws away what does not fit, so that a scan that is started once costs what it always did.
 
-use node_sql_definitions::catalog::{IndexDef, TableDef};
-use node_sql_definitions::statistics::Statistics;
+use node_sql_catalog::catalog::{IndexDef, TableDef};
+use node_sql_catalog::statistics::Statistics;
 
 use super::{Choice, Constraint, Op};
 

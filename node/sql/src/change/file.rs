@@ -3,11 +3,11 @@
 use std::cmp::Ordering;
 use std::sync::atomic;
 
-use node_sql_definitions::catalog::ColumnDef;
-use node_sql_definitions::load::FileRows;
-use node_sql_definitions::plan::{Insert, InsertRow};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::load::FileRows;
+use node_sql_catalog::plan::{Insert, InsertRow};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::Change;
 use super::insert::InsertState;

@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, Event, TableDef};
-use node_sql_definitions::convert::{counted, implicit_default, integer_value};
-use node_sql_definitions::load::FileRows;
-use node_sql_definitions::plan::{Bind, Cell, Insert, InsertKind, InsertRow, InsertSource, OnDuplicate};
-use node_sql_definitions::store::StoreError;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, Event, TableDef};
+use node_sql_catalog::convert::{counted, implicit_default, integer_value};
+use node_sql_catalog::load::FileRows;
+use node_sql_catalog::plan::{Bind, Cell, Insert, InsertKind, InsertRow, InsertSource, OnDuplicate};
+use node_sql_catalog::store::StoreError;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnType, Value};
 
 use super::file::FromFile;
 use super::{Change, Changed, generated_value, has_trigger_before, read_failed, shown_row};

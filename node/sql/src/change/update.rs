@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
-use node_sql_definitions::catalog::Event;
-use node_sql_definitions::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
-use node_sql_definitions::store::{Key, ReadMode};
-use node_sql_values::error::{Again, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::Event;
+use node_sql_catalog::plan::{Delete, IsolationLevel, Query, Update, UpdateTarget};
+use node_sql_catalog::store::{Key, ReadMode};
+use node_sql_types::error::{Again, SqlResult};
+use node_sql_types::types::Value;
 
 use super::{Change, Changed, generated_value};
 use crate::rows::with_txn;

@@ -6,11 +6,11 @@ use std::hash::{BuildHasher, BuildHasherDefault, Hasher};
 
 use foldhash::fast::RandomState;
 use node_locks::large::Held;
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::encoding::{Cell, Located, PREFIX, cell_at, cell_bytes, push_key, push_values};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
-use node_sql_values::zone::Zone;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::encoding::{Cell, Located, PREFIX, cell_at, cell_bytes, push_key, push_values};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+use node_sql_types::zone::Zone;
 
 use crate::access::{Joined, push_equal};
 

@@ -3,11 +3,11 @@
 //! as it had to at most, whatever the plan expected.
 
 use bytes::Bytes;
-use node_sql_definitions::catalog_rows::after;
-use node_sql_definitions::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
-use node_sql_definitions::store::{Key, ReadMode};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog_rows::after;
+use node_sql_catalog::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
+use node_sql_catalog::store::{Key, ReadMode};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::gathered::Gathered;
 use super::{Cursor, FIRST_BATCH, next_batch};

@@ -1,11 +1,11 @@
 //! CREATE USER, GRANT and their like: an account is a row of the catalog.
 
-use node_sql_definitions::accounts::{Account, Accounts, Grant, Level, Privileges, Who};
-use node_sql_definitions::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
-use node_sql_definitions::plan::{AccountChange, AccountSpec, RoleChoice, Rule};
-use node_sql_definitions::server_accounts::server_accounts;
-use node_sql_definitions::store::{ReadMode, StoreTxn};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::accounts::{Account, Accounts, Grant, Level, Privileges, Who};
+use node_sql_catalog::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
+use node_sql_catalog::plan::{AccountChange, AccountSpec, RoleChoice, Rule};
+use node_sql_catalog::server_accounts::server_accounts;
+use node_sql_catalog::store::{ReadMode, StoreTxn};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Definer;
 

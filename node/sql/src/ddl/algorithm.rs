@@ -3,11 +3,11 @@
 //! Migrations name both to learn, before production, what would hold up a table there. So the answer is InnoDB's, with or without
 //! rows, and says nothing of what is written anew here.
 
-use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
-use node_sql_definitions::plan::{AlterAction, Position};
-use node_sql_values::collation::Collation;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::ColumnType;
+use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
+use node_sql_catalog::plan::{AlterAction, Position};
+use node_sql_types::collation::Collation;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnType;
 
 const RETYPED: &str = "Cannot change column type INPLACE";
 const REFERRING: &str = "Adding foreign keys needs foreign_key_checks=OFF";

@@ -1,16 +1,16 @@
 //! ALTER TABLE, CREATE INDEX and DROP INDEX: all of it, or nothing, whoever dies meanwhile.
 
-use node_sql_definitions::catalog::{
+use node_sql_catalog::catalog::{
     Check, ColumnDef, Default as ColumnDefault, ForeignKey, IndexDef, TableDef, TableState, WEIGHTS,
 };
-use node_sql_definitions::catalog_rows::{Garbage, after, database_key, table_key};
-use node_sql_definitions::encoding::{Entry, ROW_INDEX, decode_row, index_entries, index_range};
-use node_sql_definitions::plan::{AlterAction, PartitionChange, TableName};
-use node_sql_definitions::store::{Key, ReadMode, StoreTxn};
-use node_sql_translation::check_definition;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::temporal::ZeroDates;
-use node_sql_values::types::ColumnType;
+use node_sql_catalog::catalog_rows::{Garbage, after, database_key, table_key};
+use node_sql_catalog::encoding::{Entry, ROW_INDEX, decode_row, index_entries, index_range};
+use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
+use node_sql_catalog::store::{Key, ReadMode, StoreTxn};
+use node_sql_frontend::check_definition;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::ZeroDates;
+use node_sql_types::types::ColumnType;
 
 use super::algorithm::Algorithm;
 use super::partitions::moves_rows;

@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node_sql_definitions::catalog::{ColumnDef, IndexDef, TableDef, places};
-use node_sql_definitions::catalog_rows::{after, decode, table_key};
-use node_sql_definitions::convert::{Conversion, no_member};
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
-use node_sql_translation::columns_of_expression;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::temporal::ZeroDates;
-use node_sql_values::types::{ColumnType, Storage, Value};
+use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, places};
+use node_sql_catalog::catalog_rows::{after, decode, table_key};
+use node_sql_catalog::convert::{Conversion, no_member};
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
+use node_sql_frontend::columns_of_expression;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::ZeroDates;
+use node_sql_types::types::{ColumnType, Storage, Value};
 
 use super::{Definer, definition};
 use crate::change::shown_row;

@@ -1,10 +1,10 @@
 //! CREATE, ALTER and DROP of events.
 
-use node_sql_definitions::catalog_rows::{database_key, decode, encode, event_key};
-use node_sql_definitions::plan::{EventSpec, TableName};
-use node_sql_definitions::schedule::{Schedule, Scheduled, Status};
-use node_sql_definitions::store::ReadMode;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::catalog_rows::{database_key, decode, encode, event_key};
+use node_sql_catalog::plan::{EventSpec, TableName};
+use node_sql_catalog::schedule::{Schedule, Scheduled, Status};
+use node_sql_catalog::store::ReadMode;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Definer;
 use crate::events::run_key;

@@ -4,13 +4,13 @@
 //! The last transaction removes that row and makes the change true. If whoever is at it dies before, the next writer, or
 //! the next one who wants the table, throws away what was written: then the table is as it was.
 
-use node_sql_definitions::catalog::{TableDef, TableState};
-use node_sql_definitions::catalog_rows::{
+use node_sql_catalog::catalog::{TableDef, TableState};
+use node_sql_catalog::catalog_rows::{
     Garbage, Pending, decode, encode, pending_key, pending_range, scan_all, table_key,
 };
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::{Key, ReadMode, StoreTxn};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::{Key, ReadMode, StoreTxn};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Definer, definition, discard, write_table};
 

@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{ColumnDef, TableDef, TableState};
-use node_sql_definitions::convert::Conversion;
-use node_sql_definitions::encoding::{decode_row, push_key};
-use node_sql_definitions::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, Partitioning, Rule, Values};
-use node_sql_definitions::plan::{Access, PartitionChange, TableName};
-use node_sql_definitions::store::{Key, ReadMode};
-use node_sql_translation::{
+use node_sql_catalog::catalog::{ColumnDef, TableDef, TableState};
+use node_sql_catalog::convert::Conversion;
+use node_sql_catalog::encoding::{decode_row, push_key};
+use node_sql_catalog::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, Partitioning, Rule, Values};
+use node_sql_catalog::plan::{Access, PartitionChange, TableName};
+use node_sql_catalog::store::{Key, ReadMode};
+use node_sql_frontend::{
     PartitionExpression, numbered_partitions, partition_expression, subpartition, translate_on_row,
     translate_where,
 };
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::literals::text;
-use node_sql_values::temporal::ZeroDates;
-use node_sql_values::types::{ColumnType, Storage, Value};
-use node_sql_values::zone::Zone;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::text;
+use node_sql_types::temporal::ZeroDates;
+use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::zone::Zone;
 
 use super::{Definer, write_table};
 use crate::connection::{BindValues, with_translation};

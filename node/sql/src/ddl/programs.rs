@@ -1,12 +1,12 @@
 //! CREATE and DROP of procedures, functions and triggers.
 
-use node_sql_definitions::accounts::Level;
-use node_sql_definitions::catalog::{Characteristics, Routine, TableDef, Trigger};
-use node_sql_definitions::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::ReadMode;
-use node_sql_translation::parse_characteristics;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::accounts::Level;
+use node_sql_catalog::catalog::{Characteristics, Routine, TableDef, Trigger};
+use node_sql_catalog::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::ReadMode;
+use node_sql_frontend::parse_characteristics;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Definer, write_table};
 

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
-use node_sql_definitions::catalog_rows::{after, table_key};
-use node_sql_definitions::context::Level;
-use node_sql_definitions::convert::{Conversion, default_literal, implicit_default};
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::{Key, KeyRange, ReadMode};
-use node_sql_values::charset::Charset;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::temporal::{ZeroDates, begin_of_datetime, in_zone};
-use node_sql_values::types::{ColumnType, Storage, Value};
+use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
+use node_sql_catalog::catalog_rows::{after, table_key};
+use node_sql_catalog::context::Level;
+use node_sql_catalog::convert::{Conversion, default_literal, implicit_default};
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::{Key, KeyRange, ReadMode};
+use node_sql_types::charset::Charset;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::{ZeroDates, begin_of_datetime, in_zone};
+use node_sql_types::types::{ColumnType, Storage, Value};
 
 use super::check::has_type;
 use super::{BATCH, DEADLOCK, Definer, RETRIES, definition};

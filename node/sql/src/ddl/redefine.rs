@@ -3,15 +3,15 @@
 //! Names mean what they mean before: columns may take each other's. What is dropped goes first, so a new key may have the
 //! name of an old one, wherever it stands in the statement.
 
-use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, IndexDef, TableDef};
-use node_sql_definitions::convert::implicit_default;
-use node_sql_definitions::indexes::{
+use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, IndexDef, TableDef};
+use node_sql_catalog::convert::implicit_default;
+use node_sql_catalog::indexes::{
     check_index_name, column_place, duplicate_key_name, index_place, make_index, needed_indexes, no_such_key,
     publish,
 };
-use node_sql_definitions::plan::{AlterAction, Position};
-use node_sql_translation::{check_auto_increment, columns_of_expression, name_checks};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::plan::{AlterAction, Position};
+use node_sql_frontend::{check_auto_increment, columns_of_expression, name_checks};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::alter::{check_named, set_columns};
 

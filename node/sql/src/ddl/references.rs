@@ -1,15 +1,15 @@
 //! What definitions say of each other's tables and columns: foreign keys follow a new name, and what they, generated
 //! columns and checks need is not taken from them.
 
-use node_sql_definitions::catalog::{ForeignKey, IndexDef, TableDef, check_length, places};
-use node_sql_definitions::catalog_rows::{all_tables_range, decode, scan_all, table_key};
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_definitions::partitions::Partitioning;
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::{ReadMode, StoreTxn};
-use node_sql_translation::columns_of_expression;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::ColumnType;
+use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, check_length, places};
+use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all, table_key};
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::partitions::Partitioning;
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::{ReadMode, StoreTxn};
+use node_sql_frontend::columns_of_expression;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnType;
 
 use super::{Definer, write_table};
 use crate::foreign::{has_parent, index_of, no_parent};

@@ -1,9 +1,9 @@
 //! What replicas are told: where the writer takes orders, and what is to happen to them.
 
-use node_sql_definitions::catalog_rows::{door_key, encode, fault_key};
-use node_sql_definitions::door::Door;
-use node_sql_definitions::faults::ReplicaFault;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::catalog_rows::{door_key, encode, fault_key};
+use node_sql_catalog::door::Door;
+use node_sql_catalog::faults::ReplicaFault;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Definer;
 

@@ -7,11 +7,11 @@
 //! Until then nobody is answered by it: plans leave out the indexes in question, and whoever wants to write the table, or to
 //! search its words, waits. A crash leaves the table as it was, and the next writer begins again.
 
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::catalog_rows::{all_tables_range, decode, scan_all};
-use node_sql_definitions::plan::TableName;
-use node_sql_definitions::store::ReadMode;
-use node_sql_values::error::{Again, SqlResult};
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::store::ReadMode;
+use node_sql_types::error::{Again, SqlResult};
 
 use super::Definer;
 

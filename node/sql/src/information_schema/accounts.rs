@@ -1,10 +1,10 @@
 //! What accounts may do.
 
-use node_sql_definitions::accounts::{Account, Grant, Level, Privileges, Who};
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlResult;
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::{Account, Grant, Level, Privileges, Who};
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
 
 use super::{Viewer, moment, row_of, text};
 

@@ -1,10 +1,10 @@
 //! COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS.
 
-use node_sql_definitions::catalog::{ColumnDef, Counts, Default, IndexDef, TableDef};
+use node_sql_catalog::catalog::{ColumnDef, Counts, Default, IndexDef, TableDef};
+use node_sql_frontend::shown_expression;
 use node_sql_geometry::System;
-use node_sql_translation::shown_expression;
-use node_sql_values::literals::hex_text;
-use node_sql_values::types::{ColumnType, IntKind, Storage, Value};
+use node_sql_types::literals::hex_text;
+use node_sql_types::types::{ColumnType, IntKind, Storage, Value};
 
 use super::{Viewer, count, text};
 use crate::show::current_timestamp;

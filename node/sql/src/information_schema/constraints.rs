@@ -1,7 +1,7 @@
 //! Keys and constraints of tables.
 
-use node_sql_definitions::catalog::TableDef;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_types::types::Value;
 
 use super::{count, text};
 

@@ -1,7 +1,7 @@
 //! InnoDB's own tables about columns, indexes and foreign keys, with the numbers that it has for their kinds.
 
-use node_sql_definitions::catalog::{ColumnDef, ForeignKey, IndexDef, TableDef};
-use node_sql_values::types::{ColumnType, Storage, Value};
+use node_sql_catalog::catalog::{ColumnDef, ForeignKey, IndexDef, TableDef};
+use node_sql_types::types::{ColumnType, Storage, Value};
 
 use super::{count, counted_row, text};
 

@@ -1,13 +1,13 @@
 //! information_schema.EVENTS.
 
-use node_sql_definitions::accounts::Privileges;
-use node_sql_definitions::catalog::Catalog;
-use node_sql_definitions::context::Context;
-use node_sql_definitions::schedule::{Schedule, Scheduled, Status};
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::DateTime;
-use node_sql_values::types::Value;
-use node_sql_values::zone::Zone;
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::Context;
+use node_sql_catalog::schedule::{Schedule, Scheduled, Status};
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::DateTime;
+use node_sql_types::types::Value;
+use node_sql_types::zone::Zone;
 
 use super::{Viewer, surroundings, text};
 

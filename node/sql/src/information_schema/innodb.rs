@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use node_sql_definitions::catalog::{Catalog, Counts, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::status;
-use node_sql_definitions::store::OpenTransaction;
-use node_sql_values::types::{Storage, Value};
+use node_sql_catalog::catalog::{Catalog, Counts, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::status;
+use node_sql_catalog::store::OpenTransaction;
+use node_sql_types::types::{Storage, Value};
 
 use super::{count, counted_row, moment, sizes, text};
 

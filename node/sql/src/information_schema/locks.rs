@@ -5,13 +5,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::encoding::index_prefix;
-use node_sql_definitions::store::{Key, OpenTransaction, RowLock};
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::DateTime;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::encoding::index_prefix;
+use node_sql_catalog::store::{Key, OpenTransaction, RowLock};
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::DateTime;
+use node_sql_types::types::Value;
 
 use super::{count, row_of, text};
 
@@ -41,7 +41,7 @@ fn id_of(transaction: u64, lock: &RowLock) -> String {
 /// The index that the key is of; `None`: it is a row's own.
 fn index_of<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
     let others = table.indexes.iter().filter(|index| !index.primary);
-    let of = |index: &&node_sql_definitions::catalog::IndexDef| {
+    let of = |index: &&node_sql_catalog::catalog::IndexDef| {
         lock.key.starts_with(&index_prefix(table.id, index.id))
     };
     others.into_iter().find(of).map(|index| index.name.as_str())

@@ -1,18 +1,18 @@
-//! Tables of `performance_schema`, and the logs of queries in `mysql`: what [`node_sql_definitions::performance`] has measured.
+//! Tables of `performance_schema`, and the logs of queries in `mysql`: what [`node_sql_catalog::performance`] has measured.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use node_sql_definitions::accounts::Privileges;
-use node_sql_definitions::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::performance::{
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::performance::{
     CONSUMERS, Event, Logged, Raised, Reads, Summary, Switches, Thread, Totals,
 };
-use node_sql_definitions::status::statement_events;
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::{DateTime, time_text};
-use node_sql_values::types::Value;
+use node_sql_catalog::status::statement_events;
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::{DateTime, time_text};
+use node_sql_types::types::Value;
 
 use super::{Asked, count, counted_row, tables_asked, text};
 use crate::access::ROWS;

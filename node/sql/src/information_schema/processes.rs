@@ -2,13 +2,13 @@
 
 use std::collections::HashSet;
 
-use node_sql_definitions::accounts::Privileges;
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::context::{Context, ProcessInfo};
-use node_sql_definitions::door::Origin;
-use node_sql_translation::without_passwords;
-use node_sql_values::error::SqlResult;
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::context::{Context, ProcessInfo};
+use node_sql_catalog::door::Origin;
+use node_sql_frontend::without_passwords;
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
 
 use super::{count, row_of, text};
 

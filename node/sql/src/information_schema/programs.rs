@@ -1,10 +1,10 @@
 //! Procedures, functions and triggers.
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog::{Event, MadeWith, Mode, Routine, TableDef, Trigger};
-use node_sql_translation::parse_characteristics;
-use node_sql_values::temporal::DateTime;
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::catalog::{Event, MadeWith, Mode, Routine, TableDef, Trigger};
+use node_sql_frontend::parse_characteristics;
+use node_sql_types::temporal::DateTime;
+use node_sql_types::types::{ColumnType, Value};
 
 use super::columns::{data_type, numeric};
 use super::{Viewer, count, text};

@@ -1,11 +1,11 @@
 //! TABLES and PARTITIONS, and about how large a table is.
 
-use node_sql_definitions::catalog::{Catalog, Counts, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::partitions::Rule;
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::DateTime;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::{Catalog, Counts, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::partitions::Rule;
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::DateTime;
+use node_sql_types::types::Value;
 
 use super::views::present;
 use super::{Asked, IS, count, moment, tables_asked, text};

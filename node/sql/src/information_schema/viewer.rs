@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::{Privileges, Rights, Who};
-use node_sql_definitions::catalog::{Catalog, Routine, TableDef};
-use node_sql_definitions::context::Context;
-use node_sql_values::error::SqlResult;
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::{Privileges, Rights, Who};
+use node_sql_catalog::catalog::{Catalog, Routine, TableDef};
+use node_sql_catalog::context::Context;
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
 
 pub(crate) struct Viewer {
     pub(crate) account: Who,

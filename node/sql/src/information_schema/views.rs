@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog::{Catalog, CheckOption, TableDef, View};
-use node_sql_definitions::context::{Context, Level};
-use node_sql_translation::system_tables::is_public;
-use node_sql_translation::{Mentions, mentions, view_columns};
-use node_sql_values::error::SqlResult;
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::catalog::{Catalog, CheckOption, TableDef, View};
+use node_sql_catalog::context::{Context, Level};
+use node_sql_frontend::system_tables::is_public;
+use node_sql_frontend::{Mentions, mentions, view_columns};
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
 
 use super::columns::columns;
 use super::{Asked, Viewer, tables_asked, text};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::program::Signal;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::program::Signal;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::{Run, level_of};
 

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
-use node_sql_definitions::catalog::Routine;
-use node_sql_definitions::program::Compiled;
-use node_sql_translation::{compile, parse_routine};
+use node_sql_catalog::catalog::Routine;
+use node_sql_catalog::program::Compiled;
+use node_sql_frontend::{compile, parse_routine};
 
 static ALL: LazyLock<Vec<Arc<Compiled>>> = LazyLock::new(|| {
     let texts = include_str!("builtin.sql").split("\n\n").filter(|text| !text.starts_with("--"));

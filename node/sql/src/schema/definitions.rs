@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node_locks::RwLock;
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::catalog_rows::{decode, is_row_of};
-use node_sql_definitions::store::{Key, KeyRange};
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog_rows::{decode, is_row_of};
+use node_sql_catalog::store::{Key, KeyRange};
+use node_sql_types::error::SqlResult;
 
 struct Definition {
     table: Arc<TableDef>,

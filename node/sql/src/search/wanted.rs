@@ -1,7 +1,7 @@
 //! What AGAINST asks for.
 
-use node_sql_definitions::fulltext::{WORD_MAX_CHARACTERS, WORD_MIN_CHARACTERS, is_in_word, words};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::fulltext::{WORD_MAX_CHARACTERS, WORD_MIN_CHARACTERS, is_in_word, words};
+use node_sql_types::error::{SqlError, SqlResult};
 
 /// What stands before a part of a search IN BOOLEAN MODE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,12 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::context::SessionState;
-use node_sql_definitions::performance::Digest;
-use node_sql_definitions::plan::Translated;
-use node_sql_definitions::status::Counter;
-use node_sql_values::types::Value;
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::context::SessionState;
+use node_sql_catalog::performance::Digest;
+use node_sql_catalog::plan::Translated;
+use node_sql_catalog::status::Counter;
+use node_sql_types::types::Value;
 
 /// Texts kept by a session, and the longest worth keeping: a long one holds values and never comes again.
 const TEXTS: usize = 64;
@@ -45,7 +45,7 @@ pub(super) struct MadeFor {
     sql_mode: String,
     /// See [`Variables::planned_with`].
     ///
-    /// [`Variables::planned_with`]: node_sql_definitions::variables::Variables::planned_with
+    /// [`Variables::planned_with`]: node_sql_catalog::variables::Variables::planned_with
     variables: u64,
 }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, Mode};
-use node_sql_definitions::context::Context;
-use node_sql_definitions::plan::{Call, Query, Statement, Target, Translated};
-use node_sql_definitions::program::{Compiled, Piece, Program};
-use node_sql_translation::translate_piece;
-use node_sql_values::error::{Again, SqlResult};
-use node_sql_values::types::{ColumnMeta, ColumnType, Value};
+use node_sql_catalog::catalog::{Catalog, Mode};
+use node_sql_catalog::context::Context;
+use node_sql_catalog::plan::{Call, Query, Statement, Target, Translated};
+use node_sql_catalog::program::{Compiled, Piece, Program};
+use node_sql_frontend::translate_piece;
+use node_sql_types::error::{Again, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{Completion, ResultSink, Session};
 use crate::connection::{BindValues, with_translation};

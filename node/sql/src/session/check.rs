@@ -1,7 +1,7 @@
 //! The result of CHECK TABLE.
 
-use node_sql_definitions::plan::{Show, TableName};
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::plan::{Show, TableName};
+use node_sql_types::error::SqlResult;
 
 use super::Session;
 

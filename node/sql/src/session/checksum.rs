@@ -3,16 +3,16 @@
 //! Each row's number is the CRC-32 of its bits for NULL and of its columns as InnoDB's server keeps them in memory; those of
 //! all rows are added up, so their order does not matter.
 
-use node_sql_definitions::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
-use node_sql_definitions::catalog_rows::after;
-use node_sql_definitions::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_definitions::plan::Checksum;
-use node_sql_definitions::store::ReadMode;
+use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
+use node_sql_catalog::catalog_rows::after;
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::plan::Checksum;
+use node_sql_catalog::store::ReadMode;
 use node_sql_functions::Crc;
-use node_sql_values::charset::Charset;
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::{parse_datetime, parse_time};
-use node_sql_values::types::{ColumnMeta, ColumnType, IntKind, Value};
+use node_sql_types::charset::Charset;
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::{parse_datetime, parse_time};
+use node_sql_types::types::{ColumnMeta, ColumnType, IntKind, Value};
 
 use super::{ResultSink, Session};
 use crate::rows::with_txn;

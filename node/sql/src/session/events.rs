@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_sql_definitions::accounts::{Privileges, Who};
-use node_sql_definitions::catalog::Catalog;
-use node_sql_definitions::plan::{Ddl, EventChange, EventSpec, Query, Timing};
-use node_sql_definitions::schedule::{Schedule, Scheduled};
-use node_sql_definitions::store::{Freshness, Store};
-use node_sql_translation::{ProgramKind, parse_program};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::interval::span_of_text;
-use node_sql_values::literals::text;
-use node_sql_values::temporal::parse_datetime;
+use node_sql_catalog::accounts::{Privileges, Who};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, Timing};
+use node_sql_catalog::schedule::{Schedule, Scheduled};
+use node_sql_catalog::store::{Freshness, Store};
+use node_sql_frontend::{ProgramKind, parse_program};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::interval::span_of_text;
+use node_sql_types::literals::text;
+use node_sql_types::temporal::parse_datetime;
 
 use super::call::Silent;
 use super::{ResultSink, Session, Sessions};

@@ -5,21 +5,21 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use node_sql_definitions::accounts::{Account, Grant, Level as GrantLevel, Privileges};
-use node_sql_definitions::catalog::{Catalog, Routine};
-use node_sql_definitions::catalog_rows::{definition_key, is_row_of};
-use node_sql_definitions::context::Level;
-use node_sql_definitions::faults::Fault;
-use node_sql_definitions::plan::{
+use node_sql_catalog::accounts::{Account, Grant, Level as GrantLevel, Privileges};
+use node_sql_catalog::catalog::{Catalog, Routine};
+use node_sql_catalog::catalog_rows::{definition_key, is_row_of};
+use node_sql_catalog::context::Level;
+use node_sql_catalog::faults::Fault;
+use node_sql_catalog::plan::{
     AccountChange, AlterAction, Bind, Ddl, Delete, Diagnostics, ExplainForm, Explained, Handler, Insert,
     InsertKind, InsertSource, IsolationLevel, Query, RoleChoice, Show, Statement, TableName, TableUse,
     Target, Transaction, Update, is_diagnostic,
 };
-use node_sql_definitions::store::{Freshness, ReadMode, TxnOptions};
-use node_sql_definitions::table_locks::Use;
-use node_sql_definitions::xa::Xa;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::store::{Freshness, ReadMode, TxnOptions};
+use node_sql_catalog::table_locks::Use;
+use node_sql_catalog::xa::Xa;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::cache::Plans;
 use super::{Completion, PreparedText, ResultSink, Session};

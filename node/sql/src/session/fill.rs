@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, TableDef, TableState};
-use node_sql_definitions::catalog_rows::pending_key;
-use node_sql_definitions::context::Instance;
-use node_sql_definitions::plan::{Insert, InsertSource, Selected, Statement, TableName};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
+use node_sql_catalog::catalog_rows::pending_key;
+use node_sql_catalog::context::Instance;
+use node_sql_catalog::plan::{Insert, InsertSource, Selected, Statement, TableName};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::change::Changed;

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::context::{Level, SessionState, Warning};
-use node_sql_definitions::door::{Door, Forwarder, Origin, Unanswered};
-use node_sql_definitions::plan::{Statement, Transaction};
-use node_sql_definitions::store::StoreError;
-use node_sql_definitions::xa::Xa;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{ColumnMeta, Value};
+use node_sql_catalog::context::{Level, SessionState, Warning};
+use node_sql_catalog::door::{Door, Forwarder, Origin, Unanswered};
+use node_sql_catalog::plan::{Statement, Transaction};
+use node_sql_catalog::store::StoreError;
+use node_sql_catalog::xa::Xa;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, Value};
 
 use super::cache::Plans;
 use super::{Completion, ResultSink, Session, SessionInterrupt, Sessions};

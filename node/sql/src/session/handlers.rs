@@ -3,11 +3,11 @@
 //! Each READ is a query of its own, for the rows behind the last one; which one that was the keys of its index and of its row
 //! tell.
 
-use node_sql_definitions::catalog::{Catalog, IndexDef, TableDef};
-use node_sql_definitions::plan::{Handler, HandlerFrom, HandlerRead, Statement};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::literals::quoted;
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
+use node_sql_catalog::plan::{Handler, HandlerFrom, HandlerRead, Statement};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::quoted;
+use node_sql_types::types::Value;
 
 use super::{ResultSink, Session};
 use crate::connection::BindValues;

@@ -1,12 +1,12 @@
 //! ANALYZE TABLE … UPDATE HISTOGRAM: how often the values of a column come. Here no plan needs to know it; tools show it, and
 //! dumps ask for it to be made again.
 
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::plan::{Histograms, Query, Show, TableName};
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::plan::{Histograms, Query, Show, TableName};
 use node_sql_functions::base64;
-use node_sql_values::error::SqlResult;
-use node_sql_values::temporal::DateTime;
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_types::error::SqlResult;
+use node_sql_types::temporal::DateTime;
+use node_sql_types::types::{ColumnType, Value};
 
 use super::{ResultSink, Session};
 use crate::connection::BindValues;

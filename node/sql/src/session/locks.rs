@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::Privileges;
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::plan::{
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::plan::{
     AlterAction, Ddl, InsertSource, Lock, LockedTable, Query, Statement, TableName,
 };
-use node_sql_definitions::table_locks::{Holds, Place, Use};
-use node_sql_translation::{TranslateContext, translate_piece};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::table_locks::{Holds, Place, Use};
+use node_sql_frontend::{TranslateContext, translate_piece};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use super::cache::Plans;
@@ -208,7 +208,7 @@ impl Session {
             let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
             let all = format!("SELECT * FROM {}.{}", quoted(&table.database), quoted(&table.name));
             let read = with_translation(&self.context, view, |ctx| {
-                node_sql_translation::translate(&all, &TranslateContext { nested: true, ..*ctx })
+                node_sql_frontend::translate(&all, &TranslateContext { nested: true, ..*ctx })
             })?;
             beside.extend(used_by(&read.statement).into_iter().map(|(table, _)| (table, write)));
         }

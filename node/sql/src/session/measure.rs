@@ -3,11 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use node_sql_definitions::performance::{Digest, Logged, Outcome, digest};
-use node_sql_definitions::plan::Measured;
-use node_sql_definitions::status::Counter;
-use node_sql_translation::without_passwords;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::performance::{Digest, Logged, Outcome, digest};
+use node_sql_catalog::plan::Measured;
+use node_sql_catalog::status::Counter;
+use node_sql_frontend::without_passwords;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::cache::Plan;
 use super::{Session, now_micros};

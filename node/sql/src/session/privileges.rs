@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::accounts::{Privileges, Rights};
-use node_sql_definitions::catalog::Catalog;
-use node_sql_definitions::context::ProcessInfo;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::accounts::{Privileges, Rights};
+use node_sql_catalog::catalog::Catalog;
+use node_sql_catalog::context::ProcessInfo;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_locks::large;
-use node_sql_definitions::again::TRIES_MAX;
-use node_sql_definitions::context::Level;
-use node_sql_definitions::plan::Translated;
-use node_sql_definitions::status::Counter;
-use node_sql_translation::{TranslateContext, no_parameters, out_of_range_expression, translate};
-use node_sql_values::error::{Again, SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::again::TRIES_MAX;
+use node_sql_catalog::context::Level;
+use node_sql_catalog::plan::Translated;
+use node_sql_catalog::status::Counter;
+use node_sql_frontend::{TranslateContext, no_parameters, out_of_range_expression, translate};
+use node_sql_types::error::{Again, SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::cache::{Kind, Plan, kind};
 use super::{ResultSink, Session};
@@ -42,7 +42,7 @@ impl Session {
         if let Some(begun) = profiled.filter(|_| !shows_profiles(sql)) {
             let mut session = self.context.session.lock();
             let most = session.variables.number("profiling_history_size");
-            let sql = node_sql_translation::without_passwords(sql, session.variables.sql_mode());
+            let sql = node_sql_frontend::without_passwords(sql, session.variables.sql_mode());
             session.profiles.add(&sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
         }
         self.remove_doomed();

@@ -1,9 +1,9 @@
 //! SET: system variables, user variables, names, and the next transaction.
 
-use node_sql_definitions::plan::{IsolationLevel, Query, Scope, SetItem, SetValue};
-use node_sql_definitions::variables::SetTo;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::plan::{IsolationLevel, Query, Scope, SetItem, SetValue};
+use node_sql_catalog::variables::SetTo;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::Session;
 use crate::connection::BindValues;

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::Duration;
 
 use node_locks::Mutex;
-use node_sql_definitions::context::Kill;
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::context::Kill;
+use node_sql_types::error::SqlResult;
 
 use super::{Session, Sessions};
 

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use node_sql_definitions::context::Kill;
-use node_sql_values::error::SqlResult;
+use node_sql_catalog::context::Kill;
+use node_sql_types::error::SqlResult;
 
 use super::Sessions;
 

@@ -4,9 +4,9 @@
 //! Making and dropping one does not end a transaction. As the open one may have written to a table that is dropped, its
 //! rows go after that has ended.
 
-use node_sql_definitions::context::Level;
-use node_sql_definitions::plan::{AlterAction, Ddl, TableName};
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::context::Level;
+use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::session::cache::Plans;

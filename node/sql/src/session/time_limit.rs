@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use node_sql_definitions::context::Kill;
-use node_sql_definitions::plan::Query;
-use node_sql_values::error::{SqlError, SqlResult};
+use node_sql_catalog::context::Kill;
+use node_sql_catalog::plan::Query;
+use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::interpreter::in_program;

@@ -1,11 +1,11 @@
 //! XA: a session's branch, from its beginning until it is prepared. From then on it is the store's, and anybody's to end.
 
-use node_sql_definitions::accounts::Privileges;
-use node_sql_definitions::store::TxnOptions;
-use node_sql_definitions::xa::{Branch, Joining, State, Xa, Xid, rolled_back, unknown_xid, wrong_state};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::literals::hex_text;
-use node_sql_values::types::{ColumnMeta, ColumnType, Value};
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::store::TxnOptions;
+use node_sql_catalog::xa::{Branch, Joining, State, Xa, Xid, rolled_back, unknown_xid, wrong_state};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::hex_text;
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session};
 

@@ -5,9 +5,9 @@
 //! beyond.
 
 use bytes::{Buf, BufMut, Bytes};
-use node_sql_definitions::store::Key;
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::Value;
+use node_sql_catalog::store::Key;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
 
 use super::TemporaryFile;
 

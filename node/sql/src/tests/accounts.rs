@@ -1,4 +1,4 @@
-use node_sql_definitions::accounts::Credential;
+use node_sql_catalog::accounts::Credential;
 
 use super::Server;
 

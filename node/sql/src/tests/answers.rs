@@ -22,9 +22,9 @@ fn strings_that_are_no_text_keep_their_bytes() {
     let mut client = server.client();
     client.run("CREATE TABLE t (b BLOB, s VARCHAR(10))");
     let raw = b"INSERT INTO t (b) VALUES ('\xff\\0a\xfe\xc3\xa9'), (_binary'\x80')";
-    client.run(&node_sql_translation::statement_text(raw));
+    client.run(&node_sql_frontend::statement_text(raw));
     assert_eq!(client.rows("SELECT HEX(b) FROM t"), "FF0061FEC3A9 80");
-    let wrong = node_sql_translation::statement_text(b"INSERT INTO t (s) VALUES ('\xff')").into_owned();
+    let wrong = node_sql_frontend::statement_text(b"INSERT INTO t (s) VALUES ('\xff')").into_owned();
     assert_eq!(client.error(&wrong).0, 1366);
     client.run("SET sql_mode = 'NO_BACKSLASH_ESCAPES'");
     let answer = client.run("SELECT '\\' AS a, 'x; y' AS b");
@@ -87,7 +87,7 @@ fn tables_with_rows_change_in_every_way() {
     assert_eq!(client.rows("SELECT MAX(number), COUNT(*) FROM t"), "4,4");
     // Nothing is left of what was stored in other ways.
     let begin = std::time::Instant::now();
-    while server.store.count(&node_sql_definitions::encoding::table_range(16)) > 0 {
+    while server.store.count(&node_sql_catalog::encoding::table_range(16)) > 0 {
         assert!(begin.elapsed().as_secs() < 10, "rows stay that no definition names");
         std::thread::yield_now();
     }
@@ -153,10 +153,10 @@ fn unsigned_integers_go_as_far_as_mysqls() {
     );
     assert_eq!(client.rows("SELECT HEX(b) FROM t ORDER BY b"), "0 1 FFFFFFFFFFFFFFFF");
     let found =
-        client.execute("SELECT id FROM t WHERE id = ?", &[node_sql_values::types::Value::UInt(u64::MAX)]);
-    assert_eq!(found.expect("it runs").rows, [[node_sql_values::types::Value::UInt(u64::MAX)]]);
+        client.execute("SELECT id FROM t WHERE id = ?", &[node_sql_types::types::Value::UInt(u64::MAX)]);
+    assert_eq!(found.expect("it runs").rows, [[node_sql_types::types::Value::UInt(u64::MAX)]]);
     let text = client.execute("SELECT id FROM t WHERE id = ?", &["5".into()]).expect("it runs");
-    assert_eq!(text.rows, [[node_sql_values::types::Value::UInt(5)]]);
+    assert_eq!(text.rows, [[node_sql_types::types::Value::UInt(5)]]);
     assert_eq!(client.error("INSERT INTO t (id) VALUES (18446744073709551616)").0, 1264);
     assert_eq!(client.error("SELECT id + 1 FROM t WHERE id > 9223372036854775808").0, 1690);
     assert_eq!(client.error("SELECT 5 - id FROM t WHERE id = 9223372036854775808").0, 1690);

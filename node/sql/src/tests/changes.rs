@@ -1,7 +1,7 @@
 //! INSERT, UPDATE, DELETE, REPLACE.
 
-use node_sql_definitions::encoding::table_range;
-use node_sql_values::types::Value;
+use node_sql_catalog::encoding::table_range;
+use node_sql_types::types::Value;
 
 use super::{Server, text_of};
 

@@ -1,10 +1,10 @@
 //! CHECK TABLE finds what a schema change of an earlier release left wrong, and ALTER TABLE … FORCE repairs it.
 
-use node_sql_definitions::catalog::TableDef;
-use node_sql_definitions::catalog_rows::{decode, table_key};
-use node_sql_definitions::encoding::{encode_row, hidden_row_key, index_entry, row_key};
-use node_sql_definitions::store::{Key, ReadMode, Store, StoreTxn, TxnOptions};
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::catalog_rows::{decode, table_key};
+use node_sql_catalog::encoding::{encode_row, hidden_row_key, index_entry, row_key};
+use node_sql_catalog::store::{Key, ReadMode, Store, StoreTxn, TxnOptions};
+use node_sql_types::types::Value;
 
 use super::{Client, Server};
 

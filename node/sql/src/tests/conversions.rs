@@ -1,6 +1,6 @@
 //! Values of one type where another is wanted.
 
-use node_sql_values::types::{ColumnType, Value};
+use node_sql_types::types::{ColumnType, Value};
 
 use super::{Client, Server};
 

@@ -1,12 +1,10 @@
 //! CREATE, DROP, TRUNCATE, ALTER: definitions, and what becomes of rows and plans.
 
-use node_sql_definitions::catalog::{TableDef, TableState};
-use node_sql_definitions::catalog_rows::{
-    Garbage, Pending, decode, encode, pending_key, stamp_of, table_key,
-};
-use node_sql_definitions::encoding::{index_range, table_range};
-use node_sql_definitions::store::{LockWait, Store};
-use node_sql_values::types::Value;
+use node_sql_catalog::catalog::{TableDef, TableState};
+use node_sql_catalog::catalog_rows::{Garbage, Pending, decode, encode, pending_key, stamp_of, table_key};
+use node_sql_catalog::encoding::{index_range, table_range};
+use node_sql_catalog::store::{LockWait, Store};
+use node_sql_types::types::Value;
 
 use super::{Client, Server};
 

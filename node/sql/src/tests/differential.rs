@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::plan::{Access, Query, TableUse, module_name};
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::plan::{Access, Query, TableUse, module_name};
 use rusqlite::Connection;
 
 use super::random::Random;
@@ -140,7 +140,7 @@ fn our_rows(client: &mut Client, table: &Arc<TableDef>, sql: &str) -> String {
         locking: false,
     };
     let mut rows = Vec::new();
-    let mut keep = |row: &[node_sql_values::types::Value]| {
+    let mut keep = |row: &[node_sql_types::types::Value]| {
         rows.push(row.to_vec());
         Ok(())
     };

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use node_sql_values::types::Value;
+use node_sql_types::types::Value;
 
 use super::{Client, Server};
 use crate::events::Scheduler;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use fancy_regex::Regex;
-use node_sql_values::types::Value;
+use node_sql_types::types::Value;
 
 use super::{Client, Server};
 

@@ -3,10 +3,10 @@
 use std::thread;
 
 use bytes::Bytes;
-use node_sql_definitions::accounts::Who;
-use node_sql_definitions::catalog_rows::{account_key, event_key, pending_range, routine_key, table_key};
-use node_sql_definitions::forms::{FIRST, NEWEST};
-use node_sql_definitions::store::{Key, ReadMode, Store, TxnOptions};
+use node_sql_catalog::accounts::Who;
+use node_sql_catalog::catalog_rows::{account_key, event_key, pending_range, routine_key, table_key};
+use node_sql_catalog::forms::{FIRST, NEWEST};
+use node_sql_catalog::store::{Key, ReadMode, Store, TxnOptions};
 
 use super::{Client, Server};
 

@@ -1,6 +1,6 @@
 //! FULLTEXT: indexes on words, and searches in them.
 
-use node_sql_definitions::encoding::index_range;
+use node_sql_catalog::encoding::index_range;
 
 use super::{Client, Server};
 

@@ -1,6 +1,6 @@
 //! Statements that would need memory, or time, without an end.
 
-use node_sql_values::types::Value;
+use node_sql_types::types::Value;
 
 use super::Server;
 

@@ -45,14 +45,14 @@ mod xa;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_sql_definitions::accounts::Account;
-use node_sql_definitions::context::{Host, Instance, ProcessInfo, ReplicaHostStatus};
-use node_sql_definitions::door::{Door, Forwarder};
-use node_sql_definitions::faults::Fault;
-use node_sql_definitions::forms::NEWEST;
-use node_sql_definitions::variables::{GlobalVariables, InstanceInfo};
-use node_sql_values::error::{SqlError, SqlResult};
-use node_sql_values::types::{ColumnMeta, Value};
+use node_sql_catalog::accounts::Account;
+use node_sql_catalog::context::{Host, Instance, ProcessInfo, ReplicaHostStatus};
+use node_sql_catalog::door::{Door, Forwarder};
+use node_sql_catalog::faults::Fault;
+use node_sql_catalog::forms::NEWEST;
+use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, Value};
 
 use crate::session::{Completion, ResultSink, Session, Sessions};
 use crate::testing::MemoryStore;

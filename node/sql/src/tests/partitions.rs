@@ -1,6 +1,6 @@
 //! PARTITION BY: which rows are in which partition, and what becomes of them.
 
-use node_sql_definitions::encoding::table_range;
+use node_sql_catalog::encoding::table_range;
 
 use super::Server;
 

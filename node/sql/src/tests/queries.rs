@@ -1,6 +1,6 @@
 //! SELECT through the virtual tables: access paths, collations, types, computed tables.
 
-use node_sql_values::types::Value;
+use node_sql_types::types::Value;
 
 use super::Server;
 

@@ -1,6 +1,6 @@
 //! What tools read of a server before anything else: variables, counters and system tables.
 
-use node_sql_translation::system_tables::table;
+use node_sql_frontend::system_tables::table;
 
 use super::Server;
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use node_sql_definitions::catalog::{Catalog, TableDef};
-use node_sql_definitions::catalog_rows::{decode, encode, table_key};
-use node_sql_definitions::store::{ReadMode, Store, TxnOptions};
+use node_sql_catalog::catalog::{Catalog, TableDef};
+use node_sql_catalog::catalog_rows::{decode, encode, table_key};
+use node_sql_catalog::store::{ReadMode, Store, TxnOptions};
 
 use super::Server;
 

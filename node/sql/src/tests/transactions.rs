@@ -2,7 +2,7 @@
 
 use std::thread::JoinHandle;
 
-use node_sql_definitions::store::StoreError;
+use node_sql_catalog::store::StoreError;
 
 use super::{Client, Server};
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use node_archive::Moment;
-use node_seed::{Seed, SeedError};
+use node_base_backup::{Seed, SeedError};
 
 use super::snapshots::{DIR, Snapshots};
 use crate::disk::{removed, sync_dir};
@@ -63,8 +63,8 @@ pub fn leave_one(archive: &Path, name: Option<&str>, into: &Path) -> Result<Mome
 
 #[cfg(test)]
 mod tests {
+    use node_base_backup::Maker;
     use node_core::ids::Vector;
-    use node_seed::Maker;
 
     use super::*;
     use crate::seed::about;

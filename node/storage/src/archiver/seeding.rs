@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use node_archive::Archive;
-use node_seed::Seed;
+use node_base_backup::Seed;
 use tokio::sync::watch;
 use tokio::time;
 use tokio_util::sync::CancellationToken;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_archive::{Archive, ArchiveError, Moment};
+use node_base_backup::Seed;
 use node_core::ids::{RunId, StorageId};
 use node_core::wire::{Membership, Peer, Reply, Request};
-use node_seed::Seed;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{self, timeout};
@@ -300,7 +300,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let table = dir.path().join("table");
         std::fs::write(&table, "rows").expect("written");
-        let mut maker = node_seed::Maker::new(&dir.path().join("snapshots/monday"));
+        let mut maker = node_base_backup::Maker::new(&dir.path().join("snapshots/monday"));
         maker.share(&table, "rows/table".to_owned(), xxhash_rust::xxh3::xxh3_128(b"rows")).expect("shared");
         let about = crate::seed::about(&<_>::default(), "shop".to_owned(), "7".to_owned(), Moment(7));
         maker.finish(about).expect("written");

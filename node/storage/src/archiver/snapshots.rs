@@ -11,7 +11,7 @@ use std::io;
 use std::path::PathBuf;
 
 use node_archive::Moment;
-use node_seed::Seed;
+use node_base_backup::Seed;
 
 use crate::disk::{removed, sync_dir};
 use crate::reads::chain;

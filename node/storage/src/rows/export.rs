@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use node_base_backup::{About, FORMAT, Seed, SeedError};
 use node_core::ids::Key;
 use node_core::wire::{FeedItem, RowVersion};
-use node_seed::{About, FORMAT, Seed, SeedError};
 
 use super::{RowStore, RowsError, encode};
 use crate::disk::removed;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use node_archive::Moment;
+use node_base_backup::Seed;
 use node_core::txn::SharedTxn;
 use node_core::wire::Membership;
-use node_seed::Seed;
 use node_storage::{
     Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, Beginning, Wanted, chain, run_archive,
 };

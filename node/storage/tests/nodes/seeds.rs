@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use node_base_backup::Seed;
 use node_core::ids::{Epoch, Outcome, Position, Seat, Seq, Vector};
 use node_core::wire::{Membership, Request, Vote};
-use node_seed::Seed;
 use node_storage::{SeedOrder, StorageError, StorageStatus};
 use tokio::sync::oneshot;
 

@@ -1,0 +1,27 @@
+//! What the rules for partitioning need to know about a partitioning expression.
+
+use node_sql_types::error::SqlResult;
+
+use super::ast::{Expr, ExprKind};
+use super::parse_expression_text;
+
+#[derive(Debug, Default)]
+pub struct PartitionExpression {
+    /// The whole expression is one column.
+    pub is_column: bool,
+    /// Each mention of a column, and whether it is the argument of UNIX_TIMESTAMP.
+    pub columns: Vec<(String, bool)>,
+}
+
+pub fn partition_expression(text: &str) -> SqlResult<PartitionExpression> {
+    let expr = parse_expression_text(text)?;
+    let parts = expr.flattened();
+    let is_argument = |column: &Expr| {
+        parts.iter().any(|part| {
+            matches!(&part.kind, ExprKind::Function(call)
+                if call.name == "unix_timestamp" && call.args.iter().any(|arg| std::ptr::eq(arg, column)))
+        })
+    };
+    let columns = parts.iter().filter_map(|part| Some((part.column_name()?, is_argument(part)))).collect();
+    Ok(PartitionExpression { is_column: expr.column_name().is_some(), columns })
+}
