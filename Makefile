@@ -44,7 +44,7 @@ test: setup ## Everything that continuous integration checks
 	@$(stage) playground-alone 900 cargo check --quiet -p node --bins
 	@$(stage) build 2400 cargo build --workspace --quiet --bins --tests
 	@$(stage) unit-tests 900 $(tests) $(units)
-	@$(stage) simulation-tests 600 $(tests) --test scenarios --test planted --test cuts --test archive
+	@$(stage) simulation-tests 600 $(tests) --test scenarios --test injected_bugs --test checkpoints --test archive
 	@$(stage) simulation 600 $(MAKE) sim SEEDS=2000
 	@$(stage) model 600 $(MAKE) model
 	@$(stage) integration-tests 1500 $(tests) --test it -- --show-output
@@ -69,7 +69,7 @@ check: ## The part of `make test` that needs no processes: format, lints, unit t
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 	$(MAKE) scripts
-	$(tests) $(units) --test scenarios --test planted --test cuts --test archive
+	$(tests) $(units) --test scenarios --test injected_bugs --test checkpoints --test archive
 	$(MAKE) check-gen
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 

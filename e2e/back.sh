@@ -61,7 +61,7 @@ back_without_leader() { # time
   kubectl -n "$system" delete pod "$leader" --grace-period=0 --force >/dev/null 2>&1
   wait $!
   cat "$work/back"
-  grep -q "is back" "$work/back"
+  grep -q "Backtrack of shop completed" "$work/back"
 }
 
 shop_manifest() { # [annotations]
@@ -153,7 +153,7 @@ back() {
   expect "another: deletion leaves only the volumes" delete_cluster another
 
   end=$(now_utc)
-  expect "shop: a moment that is not there changes nothing" refuses "nothing has changed" backtrack shop 3h
+  expect "shop: a moment that is not there changes nothing" refuses "no data was changed" backtrack shop 3h
   if [ "$outside" = service ]; then
     back_without_a_storage_node
   else

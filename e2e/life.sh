@@ -35,7 +35,7 @@ volumes_grow() {
     claims .spec
     return 1
   }
-  [ "$(condition Resizing message)" = "0 of 3 volumes have grown to 20Gi" ] || {
+  [ "$(condition Resizing message)" = "0 of 3 volumes have been expanded to 20Gi" ] || {
     condition Resizing message
     return 1
   }

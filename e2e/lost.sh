@@ -56,7 +56,7 @@ lost_and_found() {
   own="backup: {store: {$(store_of keys)}}, $storage"
   k apply -f - <<<"$(manifest shop "{instances: 1, $own}")" >/dev/null
   expect "shop is Ready without the store's keys" becomes_ready shop || return
-  expect "shop: and says that they are missing" wait_until 60 "the condition Backup" says shop Backup "there are no keys"
+  expect "shop: and says that they are missing" wait_until 60 "the condition Backup" says shop Backup "no credentials"
   store_keys keys "$store_password"
   # A changed pod has its Secrets looked at now, not within a minute or two.
   k annotate pod shop-storage-log-0 test/keys=given >/dev/null
@@ -93,7 +93,7 @@ lost_and_found() {
   store_keys wrong-keys wrong
   from="instances: 1, $storage, bootstrap: {store: {cluster: shop, time: \"$moment\""
   k apply -f - <<<"$(manifest try "{$from, $(store_of wrong-keys)}}}")" >/dev/null
-  expect "try: the store refuses wrong keys" wait_until 60 "the condition Bootstrapped" says try Bootstrapped "refuses the keys"
+  expect "try: the store refuses wrong keys" wait_until 60 "the condition Bootstrapped" says try Bootstrapped "denied access"
   expect "try: it is deleted" delete_cluster try
   k apply -f - <<<"$(manifest try "{$from, $(store_of keys)}}}")" >/dev/null
   expect "try is Ready with the right ones" becomes_ready try || return

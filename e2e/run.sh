@@ -458,11 +458,11 @@ name_conflict() { # an application's Service has a name that the cluster needs
 
 manifests() {
   k apply -f - <<<"$(manifest fixed '{instances: 1, storage: {nodes: 3, size: 1Gi}}')" >/dev/null
-  expect "no instances are refused" refused "instances must be 1 to 16" "$(manifest wrong '{instances: 0}')"
-  expect "17 instances are refused" refused "instances must be 1 to 16" "$(manifest wrong '{instances: 17}')"
+  expect "no instances are refused" refused "instances must be between 1 and 16" "$(manifest wrong '{instances: 0}')"
+  expect "17 instances are refused" refused "instances must be between 1 and 16" "$(manifest wrong '{instances: 17}')"
   expect "4 storage nodes are refused" refused "storage.nodes must be 3 or 6" "$(manifest wrong '{storage: {nodes: 4}}')"
-  expect "tier 16 is refused" refused "promotion tiers must be 0 (first) to 15" "$(manifest wrong '{promotionTiers: {wrong-1: 16}}')"
-  expect "tiers of strangers are refused" refused "promotionTiers must name instances" "$(manifest wrong '{promotionTiers: {other-1: 1}}')"
+  expect "tier 16 is refused" refused "promotion tiers must be between 0 (promoted first) and 15" "$(manifest wrong '{promotionTiers: {wrong-1: 16}}')"
+  expect "tiers of strangers are refused" refused "promotionTiers keys must be instance names" "$(manifest wrong '{promotionTiers: {other-1: 1}}')"
   expect "a change of mode is refused" refused "mode cannot change" "$(manifest fixed '{mode: MultiMaster, instances: 1, storage: {nodes: 3, size: 1Gi}}')"
   expect "a change of storage nodes is refused" refused "storage.nodes cannot change" "$(manifest fixed '{instances: 1, storage: {nodes: 6, size: 1Gi}}')"
   expect "an unknown field is refused" refused 'unknown field "spec.replicas"' "$(manifest wrong '{replicas: 3}')"

@@ -152,7 +152,7 @@ class Application(threading.Thread):
 
     def judge(self, cluster: Cluster) -> float:
         """Compares what has come back with what had been acknowledged then. The moment."""
-        found = re.search(r"everything that there was at (\S+)\.\n", cluster.said)
+        found = re.search(r"Restored the data as of (\S+)\.\n", cluster.said)
         if not found:
             raise AssertionError(cluster.said)
         moment = datetime.fromisoformat(found[1]).timestamp()
@@ -205,8 +205,8 @@ def play(work: Path, store: Store) -> None:
     expect(before <= int(count) <= after, f"{count} rows are in the snapshot, not {before} to {after}")
     print(f"{count} rows in the snapshot, made between the {before}th and the {after}th", flush=True)
     for wrong, expected in [
-        (dict.fromkeys(KEYS, "wrong"), "refuses the keys"),
-        (dict.fromkeys(KEYS, ""), "there are no keys for the store"),
+        (dict.fromkeys(KEYS, "wrong"), "denied access"),
+        (dict.fromkeys(KEYS, ""), "no credentials for the object store"),
     ]:
         try:
             cluster.play("up", "-f", str(manifest), "--from-store", "--port", "0", keys=wrong)

@@ -108,7 +108,7 @@ tools() { # cluster
   expect "kubectl aurora status" aurora status
   expect "kubectl aurora failover goes where it is asked to" asked_for "$cluster" "$other"
   expect "$cluster is Ready again" becomes_ready "$cluster"
-  expect "kubectl aurora failover says why not" refuses "is the writer already" failover "$other"
+  expect "kubectl aurora failover says why not" refuses "is already the writer" failover "$other"
   expect "kubectl aurora connect" aurora connect -- -Ne 'SELECT @@aurora_server_id'
   expect "kubectl aurora break kill" aurora break kill "$cluster-storage-1"
   expect "$cluster is Ready again" becomes_ready "$cluster"

@@ -27,7 +27,7 @@ wrong_image() { # one pod is lost to it, and no more
     echo "$said"
     return 1
   }
-  grep -q "shop-storage-2 does not come up" <<<"$said" || {
+  grep -q "shop-storage-2 fails to start" <<<"$said" || {
     echo "$said"
     return 1
   }

@@ -48,7 +48,7 @@ copied_and_lost() {
   open_and_reached shop
   expect "shop: its history is kept" wait_until 60 "a first moment" restorable || return
   expect "shop: a snapshot, without VolumeSnapshots" aurora snapshot shop early || return
-  expect "shop: and the status says that there are none" wait_until 30 "the condition Snapshots" says shop Snapshots "does not know snapshot.storage.k8s.io/v1"
+  expect "shop: and the status says that there are none" wait_until 30 "the condition Snapshots" says shop Snapshots "snapshot.storage.k8s.io/v1 is not installed"
   expect "this Kubernetes gets their API" snapshots_api || return
   expect "shop: then there is one" wait_until 150 "a VolumeSnapshot" is_copied early || return
   copy=$(copy_of_snapshot early)
@@ -76,7 +76,7 @@ copied_and_lost() {
   expect "shop: $(condition_of shop Bootstrapped message)" test -n "$(field shop .status.bootstrapTime)"
   expect "shop: deletion leaves only the volumes" delete_cluster shop
   k apply -f - <<<"$(manifest shop "{instances: 2, bootstrap: {volumeSnapshot: $copy}, $own}")" >/dev/null
-  expect "shop: another one does not take them over" wait_until 30 "the condition Bootstrapped" says shop Bootstrapped "is a former cluster's"
+  expect "shop: another one does not take them over" wait_until 30 "the condition Bootstrapped" says shop Bootstrapped "belongs to a previous cluster"
   expect "shop: it is deleted" delete_cluster shop
 }
 refused_by_kubernetes() { # WORDS ARGUMENTS...

@@ -1,27 +1,31 @@
-//! How the image's programs are linked. The table of addresses that are moved when a program starts takes 1.7 MB, and next to
-//! nothing in the form that glibc knows since 2.36; functions of equal code, another 1.9 MB, are kept once. Mold, which links
-//! everything else, writes that form so that glibc refuses it, hence LLVM's linker, which comes with Rust.
+//! Linker options that shrink the image's binaries. The relocation table takes 1.7 MB, but almost nothing in
+//! the packed format that glibc supports since 2.36. Folding identical functions saves another 1.9 MB. glibc
+//! rejects the packed relocations that mold writes, so these binaries use LLVM's linker, which ships with
+//! Rust.
 
 use std::env;
 use std::process::Command;
 
-/// The first version that reads the short form.
-const GLIBC: (u32, u32) = (2, 36);
+/// The first glibc version that supports packed relocations.
+const MIN_GLIBC_FOR_RELR: (u32, u32) = (2, 36);
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    let here = env::var("HOST") == env::var("TARGET");
-    let rust_has_the_linker = env::var("TARGET").is_ok_and(|target| target == "x86_64-unknown-linux-gnu");
-    if here && rust_has_the_linker && glibc().is_some_and(|version| version >= GLIBC) {
+    let is_native_build = env::var("HOST") == env::var("TARGET");
+    let has_bundled_lld = env::var("TARGET").is_ok_and(|target| target == "x86_64-unknown-linux-gnu");
+    if is_native_build
+        && has_bundled_lld
+        && host_glibc_version().is_some_and(|version| version >= MIN_GLIBC_FOR_RELR)
+    {
         println!("cargo::rustc-link-arg-bins=-fuse-ld=lld");
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs,--icf=all");
     }
 }
 
-/// That of this machine, whose libraries the image gets.
-fn glibc() -> Option<(u32, u32)> {
-    let said = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?;
-    let said = String::from_utf8(said.stdout).ok()?;
-    let (major, minor) = said.trim().strip_prefix("glibc ")?.split_once('.')?;
+/// Returns the glibc version of the build host, whose libraries are copied into the image.
+fn host_glibc_version() -> Option<(u32, u32)> {
+    let output = Command::new("getconf").arg("GNU_LIBC_VERSION").output().ok()?;
+    let output = String::from_utf8(output.stdout).ok()?;
+    let (major, minor) = output.trim().strip_prefix("glibc ")?.split_once('.')?;
     Some((major.parse().ok()?, minor.parse().ok()?))
 }

@@ -1,74 +1,84 @@
-//! Transfers between accounts: the total never changes, in no snapshot and under no lock, and the balances at the end
-//! are those that the transfers' own rows explain.
+//! The bank workload check. Clients transfer money between accounts. Every snapshot read and locking read
+//! must show the same total, and the final balances must match the recorded transfers.
 
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::{self, Entry};
-use crate::{Anomaly, Kind, Micros};
+use crate::ledger::{self, LedgerEntry};
+use crate::{Anomaly, AnomalyKind, Micros};
 
-/// A transfer, which also inserts a row of its own.
+/// A transfer between two accounts. Each transfer also inserts a row that records it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Transfer {
-    /// Its row, and how it ended.
-    pub entry: Entry,
+    /// The row that the transfer inserted, and the outcome of its transaction.
+    pub entry: LedgerEntry,
 }
 
-/// All balances, as somebody read them.
+/// One client's read of all account balances.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Total {
-    /// Who read.
+pub struct BalanceRead {
+    /// ID of the client that read the balances.
     pub client: u32,
-    /// On which instance.
-    pub place: String,
-    /// How: in one statement, in a transaction, with locks.
-    pub how: String,
-    /// When it began.
+    /// Name of the instance that served the read.
+    #[serde(rename = "place")]
+    pub instance: String,
+    /// How the balances were read: in one statement, in a transaction, or with locks.
+    #[serde(rename = "how")]
+    pub method: String,
+    /// Start time of the read.
     pub began: Micros,
-    /// When it ended.
+    /// End time of the read.
     pub ended: Micros,
-    /// By account.
+    /// Balances, indexed by account.
     pub balances: Vec<i64>,
 }
 
-/// The bank at the end.
+/// Contents of the bank tables at the end of the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct End {
-    /// By account.
+pub struct FinalBalances {
+    /// Balances, indexed by account.
     pub balances: Vec<i64>,
-    /// Rows of transfers: number, from, to, amount.
+    /// Rows of the transfers table: ID, source account, target account and amount.
     pub transfers: Vec<(u64, usize, usize, i64)>,
 }
 
-/// Checks totals read on the way, and the end.
-pub fn check(initial: i64, transfers: &[Transfer], totals: &[Total], end: &End) -> Vec<Anomaly> {
+/// Checks the totals that clients read during the run, and the final balances.
+pub fn check(
+    initial: i64,
+    transfers: &[Transfer],
+    totals: &[BalanceRead],
+    end: &FinalBalances,
+) -> Vec<Anomaly> {
     let accounts = end.balances.len();
-    let wanted = initial * i64::try_from(accounts).expect("few accounts");
+    let expected = initial * i64::try_from(accounts).expect("the number of accounts fits in i64");
     let mut anomalies = Vec::new();
     for total in totals {
-        let Total { client, place, how, began, ended, balances } = total;
+        let BalanceRead { client, instance: place, method: how, began, ended, balances } = total;
         let sum: i64 = balances.iter().sum();
-        if balances.len() != accounts || sum != wanted || balances.iter().any(|balance| *balance < 0) {
-            let story = format!(
-                "client {client} read {balances:?} ({how}) on {place} from {began} to {ended} µs: {sum}, not {wanted}"
+        if balances.len() != accounts || sum != expected || balances.iter().any(|balance| *balance < 0) {
+            let description = format!(
+                "client {client} read {balances:?} ({how}) on {place} from {began} to {ended} µs: the total is {sum}, expected {expected}"
             );
-            anomalies.push(Anomaly { kind: Kind::Total, story });
+            anomalies.push(Anomaly { kind: AnomalyKind::WrongTotal, description });
         }
     }
-    let entries: Vec<Entry> = transfers.iter().map(|transfer| transfer.entry.clone()).collect();
+    let entries: Vec<LedgerEntry> = transfers.iter().map(|transfer| transfer.entry.clone()).collect();
     let rows: Vec<u64> = end.transfers.iter().map(|(id, ..)| *id).collect();
     anomalies.extend(ledger::check(&entries, &rows));
-    let mut explained: HashMap<usize, i64> = (0..accounts).map(|account| (account, initial)).collect();
+    let mut expected_balances: HashMap<usize, i64> =
+        (0..accounts).map(|account| (account, initial)).collect();
     for (_, from, to, amount) in &end.transfers {
-        *explained.entry(*from).or_default() -= amount;
-        *explained.entry(*to).or_default() += amount;
+        *expected_balances.entry(*from).or_default() -= amount;
+        *expected_balances.entry(*to).or_default() += amount;
     }
     for (account, balance) in end.balances.iter().enumerate() {
-        let wanted = explained[&account];
-        if *balance != wanted {
-            let story = format!("account {account} has {balance} at the end, its transfers make {wanted}");
-            anomalies.push(Anomaly { kind: Kind::Total, story });
+        let expected = expected_balances[&account];
+        if *balance != expected {
+            let description = format!(
+                "account {account} has a final balance of {balance}, but its transfers add up to {expected}"
+            );
+            anomalies.push(Anomaly { kind: AnomalyKind::WrongTotal, description });
         }
     }
     anomalies

@@ -1,74 +1,87 @@
-//! A graph of "must have come before", and its cycles: each is a contradiction.
+//! A dependency graph whose edges mean "must have happened before". Any cycle in it is a consistency
+//! violation.
 
 use std::collections::VecDeque;
 
-/// Why one thing must have come before another.
+/// The reason why one node of the graph must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Why {
-    /// Both wrote the list, in this order.
+pub(super) enum Dependency {
+    /// Both transactions wrote the list, in this order.
     WriteWrite(u32),
-    /// The second saw the first's write.
+    /// The second transaction read the first one's write to the list.
     WriteRead(u32),
-    /// The first did not see the second's write.
+    /// The first transaction did not see the second one's write to the list.
     ReadWrite(u32),
-    /// The first had ended before the second began.
-    Time,
-    /// The same connection did both.
+    /// The first operation ended before the second one began.
+    RealTime,
+    /// Both operations ran on the same connection, in this order.
     Session,
-    /// A transaction reads before it commits.
-    Own,
-    /// What an atomic transaction built on may not have changed since its snapshot.
+    /// A transaction's reads precede its own commit.
+    SameTransaction,
+    /// Under snapshot isolation, the version that a transaction overwrites must be in its snapshot.
     Unchanged(u32),
 }
 
-/// Nodes are numbers; the caller knows what they stand for.
+/// A directed graph of numbered nodes. The caller maps the numbers to snapshots and commits.
 #[derive(Debug, Default)]
-pub(super) struct Graph {
-    edges: Vec<Vec<(u32, Why)>>,
+pub(super) struct DependencyGraph {
+    edges: Vec<Vec<(u32, Dependency)>>,
 }
 
-impl Graph {
+impl DependencyGraph {
     pub(super) fn node(&mut self) -> u32 {
         self.edges.push(Vec::new());
-        u32::try_from(self.edges.len() - 1).expect("fewer than four thousand million nodes")
+        u32::try_from(self.edges.len() - 1).expect("the number of nodes fits in u32")
     }
 
-    pub(super) fn edge(&mut self, from: u32, to: u32, why: Why) {
+    pub(super) fn edge(&mut self, from: u32, to: u32, dependency: Dependency) {
         if from != to {
-            self.edges[from as usize].push((to, why));
+            self.edges[from as usize].push((to, dependency));
         }
     }
 
-    /// One short cycle of each strongly connected component, at most `limit` of them.
-    pub(super) fn cycles(&self, limit: usize) -> Vec<Vec<(u32, Why)>> {
+    /// Returns one short cycle per strongly connected component, and at most `limit` cycles.
+    pub(super) fn cycles(&self, limit: usize) -> Vec<Vec<(u32, Dependency)>> {
         let components = self.components();
-        let mut inside = vec![u32::MAX; self.edges.len()];
-        let knots: Vec<Vec<u32>> = components.into_iter().filter(|part| part.len() > 1).take(limit).collect();
-        for (number, knot) in (0..).zip(&knots) {
-            for node in knot {
-                inside[*node as usize] = number;
+        let mut component_ids = vec![u32::MAX; self.edges.len()];
+        let cyclic_components: Vec<Vec<u32>> =
+            components.into_iter().filter(|part| part.len() > 1).take(limit).collect();
+        for (number, component) in (0..).zip(&cyclic_components) {
+            for node in component {
+                component_ids[*node as usize] = number;
             }
         }
-        (0..).zip(&knots).map(|(number, knot)| self.short_cycle(knot, number, &inside)).collect()
+        (0..)
+            .zip(&cyclic_components)
+            .map(|(number, component)| self.short_cycle(component, number, &component_ids))
+            .collect()
     }
 
-    /// The shortest cycle through some of a component's nodes.
-    fn short_cycle(&self, knot: &[u32], number: u32, inside: &[u32]) -> Vec<(u32, Why)> {
-        const STARTS: usize = 64;
-        let found = knot.iter().take(STARTS).filter_map(|start| self.cycle_through(*start, number, inside));
+    /// Returns the shortest cycle found from a sample of the component's nodes.
+    fn short_cycle(&self, component: &[u32], number: u32, component_ids: &[u32]) -> Vec<(u32, Dependency)> {
+        const START_NODES_MAX: usize = 64;
+        let found = component
+            .iter()
+            .take(START_NODES_MAX)
+            .filter_map(|start| self.cycle_through(*start, number, component_ids));
         found.min_by_key(Vec::len).expect("every node of a component is on a cycle")
     }
 
-    /// The shortest way from a node back to it: each node with the reason for the next one.
-    fn cycle_through(&self, start: u32, number: u32, inside: &[u32]) -> Option<Vec<(u32, Why)>> {
+    /// Returns the shortest cycle through `start`, as pairs of a node and its outgoing dependency.
+    fn cycle_through(
+        &self,
+        start: u32,
+        number: u32,
+        component_ids: &[u32],
+    ) -> Option<Vec<(u32, Dependency)>> {
         let mut came_from = std::collections::HashMap::new();
         let mut waiting = VecDeque::from([start]);
         while let Some(node) = waiting.pop_front() {
-            for (to, why) in &self.edges[node as usize] {
-                if inside[*to as usize] != number || came_from.contains_key(to) {
+            for (to, dependency) in &self.edges[node as usize] {
+                if component_ids[*to as usize] != number || came_from.contains_key(to) {
                     continue;
                 }
-                came_from.insert(*to, (node, *why));
+                came_from.insert(*to, (node, *dependency));
                 if *to != start {
                     waiting.push_back(*to);
                     continue;
@@ -76,8 +89,8 @@ impl Graph {
                 let mut cycle = Vec::new();
                 let mut at = start;
                 loop {
-                    let (before, why) = came_from[&at];
-                    cycle.push((before, why));
+                    let (before, dependency) = came_from[&at];
+                    cycle.push((before, dependency));
                     at = before;
                     if at == start {
                         cycle.reverse();
@@ -89,16 +102,17 @@ impl Graph {
         None
     }
 
-    /// Tarjan's strongly connected components, without recursion: histories are long.
+    /// Finds the strongly connected components with Tarjan's algorithm. It is iterative because histories are
+    /// long.
     fn components(&self) -> Vec<Vec<u32>> {
-        const UNSEEN: u32 = u32::MAX;
+        const UNVISITED: u32 = u32::MAX;
         let count = self.edges.len();
-        let (mut index, mut low) = (vec![UNSEEN; count], vec![0_u32; count]);
+        let (mut index, mut low) = (vec![UNVISITED; count], vec![0_u32; count]);
         let (mut on_stack, mut stack) = (vec![false; count], Vec::new());
         let (mut next, mut components) = (0_u32, Vec::new());
         let mut work: Vec<(u32, usize)> = Vec::new();
         for root in 0..count {
-            if index[root] != UNSEEN {
+            if index[root] != UNVISITED {
                 continue;
             }
             work.push((u32::try_from(root).expect("nodes are numbered by u32"), 0));
@@ -113,7 +127,7 @@ impl Graph {
                 if let Some((to, _)) = self.edges[here].get(at) {
                     work.push((node, at + 1));
                     let there = *to as usize;
-                    if index[there] == UNSEEN {
+                    if index[there] == UNVISITED {
                         work.push((*to, 0));
                     } else if on_stack[there] {
                         low[here] = low[here].min(index[there]);
@@ -145,13 +159,13 @@ impl Graph {
 mod tests {
     use super::*;
 
-    fn graph(edges: &[(u32, u32)]) -> Graph {
-        let mut graph = Graph::default();
+    fn graph(edges: &[(u32, u32)]) -> DependencyGraph {
+        let mut graph = DependencyGraph::default();
         for _ in 0..8 {
             graph.node();
         }
         for (from, to) in edges {
-            graph.edge(*from, *to, Why::Time);
+            graph.edge(*from, *to, Dependency::RealTime);
         }
         graph
     }

@@ -1,48 +1,52 @@
-//! Rows that are inserted once: at the end every acknowledged one is there once, no refused one is there at all, and
-//! one whose insert got no answer may be either.
+//! The ledger workload check. Each row is inserted once. At the end, every acknowledged row must exist
+//! exactly once and no rejected row may exist. A row whose insert got no response may or may not exist.
 
 use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Anomaly, Kind, Micros, Outcome};
+use crate::{Anomaly, AnomalyKind, ClientOutcome, Micros};
 
-/// One insert.
+/// One attempt to insert a row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Entry {
-    /// The row's number, unique.
+pub struct LedgerEntry {
+    /// Unique ID of the row.
     pub id: u64,
-    /// Who inserted it.
+    /// ID of the client that inserted the row.
     pub client: u32,
-    /// When it ended.
+    /// End time of the insert.
     pub ended: Micros,
-    /// How it ended.
-    pub outcome: Outcome,
+    /// Outcome of the insert as the client saw it.
+    pub outcome: ClientOutcome,
 }
 
-/// Compares what was done with the rows at the end.
-pub fn check(entries: &[Entry], rows: &[u64]) -> Vec<Anomaly> {
+/// Compares the attempted inserts with the rows that exist at the end of the run.
+pub fn check(entries: &[LedgerEntry], rows: &[u64]) -> Vec<Anomaly> {
     let mut count: HashMap<u64, usize> = HashMap::new();
     for row in rows {
         *count.entry(*row).or_default() += 1;
     }
     let mut anomalies = Vec::new();
     for entry in entries {
-        let Entry { id, client, ended, outcome } = entry;
+        let LedgerEntry { id, client, ended, outcome } = entry;
         let times = count.remove(id).unwrap_or(0);
         let kind = match (outcome, times) {
-            (Outcome::Committed, 0) => Kind::Lost,
-            (Outcome::Refused, 1..) => Kind::RefusedPresent,
-            (_, 2..) => Kind::Duplicate,
-            (Outcome::Committed | Outcome::Unknown, 1) | (Outcome::Refused | Outcome::Unknown, 0) => continue,
+            (ClientOutcome::Committed, 0) => AnomalyKind::LostWrite,
+            (ClientOutcome::Refused, 1..) => AnomalyKind::RefusedPresent,
+            (_, 2..) => AnomalyKind::Duplicate,
+            (ClientOutcome::Committed | ClientOutcome::Unknown, 1)
+            | (ClientOutcome::Refused | ClientOutcome::Unknown, 0) => continue,
         };
-        let story = format!(
-            "row {id} of client {client}, {outcome:?} at {ended} µs, is there {times} times at the end"
+        let description = format!(
+            "row {id} of client {client}, {outcome:?} at {ended} µs, occurs {times} times at the end"
         );
-        anomalies.push(Anomaly { kind, story });
+        anomalies.push(Anomaly { kind, description });
     }
     for (id, _) in count {
-        anomalies.push(Anomaly { kind: Kind::Garbage, story: format!("row {id} was never inserted") });
+        anomalies.push(Anomaly {
+            kind: AnomalyKind::Garbage,
+            description: format!("row {id} was never inserted"),
+        });
     }
     anomalies
 }

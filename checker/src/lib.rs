@@ -1,12 +1,12 @@
-//! What clients did and saw, and whether a database that keeps its promises can have let them see it. Pure: no
-//! connection, no clock. A history is judged by three checks:
+//! Checks whether a history of client operations satisfies the database's consistency guarantees. The crate
+//! does no I/O and reads no clock. It has three checks:
 //!
-//! - [`lists`]: transactions that append unique elements to lists and read lists whole, as Elle does; a list shows the
-//!   order in which it was written, so the order of transactions can be told from what was read.
-//! - [`bank`]: transfers that keep a total, which every snapshot must show.
-//! - [`ledger`]: every acknowledged row once, no refused row, at the end.
+//! - [`lists`]: transactions append unique elements to lists and read whole lists, as in Elle. A list records
+//!   the order of its writes, so the order of transactions can be inferred from the reads.
+//! - [`bank`]: transfers preserve a total, which every snapshot must show.
+//! - [`ledger`]: at the end, every acknowledged row exists once and no rejected row exists.
 //!
-//! Each gives [`Anomaly`]s; none means that the history is possible.
+//! Each check returns a list of [`Anomaly`] values. An empty list means that the history is valid.
 
 pub mod bank;
 mod graph;
@@ -22,91 +22,91 @@ use serde::{Deserialize, Serialize};
 /// Time since the run began, in microseconds. All clients of a run share one clock.
 pub type Micros = u64;
 
-/// How a transaction ended, as its client knows.
+/// The outcome of a transaction as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Outcome {
-    /// Acknowledged: it must be there.
+pub enum ClientOutcome {
+    /// The commit was acknowledged, so its writes must exist.
     Committed,
-    /// Refused or rolled back: nothing of it may ever be seen.
+    /// The transaction was rejected or rolled back, so none of its writes may ever be visible.
     Refused,
-    /// No answer to the COMMIT: it is there as a whole, or not at all.
+    /// The COMMIT got no response, so either all of its writes exist or none do.
     Unknown,
 }
 
-/// Something that the database must not have done.
+/// A violation of the database's consistency guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// Its name.
-    pub kind: Kind,
-    /// What happened, with the transactions involved, one a line.
-    pub story: String,
+    /// The class of the violation.
+    pub kind: AnomalyKind,
+    /// What happened, followed by the transactions involved, one per line.
+    pub description: String,
 }
 
-/// The names of anomalies.
+/// The classes of anomalies that the checks detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
-    /// An acknowledged write is gone.
-    Lost,
-    /// A refused write is there.
+pub enum AnomalyKind {
+    /// An acknowledged write is missing.
+    LostWrite,
+    /// A rejected write exists.
     RefusedPresent,
-    /// Something that nobody wrote.
+    /// A value exists that no client wrote.
     Garbage,
-    /// Written once and there twice.
+    /// A value that was written once occurs twice.
     Duplicate,
-    /// Two reads, or a read and the end, contradict each other about the order of a list.
-    Order,
-    /// A read saw a refused write (G1a).
+    /// Two reads, or a read and the final state, disagree about the order of a list.
+    IncompatibleOrder,
+    /// A read saw a rejected write (G1a).
     DirtyRead,
-    /// A read saw a part of what a transaction did to one list (G1b).
+    /// A read saw only some of one transaction's appends to a list (G1b).
     IntermediateRead,
-    /// A transaction did not see its own write, or not as it was.
-    OwnWrite,
+    /// A transaction did not see its own writes, or saw them in the wrong position.
+    OwnWriteNotSeen,
     /// Writes of transactions are interleaved (G0).
     DirtyWrite,
-    /// Each of several transactions depends on the next (G1c).
+    /// The write-write and write-read dependencies of several transactions form a cycle (G1c).
     CircularFlow,
     /// A read saw one write of a transaction and missed another (fractured read).
     FracturedRead,
-    /// A snapshot is not one of a single moment (G-single).
+    /// A snapshot does not correspond to a single point in time (G-single).
     ReadSkew,
-    /// Two transactions built on one version.
+    /// Two transactions overwrote the same version.
     LostUpdate,
-    /// Snapshots contradict each other about the order of two writes, where they may not.
+    /// Snapshots disagree about the order of two writes although they are required to agree.
     LongFork,
-    /// A locking read was no longer true when its transaction committed.
-    LockingRead,
-    /// A read missed what had been acknowledged before it began, or what its connection had seen.
+    /// The result of a locking read had changed by the time its transaction committed.
+    StaleLockingRead,
+    /// A read missed a write that was acknowledged before it began, or that its connection had already seen.
     StaleRead,
-    /// The total of a bank's accounts is wrong.
-    Total,
+    /// The account balances do not add up to the expected total.
+    WrongTotal,
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for AnomalyKind {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
-            Kind::Lost => "lost write",
-            Kind::RefusedPresent => "refused write present",
-            Kind::Garbage => "garbage",
-            Kind::Duplicate => "duplicate",
-            Kind::Order => "contradictory order",
-            Kind::DirtyRead => "dirty read (G1a)",
-            Kind::IntermediateRead => "intermediate read (G1b)",
-            Kind::OwnWrite => "own write not seen",
-            Kind::DirtyWrite => "dirty write (G0)",
-            Kind::CircularFlow => "circular information flow (G1c)",
-            Kind::FracturedRead => "fractured read",
-            Kind::ReadSkew => "read skew (G-single)",
-            Kind::LostUpdate => "lost update",
-            Kind::LongFork => "long fork",
-            Kind::LockingRead => "locking read overtaken",
-            Kind::StaleRead => "stale read",
-            Kind::Total => "wrong total",
+            AnomalyKind::LostWrite => "lost write",
+            AnomalyKind::RefusedPresent => "refused write present",
+            AnomalyKind::Garbage => "garbage",
+            AnomalyKind::Duplicate => "duplicate",
+            AnomalyKind::IncompatibleOrder => "contradictory order",
+            AnomalyKind::DirtyRead => "dirty read (G1a)",
+            AnomalyKind::IntermediateRead => "intermediate read (G1b)",
+            AnomalyKind::OwnWriteNotSeen => "own write not seen",
+            AnomalyKind::DirtyWrite => "dirty write (G0)",
+            AnomalyKind::CircularFlow => "circular information flow (G1c)",
+            AnomalyKind::FracturedRead => "fractured read",
+            AnomalyKind::ReadSkew => "read skew (G-single)",
+            AnomalyKind::LostUpdate => "lost update",
+            AnomalyKind::LongFork => "long fork",
+            AnomalyKind::StaleLockingRead => "stale locking read",
+            AnomalyKind::StaleRead => "stale read",
+            AnomalyKind::WrongTotal => "wrong total",
         })
     }
 }
 
 impl fmt::Display for Anomaly {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}: {}", self.kind, self.story)
+        write!(out, "{}: {}", self.kind, self.description)
     }
 }

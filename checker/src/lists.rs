@@ -1,190 +1,204 @@
-//! Transactions that append to lists and read them.
+//! The list-append check: transactions append to lists and read them.
 //!
-//! Every element is appended once in the whole run, and lists only grow. The lists at the end therefore give the order
-//! of all writes to each list, and every read must be a beginning of the list at the end; how long it is says which
-//! writes it saw. What follows from that is a graph of "must have come before" ([`order`]), in which a transaction is
-//! two things: its snapshot, from which its plain reads come, and its commit, at which its writes and its locking reads
-//! are true.
+//! Every element is appended once per run, and lists only grow. The final lists therefore give the order of
+//! all writes to each list. Every read must be a prefix of the final list, and its length tells which writes
+//! it saw. From this the check builds a dependency graph ([`dependencies`]) with two nodes per transaction:
+//! its snapshot, which serves its plain reads, and its commit, at which its writes and locking reads take
+//! effect.
 //!
-//! What REPEATABLE READ allows as InnoDB does it: the commit lies after the snapshot, with anything between the two, so
-//! an append may build on what the snapshot does not show, and a read after an own append shows it. With
-//! `innodb_snapshot_isolation` nothing may lie between for the lists that are written or locked. At READ COMMITTED every
-//! statement has a snapshot of its own. What is allowed between instances (parallel snapshot isolation): each applies
-//! unrelated writes in an order of its own, so that two snapshots of *different* instances may disagree about it. In
-//! single-master mode there is one order.
+//! InnoDB's REPEATABLE READ allows other transactions to commit between the snapshot and the commit. An
+//! append may therefore extend a version that the snapshot does not show, and a later read by the same
+//! transaction shows that version. With `innodb_snapshot_isolation`, lists that are written or locked must
+//! not change in between. At READ COMMITTED every statement has its own snapshot.
+//!
+//! Between instances, parallel snapshot isolation applies: each instance applies unrelated writes in its own
+//! order, so snapshots on *different* instances may disagree about that order. Single-master mode has one
+//! total order.
 
-mod order;
-mod story;
+mod dependencies;
+mod describe;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Anomaly, Kind, Micros, Outcome};
+use crate::{Anomaly, AnomalyKind, ClientOutcome, Micros};
 
-/// What one operation did.
+/// An append to a list, or a read of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Action {
-    /// An element was put at the end of a list.
+pub enum ListAction {
+    /// An element was appended to a list.
     Append {
-        /// The list.
+        /// ID of the list.
         list: u32,
-        /// Unique in the run.
+        /// The appended element, which is unique within the run.
         element: u32,
     },
-    /// A list was read whole.
+    /// A whole list was read.
     Read {
-        /// The list.
+        /// ID of the list.
         list: u32,
-        /// What was in it.
+        /// The elements that the read returned.
         elements: Vec<u32>,
-        /// With FOR UPDATE.
+        /// Whether the read used FOR UPDATE.
         locking: bool,
     },
 }
 
-/// An operation of a transaction that succeeded.
+/// A successful operation within a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// When its statement was sent.
+    /// Time at which the statement was sent.
     pub began: Micros,
-    /// When its answer was there.
+    /// Time at which the response arrived.
     pub ended: Micros,
-    /// What it did.
-    pub action: Action,
+    /// The append or read that the statement performed.
+    pub action: ListAction,
 }
 
-/// What a transaction's plain reads are of.
+/// The isolation level, which determines the snapshot that plain reads use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Isolation {
     /// A new snapshot for each statement.
     ReadCommitted,
-    /// One snapshot, taken by the first of them.
+    /// One snapshot per transaction, taken by the first plain read.
     RepeatableRead,
-    /// One snapshot, taken by the first statement, and nothing that is written or locked has changed since: the
-    /// transaction is *atomic*. It is REPEATABLE READ with `innodb_snapshot_isolation = ON`.
+    /// One snapshot per transaction, taken by the first statement. Rows that are written or locked must not
+    /// have changed since the snapshot. This is REPEATABLE READ with `innodb_snapshot_isolation = ON`.
     Snapshot,
 }
 
 /// A transaction as its client saw it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transaction {
-    /// The client.
+    /// ID of the client that ran the transaction.
     pub client: u32,
-    /// Its connection; a number is never used again.
+    /// ID of the connection. IDs are never reused.
     pub connection: u64,
-    /// The instance, as an index into [`History::places`].
-    pub place: usize,
-    /// When its first statement was sent, or before.
+    /// The instance that ran the transaction, as an index into [`History::instances`].
+    #[serde(rename = "place")]
+    pub instance: usize,
+    /// A time no later than the sending of the first statement.
     pub began: Micros,
-    /// When it ended, for its client.
+    /// Time at which the client saw the transaction end.
     pub ended: Micros,
-    /// How it ended.
-    pub outcome: Outcome,
-    /// Its reads must show everything that anybody was told to be committed before their statement began; otherwise
-    /// only what clients of the same instance were told.
+    /// Outcome of the transaction as the client saw it.
+    pub outcome: ClientOutcome,
+    /// If true, each read must show every commit that was acknowledged before its statement began. If false,
+    /// it must show only those acknowledged by the same instance.
     pub fresh: bool,
-    /// At which level.
+    /// Isolation level of the transaction.
     pub isolation: Isolation,
-    /// All reads and appends, in order. An append whose outcome is not known is among them. What one statement did
-    /// began at one time.
+    /// All reads and appends in order, including appends whose outcome is unknown. Operations of the same
+    /// statement have the same start time.
     pub operations: Vec<Operation>,
 }
 
-/// A run.
+/// All transactions of one test run, and the final contents of the lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// Names of instances.
-    pub places: Vec<String>,
-    /// All instances apply all writes in one order: single-master mode.
-    pub one_order: bool,
-    /// In any order, but those of one connection as they followed each other.
+    #[serde(rename = "places")]
+    pub instances: Vec<String>,
+    /// Whether all instances apply all writes in the same order, as in single-master mode.
+    #[serde(rename = "one_order")]
+    pub total_order: bool,
+    /// The transactions of each connection are in execution order; otherwise the order is arbitrary.
     pub transactions: Vec<Transaction>,
-    /// Every list when all was over.
-    pub ends: BTreeMap<u32, Vec<u32>>,
+    /// Contents of every list at the end of the run.
+    #[serde(rename = "ends")]
+    pub final_lists: BTreeMap<u32, Vec<u32>>,
 }
 
-/// What is known about the history as a whole.
-struct Index<'a> {
+/// Lookup tables computed from a history.
+struct HistoryIndex<'a> {
     history: &'a History,
-    /// Who appended an element.
+    /// Maps each element to the transaction that appended it.
     writers: HashMap<u32, usize>,
-    /// By transaction: it is there at the end, or was acknowledged.
+    /// Per transaction: whether it was acknowledged or its writes exist at the end.
     committed: Vec<bool>,
-    /// By transaction and operation: how many elements of others a read saw. `None`: an append, or a read that is wrong
-    /// by itself.
+    /// Per transaction and operation: how many elements of other transactions a read saw. `None` for an
+    /// append, and for a read that is already invalid in isolation.
     lengths: Vec<Vec<Option<usize>>>,
 }
 
-/// Judges a history.
+/// Checks a history and returns its anomalies.
 pub fn check(history: &History) -> Vec<Anomaly> {
-    let (mut index, mut anomalies) = Index::new(history);
-    index.compare_with_the_end(&mut anomalies);
+    let (mut index, mut anomalies) = HistoryIndex::new(history);
+    index.check_final_lists(&mut anomalies);
     for number in 0..history.transactions.len() {
-        let lengths = index.judge_reads(number, &mut anomalies);
+        let lengths = index.check_reads(number, &mut anomalies);
         index.lengths.push(lengths);
     }
-    anomalies.extend(order::contradictions(&index));
+    anomalies.extend(dependencies::find_cycles(&index));
     anomalies
 }
 
-impl<'a> Index<'a> {
-    fn new(history: &'a History) -> (Index<'a>, Vec<Anomaly>) {
+impl<'a> HistoryIndex<'a> {
+    fn new(history: &'a History) -> (HistoryIndex<'a>, Vec<Anomaly>) {
         let (mut writers, mut anomalies) = (HashMap::new(), Vec::new());
         for (number, transaction) in history.transactions.iter().enumerate() {
             for (_, element) in transaction.appends() {
                 if writers.insert(element, number).is_some() {
-                    let story = format!("element {element} was appended twice by the clients themselves");
-                    anomalies.push(Anomaly { kind: Kind::Duplicate, story });
+                    let describe = format!("the clients appended element {element} twice");
+                    anomalies.push(Anomaly { kind: AnomalyKind::Duplicate, description: describe });
                 }
             }
         }
-        let there: HashSet<u32> = history.ends.values().flatten().copied().collect();
+        let final_elements: HashSet<u32> = history.final_lists.values().flatten().copied().collect();
         let committed = history.transactions.iter().map(|transaction| match transaction.outcome {
-            Outcome::Committed => true,
-            Outcome::Refused => false,
-            Outcome::Unknown => transaction.appends().any(|(_, element)| there.contains(&element)),
+            ClientOutcome::Committed => true,
+            ClientOutcome::Refused => false,
+            ClientOutcome::Unknown => {
+                transaction.appends().any(|(_, element)| final_elements.contains(&element))
+            }
         });
         let committed = committed.collect();
-        (Index { history, writers, committed, lengths: Vec::new() }, anomalies)
+        (HistoryIndex { history, writers, committed, lengths: Vec::new() }, anomalies)
     }
 
     fn transaction(&self, number: usize) -> &'a Transaction {
         &self.history.transactions[number]
     }
 
-    fn end_of(&self, list: u32) -> &'a [u32] {
-        self.history.ends.get(&list).map_or(&[], Vec::as_slice)
+    fn final_list(&self, list: u32) -> &'a [u32] {
+        self.history.final_lists.get(&list).map_or(&[], Vec::as_slice)
     }
 
-    /// Who appended the element at a place of a list, if that has committed.
+    /// Returns the transaction that appended the element at this position of the list, if it committed.
     fn writer_at(&self, list: u32, at: usize) -> Option<usize> {
-        let writer = self.writers.get(self.end_of(list).get(at)?).copied()?;
+        let writer = self.writers.get(self.final_list(list).get(at)?).copied()?;
         self.committed[writer].then_some(writer)
     }
 
-    fn anomaly(&self, kind: Kind, what: &str, concerned: &[usize]) -> Anomaly {
-        Anomaly { kind, story: story::of(self.history, what, concerned) }
+    fn anomaly(&self, kind: AnomalyKind, summary: &str, involved: &[usize]) -> Anomaly {
+        Anomaly { kind, description: describe::describe_anomaly(self.history, summary, involved) }
     }
 
-    /// Every acknowledged element is there once, no refused one is, and a transaction is there as a whole.
-    fn compare_with_the_end(&self, anomalies: &mut Vec<Anomaly>) {
-        let mut home: HashMap<u32, u32> = HashMap::new();
-        for (list, elements) in &self.history.ends {
+    /// Checks that every acknowledged element exists once, that no rejected element exists, and that
+    /// transactions are atomic.
+    fn check_final_lists(&self, anomalies: &mut Vec<Anomaly>) {
+        let mut list_by_element: HashMap<u32, u32> = HashMap::new();
+        for (list, elements) in &self.history.final_lists {
             for element in elements {
                 let writer = self.writers.get(element).copied();
-                if home.insert(*element, *list).is_some() {
-                    let what = format!("{element} is in list {list} and somewhere else at the end");
-                    anomalies.push(self.anomaly(Kind::Duplicate, &what, writer.as_slice()));
+                if list_by_element.insert(*element, *list).is_some() {
+                    let summary = format!(
+                        "{element} occurs more than once in the final lists, including in list {list}"
+                    );
+                    anomalies.push(self.anomaly(AnomalyKind::Duplicate, &summary, writer.as_slice()));
                 }
                 match writer {
                     None => {
-                        let what = format!("{element} at the end of list {list} was appended by nobody");
-                        anomalies.push(self.anomaly(Kind::Garbage, &what, &[]));
+                        let summary =
+                            format!("{element} is in the final list {list}, but no transaction appended it");
+                        anomalies.push(self.anomaly(AnomalyKind::Garbage, &summary, &[]));
                     }
-                    Some(writer) if self.transaction(writer).outcome == Outcome::Refused => {
-                        let what = format!("{element} is in list {list} at the end and was refused");
-                        anomalies.push(self.anomaly(Kind::RefusedPresent, &what, &[writer]));
+                    Some(writer) if self.transaction(writer).outcome == ClientOutcome::Refused => {
+                        let summary = format!(
+                            "{element} is in the final list {list}, but its transaction was rejected"
+                        );
+                        anomalies.push(self.anomaly(AnomalyKind::RefusedPresent, &summary, &[writer]));
                     }
                     Some(_) => {}
                 }
@@ -195,79 +209,100 @@ impl<'a> Index<'a> {
                 continue;
             }
             for (list, element) in transaction.appends() {
-                if home.get(&element) != Some(&list) {
-                    let what = format!("{element} is not in list {list} at the end");
-                    anomalies.push(self.anomaly(Kind::Lost, &what, &[number]));
+                if list_by_element.get(&element) != Some(&list) {
+                    let summary = format!("{element} is missing from the final list {list}");
+                    anomalies.push(self.anomaly(AnomalyKind::LostWrite, &summary, &[number]));
                 }
             }
         }
     }
 
-    /// Each read by itself. Gives [`Index::lengths`].
-    fn judge_reads(&self, number: usize, anomalies: &mut Vec<Anomaly>) -> Vec<Option<usize>> {
+    /// Checks each read of a transaction in isolation. Returns its entry for [`HistoryIndex::lengths`].
+    fn check_reads(&self, number: usize, anomalies: &mut Vec<Anomaly>) -> Vec<Option<usize>> {
         let mut own: Vec<(u32, u32)> = Vec::new();
         let judge = |operation: &Operation| match &operation.action {
-            Action::Append { list, element } => {
+            ListAction::Append { list, element } => {
                 own.push((*list, *element));
                 None
             }
-            Action::Read { list, elements, .. } => {
-                let mine: Vec<u32> = own.iter().filter(|(of, _)| of == list).map(|(_, mine)| *mine).collect();
-                let wrong = match elements.strip_suffix(&mine[..]) {
-                    Some(others) => self.judge_read(number, *list, others),
+            ListAction::Read { list, elements, .. } => {
+                let own_appends: Vec<u32> =
+                    own.iter().filter(|(of, _)| of == list).map(|(_, own_appends)| *own_appends).collect();
+                let violation = match elements.strip_suffix(&own_appends[..]) {
+                    Some(others) => self.check_read(number, *list, others),
                     None => {
-                        let what = format!("own appends {mine:?} are not at the end of {elements:?}");
-                        Some(self.anomaly(Kind::OwnWrite, &what, &[number]))
+                        let summary =
+                            format!("own appends {own_appends:?} are not at the end of {elements:?}");
+                        Some(self.anomaly(AnomalyKind::OwnWriteNotSeen, &summary, &[number]))
                     }
                 };
-                let length = wrong.is_none().then(|| elements.len() - mine.len());
-                anomalies.extend(wrong);
+                let length = violation.is_none().then(|| elements.len() - own_appends.len());
+                anomalies.extend(violation);
                 length
             }
         };
         self.transaction(number).operations.iter().map(judge).collect()
     }
 
-    /// What others wrote, as a read saw it.
-    fn judge_read(&self, number: usize, list: u32, others: &[u32]) -> Option<Anomaly> {
-        let found = |kind, what: String, writer: Option<usize>| {
-            let concerned: Vec<usize> = [Some(number), writer].into_iter().flatten().collect();
-            Some(self.anomaly(kind, &what, &concerned))
+    /// Checks the elements of other transactions that one read returned.
+    fn check_read(&self, number: usize, list: u32, others: &[u32]) -> Option<Anomaly> {
+        let found = |kind, summary: String, writer: Option<usize>| {
+            let involved: Vec<usize> = [Some(number), writer].into_iter().flatten().collect();
+            Some(self.anomaly(kind, &summary, &involved))
         };
         let early = self.transaction(number).appends().find(|(_, element)| others.contains(element));
         if let Some((_, element)) = early {
-            return found(Kind::OwnWrite, format!("{element} shows before it was appended"), None);
+            return found(
+                AnomalyKind::OwnWriteNotSeen,
+                format!("{element} was read before it was appended"),
+                None,
+            );
         }
-        let end = self.end_of(list);
+        let end = self.final_list(list);
         if !end.starts_with(others) {
-            // Only then is each looked at: what is wrong at the end, too, has been told.
+            // Inspect single elements only on a mismatch. Errors that are also in the final list have been
+            // reported already.
             for (at, element) in others.iter().enumerate() {
                 let writer = self.writers.get(element).copied();
                 if others[..at].contains(element) {
-                    let what = format!("list {list} was read with {element} twice");
-                    return found(Kind::Duplicate, what, writer);
+                    let summary = format!("list {list} was read with {element} twice");
+                    return found(AnomalyKind::Duplicate, summary, writer);
                 }
                 let Some(writer) = writer else {
-                    return found(Kind::Garbage, format!("{element} was appended by nobody"), None);
+                    return found(
+                        AnomalyKind::Garbage,
+                        format!("{element} was read, but no transaction appended it"),
+                        None,
+                    );
                 };
-                if self.transaction(writer).outcome == Outcome::Refused {
-                    return found(Kind::DirtyRead, format!("{element} was refused and read"), Some(writer));
+                if self.transaction(writer).outcome == ClientOutcome::Refused {
+                    return found(
+                        AnomalyKind::DirtyRead,
+                        format!("{element} was read, but its transaction was rejected"),
+                        Some(writer),
+                    );
                 }
             }
             let differs = others.iter().zip(end).position(|(a, b)| a != b).unwrap_or(end.len());
-            let what = format!(
-                "list {list} was read with {} in place {differs}, where {:?} is at the end",
+            let summary = format!(
+                "list {list} was read with {} at position {differs}, but the final list has {:?} there",
                 others[differs],
                 end.get(differs)
             );
-            return found(Kind::Order, what, self.writers.get(&others[differs]).copied());
+            return found(
+                AnomalyKind::IncompatibleOrder,
+                summary,
+                self.writers.get(&others[differs]).copied(),
+            );
         }
         let last = *others.last()?;
         let writer = *self.writers.get(&last)?;
         let following = self.transaction(writer).appends().filter(|(to, _)| *to == list);
         if following.last() != Some((list, last)) {
-            let what = format!("{last} was read as the last of list {list}, before its transaction's others");
-            return found(Kind::IntermediateRead, what, Some(writer));
+            let summary = format!(
+                "{last} was read as the last element of list {list}, without its transaction's later appends"
+            );
+            return found(AnomalyKind::IntermediateRead, summary, Some(writer));
         }
         None
     }
@@ -276,26 +311,25 @@ impl<'a> Index<'a> {
 impl Transaction {
     fn appends(&self) -> impl Iterator<Item = (u32, u32)> {
         self.operations.iter().filter_map(|operation| match operation.action {
-            Action::Append { list, element } => Some((list, element)),
-            Action::Read { .. } => None,
+            ListAction::Append { list, element } => Some((list, element)),
+            ListAction::Read { .. } => None,
         })
     }
 
-    /// Whether it wrote.
-    fn writes(&self) -> bool {
+    fn has_writes(&self) -> bool {
         self.appends().next().is_some()
     }
 
     fn plain_reads(&self) -> impl Iterator<Item = &Operation> {
         self.operations
             .iter()
-            .filter(|operation| matches!(operation.action, Action::Read { locking: false, .. }))
+            .filter(|operation| matches!(operation.action, ListAction::Read { locking: false, .. }))
     }
 
-    /// Its last operation that is true at the commit.
+    /// Returns the last append or locking read, whose result must still hold at the commit.
     fn last_lock(&self) -> Option<&Operation> {
         self.operations.iter().rev().find(|operation| {
-            matches!(operation.action, Action::Append { .. } | Action::Read { locking: true, .. })
+            matches!(operation.action, ListAction::Append { .. } | ListAction::Read { locking: true, .. })
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Conflicts between instances that all write: asked for while somebody looks.
+//! Polls the instances of a multi-master cluster for write conflicts while a browser is connected.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,75 +7,81 @@ use crds::node_api::{Conflict, NodeStatus};
 use futures::future::join_all;
 use serde::Serialize;
 
-use crate::figures::ask;
-use crate::view::{Cluster, State};
+use crate::metrics::get_json;
+use crate::view::{ClusterView, NodeState};
 
-/// Conflicts that are shown.
-const KEPT: usize = 50;
+/// Maximum number of conflicts that the console shows.
+const MAX_CONFLICTS: usize = 50;
 
-/// The JSON of the event `conflicts`: the last ones, newest last.
+/// Payload of the `conflicts` event: the most recent conflicts, newest last.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct Conflicts {
-    last: VecDeque<Told>,
-    /// How many of each instance's run are known: they are counted from its start.
+pub(crate) struct RecentConflicts {
+    last: VecDeque<ConflictEntry>,
+    /// Number of the last conflict fetched, by instance name and incarnation. Numbering restarts with each
+    /// incarnation.
     #[serde(skip)]
-    known: BTreeMap<(String, String), u64>,
+    last_numbers: BTreeMap<(String, String), u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
-struct Told {
-    /// Whose transaction was refused.
+struct ConflictEntry {
+    /// The instance whose transaction was aborted.
     loser: String,
-    /// Who had changed the row.
+    /// The instance that changed the row first.
     winner: Option<String>,
     number: u64,
     at: f64,
     table: String,
     row: String,
-    again: bool,
+    #[serde(rename = "again")]
+    retried: bool,
 }
 
-impl Conflicts {
-    /// Asks for new ones; true if there are any. `login`: the `Authorization` header.
-    pub(crate) async fn look(&mut self, cluster: &Cluster, login: &str) -> bool {
+impl RecentConflicts {
+    /// Fetches new conflicts and returns whether there were any. `login` is the value of the `Authorization`
+    /// header.
+    pub(crate) async fn poll_instances(&mut self, cluster: &ClusterView, login: &str) -> bool {
         if cluster.mode == Mode::SingleMaster {
             return false;
         }
-        let serving = cluster.members.iter().filter(|one| one.instance && one.state == State::Ready);
-        let asked = serving.map(|one| {
+        let serving = cluster.nodes.iter().filter(|one| one.instance && one.state == NodeState::Ready);
+        let requests = serving.map(|one| {
             let run = match &one.status {
                 Some(NodeStatus::Instance(status)) => status.run.clone(),
                 _ => String::new(),
             };
-            let of = (one.name.clone(), run);
-            let path = format!("/v1/conflicts?after={}", self.known.get(&of).unwrap_or(&0));
+            let instance_key = (one.name.clone(), run);
+            let path = format!("/v1/conflicts?after={}", self.last_numbers.get(&instance_key).unwrap_or(&0));
             async move {
-                let conflicts: Option<Vec<Conflict>> = ask(one.http, &path, Some(login)).await;
-                (of, conflicts.unwrap_or_default())
+                let conflicts: Option<Vec<Conflict>> = get_json(one.http, &path, Some(login)).await;
+                (instance_key, conflicts.unwrap_or_default())
             }
         });
-        let mut new: Vec<Told> = Vec::new();
-        for (of, conflicts) in join_all(asked).await {
-            let loser = of.0.clone();
+        let mut new: Vec<ConflictEntry> = Vec::new();
+        for (instance_key, conflicts) in join_all(requests).await {
+            let loser = instance_key.0.clone();
             if let Some(last) = conflicts.last() {
-                self.known.insert(of, last.number);
+                self.last_numbers.insert(instance_key, last.number);
             }
-            new.extend(conflicts.into_iter().map(|Conflict { number, at, table, row, winner, again }| {
-                let winner = winner.and_then(|seat| instance_of(cluster, seat));
-                Told { loser: loser.clone(), winner, number, at, table, row, again }
-            }));
+            new.extend(conflicts.into_iter().map(
+                |Conflict { number, at, table, row, winner, again: retried }| {
+                    let winner = winner.and_then(|writer_slot| find_instance_by_slot(cluster, writer_slot));
+                    ConflictEntry { loser: loser.clone(), winner, number, at, table, row, retried }
+                },
+            ));
         }
         new.sort_by(|one, other| one.at.total_cmp(&other.at));
         let any = !new.is_empty();
         self.last.extend(new);
-        let surplus = self.last.len().saturating_sub(KEPT);
+        let surplus = self.last.len().saturating_sub(MAX_CONFLICTS);
         self.last.drain(..surplus);
         any
     }
 }
 
-/// In multi-master mode each instance has the seat of its number.
-fn instance_of(cluster: &Cluster, seat: u16) -> Option<String> {
-    let has = |status: &Option<NodeStatus>| matches!(status, Some(NodeStatus::Instance(one)) if one.ordinal == seat);
-    cluster.members.iter().find(|one| has(&one.status)).map(|one| one.name.clone())
+/// Returns the name of the instance that holds a writer slot. In multi-master mode the slot is the instance's
+/// ordinal.
+fn find_instance_by_slot(cluster: &ClusterView, writer_slot: u16) -> Option<String> {
+    let has = |status: &Option<NodeStatus>| matches!(status, Some(NodeStatus::Instance(one)) if one.ordinal == writer_slot);
+    cluster.nodes.iter().find(|one| has(&one.status)).map(|one| one.name.clone())
 }

@@ -1,20 +1,21 @@
-//! The console: a page that shows a cluster while things happen to it, lets people cause them, and explains them.
+//! The web console: shows a running cluster, injects faults into it, and explains what happens.
 //!
-//! Whoever runs a cluster gives it a view of the cluster that is always new ([`view`]) and a way to act on it; the
-//! console tells the story of each failover ([`story`]), reads what members count ([`figures`]), says how far back one can go ([`past`]), speaks SQL for the
-//! page's lessons ([`sessions`]), follows single writes ([`writes`]) and serves all that as one JSON interface, and the page on top of it ([`server`];
-//! `docs/console.md`).
+//! The host process (the operator or the playground) supplies a live view of the cluster ([`view`]) and a
+//! callback that runs actions. The console records the timeline of each failover ([`failover_timeline`]),
+//! scrapes the nodes' metrics ([`metrics`]), lists restore points ([`restore_points`]), runs SQL for the
+//! lessons ([`sessions`]) and traces individual writes ([`write_trace`]). [`server`] serves all of this as a
+//! JSON API, together with the web page (`docs/console.md`).
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod conflicts;
-mod figures;
-pub mod past;
+pub mod failover_timeline;
+mod metrics;
+pub mod restore_points;
 mod server;
 mod sessions;
-pub mod story;
 pub mod view;
-mod writes;
+mod write_trace;
 
 use std::future::Future;
 use std::net::TcpListener;
@@ -27,103 +28,119 @@ use tokio::sync::watch;
 use tokio::time::{self, Instant};
 
 use axum::Router;
-use conflicts::Conflicts;
+use conflicts::RecentConflicts;
 use crds::node_api::basic_authorization;
-use figures::Figures;
-use past::Past;
-pub use sessions::Login;
-use story::{Narrator, Story};
-use view::{Action, Cluster, State};
+use failover_timeline::{FailoverTimeline, FailoverTracker};
+use metrics::MetricsSample;
+use restore_points::RestorePoints;
+pub use sessions::ConsoleLogin;
+use view::{ClusterView, ConsoleAction, NodeState};
 
-/// How often figures are read while somebody looks.
-const FIGURES_EVERY: Duration = Duration::from_secs(1);
-/// For how long a new writer is asked whether it has written yet. The pauses grow with the time that has gone by.
-const FIRST_WRITE_WITHIN: Duration = Duration::from_secs(30);
-const PAUSES: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(250)];
+/// Interval at which metrics and restore points are polled while a browser is connected.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long to poll a new writer for its first commit. The poll interval grows with the elapsed time.
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+const FIRST_WRITE_POLL_BOUNDS: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(250)];
 
-/// What comes of an action: a sentence either way.
-pub type Outcome = Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
+/// The result of an action: a message for the user, on success and on failure.
+pub type ActionFuture = Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
 
-/// What a console shows, and whom it belongs to.
+/// The data sources, credentials and location of a console.
 #[derive(Clone)]
-pub struct Console {
-    /// The cluster, always as it is now. The console ends with its sender.
-    pub cluster: watch::Receiver<Arc<Cluster>>,
-    /// Acts on the cluster; absent where the console only shows.
-    pub act: Option<Arc<dyn Fn(Action) -> Outcome + Send + Sync>>,
-    /// How far back the cluster can go; absent where it cannot.
-    pub past: Option<past::Look>,
-    /// Who may log in, and how the page's lessons do. The password may change while the console runs.
-    pub login: watch::Receiver<Login>,
-    /// Whoever has it need not log in: it is in the address that is printed.
+pub struct ConsoleConfig {
+    /// The current state of the cluster. The console stops when the sender is dropped.
+    pub cluster: watch::Receiver<Arc<ClusterView>>,
+    /// Runs an action on the cluster. `None` makes the console read-only.
+    pub run_action: Option<Arc<dyn Fn(ConsoleAction) -> ActionFuture + Send + Sync>>,
+    /// Fetches the cluster's restore points. `None` if the host does not support restores.
+    pub restore_points: Option<restore_points::FetchRestorePoints>,
+    /// Credentials for logging in to the console and for its SQL sessions. The password may change while the
+    /// console runs.
+    pub login: watch::Receiver<ConsoleLogin>,
+    /// Access key that replaces the login. It is part of the URL that is printed for the user.
     pub key: String,
-    /// Name of the cookie that keeps it. No other console of this host may have it: browsers send cookies to every port.
+    /// Name of the cookie that stores the access key. It must be unique among the consoles of a host, because
+    /// browsers send cookies to every port.
     pub cookie: String,
-    /// Where the page is, with a slash at its end.
+    /// URL path of the page, with a trailing slash.
     pub path: String,
 }
 
-/// Serves a console on a thread of its own until the cluster's sender is dropped.
-pub fn start(listener: TcpListener, console: Console) -> std::io::Result<JoinHandle<()>> {
+/// Serves a console on a dedicated thread until the cluster's sender is dropped.
+pub fn start(listener: TcpListener, console: ConsoleConfig) -> std::io::Result<JoinHandle<()>> {
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     std::thread::Builder::new().name("console".into()).spawn(move || runtime.block_on(run(listener, console)))
 }
 
-async fn run(listener: TcpListener, console: Console) {
-    let (router, life) = open(console);
+async fn run(listener: TcpListener, console: ConsoleConfig) {
+    let (router, background) = build_router(console);
     let served = async { axum::serve(tokio::net::TcpListener::from_std(listener)?, router).await };
     tokio::select! {
-        () = life => {}
+        () = background => {}
         Err(error) = served => {
-            tracing::error!(%error, "the console has ended");
+            tracing::error!(%error, "the console server failed");
         }
     }
 }
 
-/// A console as part of a server: its routes, and what has to run beside them. That ends with the cluster's sender.
-pub fn open(console: Console) -> (Router, impl Future<Output = ()> + Send + 'static) {
-    let (story_in, story) = watch::channel(Story::default());
-    let (figures_in, figures) = watch::channel(Figures::default());
-    let (conflicts_in, conflicts) = watch::channel(Conflicts::default());
-    let (past_in, past) = watch::channel(Past::default());
-    let remembered = remember(console.past.clone(), past_in);
-    let narrated = narrate(console.cluster.clone(), story_in);
-    let counted = count(console.cluster.clone(), console.login.clone(), figures_in, conflicts_in);
-    let life = async {
+/// Returns a console's routes, for embedding in a server, and the background task that must run alongside
+/// them. The task finishes when the cluster's sender is dropped.
+pub fn build_router(console: ConsoleConfig) -> (Router, impl Future<Output = ()> + Send + 'static) {
+    let (timeline_tx, failover_timeline) = watch::channel(FailoverTimeline::default());
+    let (metrics_tx, metrics) = watch::channel(MetricsSample::default());
+    let (conflicts_tx, conflicts) = watch::channel(RecentConflicts::default());
+    let (restore_points_tx, restore_points) = watch::channel(RestorePoints::default());
+    let restore_points_task = poll_restore_points(console.restore_points.clone(), restore_points_tx);
+    let timeline_task = track_failovers(console.cluster.clone(), timeline_tx);
+    let metrics_task = poll_metrics(console.cluster.clone(), console.login.clone(), metrics_tx, conflicts_tx);
+    let background = async {
         tokio::select! {
-            () = narrated => {}
-            () = counted => {}
-            () = remembered => {}
+            () = timeline_task => {}
+            () = metrics_task => {}
+            () = restore_points_task => {}
         }
     };
-    (server::router(console, server::News { story, figures, conflicts, past }), life)
+    (
+        server::router(
+            console,
+            server::EventSources { timeline: failover_timeline, metrics, conflicts, restore_points },
+        ),
+        background,
+    )
 }
 
-fn now() -> f64 {
+fn now_ms() -> f64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs_f64() * 1000.0
 }
 
-/// Tells the story until the cluster's sender is dropped.
-async fn narrate(mut cluster: watch::Receiver<Arc<Cluster>>, story: watch::Sender<Story>) {
-    let mut narrator = Narrator::default();
-    // What instances had committed before a new writer wrote.
-    let mut before = Figures::default();
+/// Updates the failover timeline until the cluster's sender is dropped.
+async fn track_failovers(
+    mut cluster: watch::Receiver<Arc<ClusterView>>,
+    failover_timeline: watch::Sender<FailoverTimeline>,
+) {
+    let mut tracker = FailoverTracker::default();
+    // Commit counters from before the new writer's first write.
+    let mut before = MetricsSample::default();
     loop {
-        let seen = cluster.borrow_and_update().clone();
-        if narrator.see(now(), &seen) {
-            let failing = narrator.story().failovers.back().is_some_and(|failover| failover.to.is_none());
-            story.send_replace(narrator.story().clone());
+        let observed = cluster.borrow_and_update().clone();
+        if tracker.observe(now_ms(), &observed) {
+            let failing = tracker.timeline().failovers.back().is_some_and(|failover| failover.to.is_none());
+            failover_timeline.send_replace(tracker.timeline().clone());
             if failing {
-                before = figures::read(now(), &seen).await;
+                before = metrics::scrape_cluster(now_ms(), &observed).await;
             }
         }
-        if let Some(writer) = narrator.waits_for_a_write_of().map(str::to_owned) {
-            let known =
-                before.of.get(&writer).and_then(|figures| figures.get("commits")).copied().unwrap_or(0.0);
-            if first_write(&seen, &writer, known, &mut cluster).await {
-                narrator.written(now());
-                story.send_replace(narrator.story().clone());
+        if let Some(writer) = tracker.writer_awaiting_first_write().map(str::to_owned) {
+            let commits_before = before
+                .by_node
+                .get(&writer)
+                .and_then(|metrics| metrics.get("commits"))
+                .copied()
+                .unwrap_or(0.0);
+            if wait_for_first_write(&observed, &writer, commits_before, &mut cluster).await {
+                tracker.record_first_write(now_ms());
+                failover_timeline.send_replace(tracker.timeline().clone());
             }
         }
         if cluster.has_changed().is_ok_and(|changed| !changed) && cluster.changed().await.is_err()
@@ -134,65 +151,76 @@ async fn narrate(mut cluster: watch::Receiver<Arc<Cluster>>, story: watch::Sende
     }
 }
 
-/// Whether the writer commits something before anything else happens to the cluster.
-async fn first_write(
-    seen: &Cluster,
+/// Waits for the writer's next commit. Returns false on timeout, or if the cluster changes first.
+async fn wait_for_first_write(
+    observed: &ClusterView,
     writer: &str,
     before: f64,
-    cluster: &mut watch::Receiver<Arc<Cluster>>,
+    cluster: &mut watch::Receiver<Arc<ClusterView>>,
 ) -> bool {
-    let Some(address) =
-        seen.member(writer).filter(|member| member.state == State::Ready).map(|member| member.http)
+    let Some(address) = observed
+        .find_node(writer)
+        .filter(|member| member.state == NodeState::Ready)
+        .map(|member| member.http)
     else {
         return false;
     };
-    let begun = Instant::now();
-    while begun.elapsed() < FIRST_WRITE_WITHIN && cluster.has_changed().is_ok_and(|changed| !changed) {
-        let figures = figures::of_member(address).await;
-        if figures.and_then(|figures| figures.get("commits").copied()).is_some_and(|commits| commits > before)
+    let started_at = Instant::now();
+    while started_at.elapsed() < FIRST_WRITE_TIMEOUT && cluster.has_changed().is_ok_and(|changed| !changed) {
+        let metrics = metrics::scrape_node(address).await;
+        if metrics.and_then(|metrics| metrics.get("commits").copied()).is_some_and(|commits| commits > before)
         {
             return true;
         }
-        time::sleep((begun.elapsed() / 20).clamp(PAUSES[0], PAUSES[1])).await;
+        time::sleep(
+            (started_at.elapsed() / 20).clamp(FIRST_WRITE_POLL_BOUNDS[0], FIRST_WRITE_POLL_BOUNDS[1]),
+        )
+        .await;
     }
     false
 }
 
-/// Looks at the past while somebody else does.
-async fn remember(look: Option<past::Look>, past: watch::Sender<Past>) {
-    let Some(look) = look else { return std::future::pending().await };
-    let mut ticks = time::interval(FIGURES_EVERY);
+/// Polls the restore points while a browser is connected.
+async fn poll_restore_points(
+    fetch: Option<restore_points::FetchRestorePoints>,
+    restore_points: watch::Sender<RestorePoints>,
+) {
+    let Some(fetch) = fetch else { return std::future::pending().await };
+    let mut ticks = time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        // One receiver is the server's own.
-        if past.receiver_count() > 1
-            && let Some(now) = look().await
+        // The server always holds one receiver; any others belong to browsers.
+        if restore_points.receiver_count() > 1
+            && let Some(latest) = fetch().await
         {
-            past.send_replace(now);
+            restore_points.send_replace(latest);
         }
     }
 }
 
-/// Reads figures while somebody looks, until the cluster's sender is dropped.
-async fn count(
-    cluster: watch::Receiver<Arc<Cluster>>,
-    login: watch::Receiver<Login>,
-    figures: watch::Sender<Figures>,
-    conflicts: watch::Sender<Conflicts>,
+/// Polls metrics and conflicts while a browser is connected, until the cluster's sender is dropped.
+async fn poll_metrics(
+    cluster: watch::Receiver<Arc<ClusterView>>,
+    login: watch::Receiver<ConsoleLogin>,
+    metrics: watch::Sender<MetricsSample>,
+    conflicts: watch::Sender<RecentConflicts>,
 ) {
-    let mut seen_conflicts = Conflicts::default();
-    let mut ticks = time::interval(FIGURES_EVERY);
+    let mut recent_conflicts = RecentConflicts::default();
+    let mut ticks = time::interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     while cluster.has_changed().is_ok() {
         ticks.tick().await;
-        // One receiver is the server's own.
-        if figures.receiver_count() > 1 {
-            let seen = cluster.borrow().clone();
-            figures.send_replace(figures::read(now(), &seen).await);
-            let Login { user, password, .. } = login.borrow().clone();
-            if seen_conflicts.look(&seen, &basic_authorization(user.as_bytes(), password.as_bytes())).await {
-                conflicts.send_replace(seen_conflicts.clone());
+        // The server always holds one receiver; any others belong to browsers.
+        if metrics.receiver_count() > 1 {
+            let observed = cluster.borrow().clone();
+            metrics.send_replace(metrics::scrape_cluster(now_ms(), &observed).await);
+            let ConsoleLogin { user, password, .. } = login.borrow().clone();
+            if recent_conflicts
+                .poll_instances(&observed, &basic_authorization(user.as_bytes(), password.as_bytes()))
+                .await
+            {
+                conflicts.send_replace(recent_conflicts.clone());
             }
         }
     }

@@ -1,8 +1,8 @@
-//! The console's HTTP interface: the page, and the JSON that it lives on (`docs/console.md`).
+//! The console's HTTP server: the web page and its JSON API (`docs/console.md`).
 //!
-//! Nobody gets anything without logging in as the cluster's administrator, by the key in the printed address, by the
-//! form, or by HTTP basic authentication. A cookie goes to this site only (`SameSite=Strict`), and orders are JSON,
-//! which no other site can send: so no page elsewhere can act through a browser that is logged in.
+//! Every request must authenticate as the cluster's administrator, with the access key in the printed URL,
+//! the login form, or HTTP basic authentication. To prevent cross-site request forgery, the cookie is
+//! `SameSite=Strict` and actions require a JSON body, which other sites cannot send.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,17 +21,17 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 
-use crate::Console;
-use crate::conflicts::Conflicts;
-use crate::figures::Figures;
-use crate::past::Past;
-use crate::sessions::{Sessions, Statement};
-use crate::story::Story;
-use crate::view::Action;
-use crate::writes;
+use crate::ConsoleConfig;
+use crate::conflicts::RecentConflicts;
+use crate::failover_timeline::FailoverTimeline;
+use crate::metrics::MetricsSample;
+use crate::restore_points::RestorePoints;
+use crate::sessions::{SqlRequest, SqlSessions};
+use crate::view::ConsoleAction;
+use crate::write_trace;
 
-/// The page's files, by path and kind.
-const FILES: [(&str, &str, &str); 16] = [
+/// The static files: URL path, content type and contents.
+const STATIC_FILES: [(&str, &str, &str); 16] = [
     ("/", "text/html; charset=utf-8", include_str!("../web/index.html")),
     ("/style.css", "text/css", include_str!("../web/style.css")),
     ("/app.js", "text/javascript", include_str!("../web/app.js")),
@@ -49,45 +49,45 @@ const FILES: [(&str, &str, &str); 16] = [
     ("/pools.js", "text/javascript", include_str!("../web/pools.js")),
     ("/icon.svg", "image/svg+xml", include_str!("../web/icon.svg")),
 ];
-const LOGIN: &str = include_str!("../web/login.html");
-/// Nothing from elsewhere runs in the page, and no other page may frame it.
-const POLICY: &str =
+const LOGIN_PAGE: &str = include_str!("../web/login.html");
+/// Content security policy: no third-party scripts, and no embedding in other pages.
+const CSP_HEADER_VALUE: &str =
     "default-src 'self'; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
 
-/// What the page is told beside the cluster's state.
-pub(crate) struct News {
-    pub(crate) story: watch::Receiver<Story>,
-    pub(crate) figures: watch::Receiver<Figures>,
-    pub(crate) conflicts: watch::Receiver<Conflicts>,
-    pub(crate) past: watch::Receiver<Past>,
+/// The sources of the server-sent events, apart from the cluster state.
+pub(crate) struct EventSources {
+    pub(crate) timeline: watch::Receiver<FailoverTimeline>,
+    pub(crate) metrics: watch::Receiver<MetricsSample>,
+    pub(crate) conflicts: watch::Receiver<RecentConflicts>,
+    pub(crate) restore_points: watch::Receiver<RestorePoints>,
 }
 
-struct Served {
-    console: Console,
-    news: News,
-    sessions: Sessions,
+struct ConsoleState {
+    console: ConsoleConfig,
+    sources: EventSources,
+    sessions: SqlSessions,
 }
 
-pub(crate) fn router(console: Console, news: News) -> Router {
-    let served = Arc::new(Served { console, news, sessions: Sessions::default() });
+pub(crate) fn router(console: ConsoleConfig, sources: EventSources) -> Router {
+    let state = Arc::new(ConsoleState { console, sources, sessions: SqlSessions::default() });
     let mut app = Router::new()
         .route("/v1/cluster", get(cluster))
         .route("/v1/events", get(events))
         .route("/v1/writes/next", get(next_write))
-        .route("/v1/actions", post(act))
-        .route("/v1/sql", post(sql));
-    for (path, kind, text) in FILES {
+        .route("/v1/actions", post(run_action))
+        .route("/v1/sql", post(run_sql));
+    for (path, kind, text) in STATIC_FILES {
         app = app.route(path, get(move || async move { ([(header::CONTENT_TYPE, kind)], text) }));
     }
-    app.layer(middleware::from_fn_with_state(served.clone(), only_the_administrator))
+    app.layer(middleware::from_fn_with_state(state.clone(), require_admin))
         .route("/login", post(login))
-        .layer(middleware::map_response(guarded))
-        .with_state(served)
+        .layer(middleware::map_response(add_security_headers))
+        .with_state(state)
 }
 
-async fn guarded(mut response: Response) -> Response {
+async fn add_security_headers(mut response: Response) -> Response {
     let headers: [(HeaderName, &'static str); 4] = [
-        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CONTENT_SECURITY_POLICY, CSP_HEADER_VALUE),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::REFERRER_POLICY, "no-referrer"),
         (header::CACHE_CONTROL, "no-store"),
@@ -99,130 +99,140 @@ async fn guarded(mut response: Response) -> Response {
 }
 
 #[derive(Deserialize)]
-struct Key {
+struct KeyQuery {
     key: Option<String>,
 }
 
-async fn only_the_administrator(
-    State(served): State<Arc<Served>>,
-    Query(given): Query<Key>,
+async fn require_admin(
+    State(state): State<Arc<ConsoleState>>,
+    Query(submitted): Query<KeyQuery>,
     uri: Uri,
     request: Request,
     next: Next,
 ) -> Response {
-    if known(&served, request.headers()) {
+    if is_authenticated(&state, request.headers()) {
         return next.run(request).await;
     }
-    match given.key {
-        Some(key) if equal(&key, &served.console.key) => welcome(&served),
-        _ if uri.path() == "/" => (StatusCode::UNAUTHORIZED, page(LOGIN)).into_response(),
-        _ => (StatusCode::UNAUTHORIZED, Json(json!({"refused": "log in as the cluster's administrator"})))
+    match submitted.key {
+        Some(key) if constant_time_eq(&key, &state.console.key) => redirect_with_cookie(&state),
+        _ if uri.path() == "/" => (StatusCode::UNAUTHORIZED, html_response(LOGIN_PAGE)).into_response(),
+        _ => (
+            StatusCode::UNAUTHORIZED,
+            Json(json!({"refused": "authentication required: log in as the cluster's administrator"})),
+        )
             .into_response(),
     }
 }
 
-/// Whether a request has the cookie, or the administrator's name and password.
-fn known(served: &Served, headers: &HeaderMap) -> bool {
+/// Returns whether a request carries the access key cookie or the administrator's credentials.
+fn is_authenticated(state: &ConsoleState, headers: &HeaderMap) -> bool {
     let text =
         |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok()).unwrap_or_default();
     let cookie = text(header::COOKIE).split("; ").filter_map(|one| one.split_once('='));
-    let login = served.console.login.borrow().clone();
+    let login = state.console.login.borrow().clone();
     cookie
-        .filter(|(name, _)| *name == served.console.cookie)
-        .any(|(_, value)| equal(value, &served.console.key))
-        || equal(
+        .filter(|(name, _)| *name == state.console.cookie)
+        .any(|(_, value)| constant_time_eq(value, &state.console.key))
+        || constant_time_eq(
             text(header::AUTHORIZATION),
             &basic_authorization(login.user.as_bytes(), login.password.as_bytes()),
         )
 }
 
 #[derive(Deserialize)]
-struct Given {
+struct LoginForm {
     user: String,
     password: String,
 }
 
-async fn login(State(served): State<Arc<Served>>, Form(given): Form<Given>) -> Response {
-    let login = served.console.login.borrow().clone();
-    if equal(&given.user, &login.user) & equal(&given.password, &login.password) {
-        return welcome(&served);
+async fn login(State(state): State<Arc<ConsoleState>>, Form(submitted): Form<LoginForm>) -> Response {
+    let login = state.console.login.borrow().clone();
+    if constant_time_eq(&submitted.user, &login.user) & constant_time_eq(&submitted.password, &login.password)
+    {
+        return redirect_with_cookie(&state);
     }
-    let text = LOGIN.replace(
+    let text = LOGIN_PAGE.replace(
         "<!--refused-->",
-        "<p role=\"alert\">This is not the administrator's name and password.</p>",
+        "<p role=\"alert\">Incorrect user name or password. Log in as the cluster's administrator.</p>",
     );
-    (StatusCode::UNAUTHORIZED, page(text)).into_response()
+    (StatusCode::UNAUTHORIZED, html_response(text)).into_response()
 }
 
-fn welcome(served: &Served) -> Response {
-    let Console { cookie, key, path, .. } = &served.console;
+fn redirect_with_cookie(state: &ConsoleState) -> Response {
+    let ConsoleConfig { cookie, key, path, .. } = &state.console;
     let cookie = format!("{cookie}={key}; Path={path}; HttpOnly; SameSite=Strict");
     ([(header::SET_COOKIE, cookie)], Redirect::to(path)).into_response()
 }
 
-fn page(text: impl Into<String>) -> impl IntoResponse {
+fn html_response(text: impl Into<String>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], text.into())
 }
 
-/// Takes as long whatever the difference is.
-fn equal(one: &str, other: &str) -> bool {
+/// Compares two strings in a time that does not depend on where they differ.
+fn constant_time_eq(one: &str, other: &str) -> bool {
     one.len() == other.len() && one.bytes().zip(other.bytes()).fold(0, |all, (a, b)| all | (a ^ b)) == 0
 }
 
-async fn cluster(State(served): State<Arc<Served>>) -> Response {
-    Json(&**served.console.cluster.borrow()).into_response()
+async fn cluster(State(state): State<Arc<ConsoleState>>) -> Response {
+    Json(&**state.console.cluster.borrow()).into_response()
 }
 
-/// Everything as it is now, and again whenever it changes.
-async fn events(State(served): State<Arc<Served>>) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
-    let cluster = WatchStream::new(served.console.cluster.clone()).map(|now| event("cluster", &*now));
-    let story = WatchStream::new(served.news.story.clone()).map(|now| event("story", &now));
-    let figures = WatchStream::new(served.news.figures.clone()).map(|now| event("figures", &now));
-    let conflicts = WatchStream::new(served.news.conflicts.clone()).map(|now| event("conflicts", &now));
-    let past = WatchStream::new(served.news.past.clone()).map(|now| event("past", &now));
-    let told = stream::select(stream::select(story, conflicts), stream::select(figures, past));
-    Sse::new(stream::select(cluster, told)).keep_alive(KeepAlive::default())
+/// Streams server-sent events: the current state first, then every change.
+async fn events(
+    State(state): State<Arc<ConsoleState>>,
+) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
+    let cluster = WatchStream::new(state.console.cluster.clone()).map(|now| sse_event("cluster", &*now));
+    let timeline = WatchStream::new(state.sources.timeline.clone()).map(|now| sse_event("story", &now));
+    let metrics = WatchStream::new(state.sources.metrics.clone()).map(|now| sse_event("figures", &now));
+    let conflicts = WatchStream::new(state.sources.conflicts.clone()).map(|now| sse_event("conflicts", &now));
+    let restore_points =
+        WatchStream::new(state.sources.restore_points.clone()).map(|now| sse_event("past", &now));
+    let updates =
+        stream::select(stream::select(timeline, conflicts), stream::select(metrics, restore_points));
+    Sse::new(stream::select(cluster, updates)).keep_alive(KeepAlive::default())
 }
 
-fn event(name: &str, data: &impl Serialize) -> Result<Event, Infallible> {
-    Ok(Event::default().event(name).json_data(data).expect("plain values serialise"))
+fn sse_event(name: &str, data: &impl Serialize) -> Result<Event, Infallible> {
+    Ok(Event::default().event(name).json_data(data).expect("event payloads serialize to JSON"))
 }
 
-async fn next_write(State(served): State<Arc<Served>>) -> Response {
-    let cluster = served.console.cluster.borrow().clone();
-    match writes::next(&cluster).await {
-        Some(way) => Json(way).into_response(),
+async fn next_write(State(state): State<Arc<ConsoleState>>) -> Response {
+    let cluster = state.console.cluster.borrow().clone();
+    match write_trace::trace_next_write(&cluster).await {
+        Some(trace) => Json(trace).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),
     }
 }
 
-async fn act(State(served): State<Arc<Served>>, Json(action): Json<Action>) -> Response {
-    let outcome = match &served.console.act {
-        Some(act) => act(action).await,
-        None => Err("this console only shows".into()),
+async fn run_action(State(state): State<Arc<ConsoleState>>, Json(action): Json<ConsoleAction>) -> Response {
+    let outcome = match &state.console.run_action {
+        Some(run_action) => run_action(action).await,
+        None => Err("this console is read-only".into()),
     };
     match outcome {
         Ok(text) => Json(json!({ "done": text })).into_response(),
-        Err(text) => refused(text),
+        Err(text) => conflict_response(text),
     }
 }
 
-async fn sql(State(served): State<Arc<Served>>, Json(statement): Json<Statement>) -> Response {
-    if served.console.act.is_none() {
-        return refused("this console only shows".into());
+async fn run_sql(State(state): State<Arc<ConsoleState>>, Json(statement): Json<SqlRequest>) -> Response {
+    if state.console.run_action.is_none() {
+        return conflict_response("this console is read-only".into());
     }
     let endpoint =
-        served.console.cluster.borrow().endpoints.iter().find(|one| one.name == statement.endpoint).cloned();
+        state.console.cluster.borrow().endpoints.iter().find(|one| one.name == statement.endpoint).cloned();
     let Some(endpoint) = endpoint else {
-        return refused(format!("there is no endpoint {}", statement.endpoint));
+        return conflict_response(format!("unknown endpoint {}", statement.endpoint));
     };
-    let login = served.console.login.borrow().clone();
-    match served.sessions.ask(statement, &login, &endpoint.host, endpoint.port).await {
-        Some(answer) => Json(answer).into_response(),
-        None => refused("too many sessions are open: close another page".into()),
+    let login = state.console.login.borrow().clone();
+    match state.sessions.run_statement(statement, &login, &endpoint.host, endpoint.port).await {
+        Some(response) => Json(response).into_response(),
+        None => conflict_response(
+            "too many SQL sessions are open: close another console tab and try again".into(),
+        ),
     }
 }
 
-fn refused(text: String) -> Response {
+fn conflict_response(text: String) -> Response {
     (StatusCode::CONFLICT, Json(json!({ "refused": text }))).into_response()
 }

@@ -1,5 +1,5 @@
-//! Database sessions for the page: lessons and their applications speak SQL through them, and see what an application
-//! would see. Each has a thread, because its client waits for answers.
+//! SQL sessions for the web page, so that the lessons see exactly what an application would see. Each session
+//! has its own thread, because the MySQL client blocks.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -10,106 +10,111 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-/// Sessions at a time.
+/// Maximum number of concurrent sessions.
 const SESSIONS_MAX: usize = 32;
-/// Rows of an answer that are shown.
+/// Maximum number of rows returned for a statement.
 const ROWS_MAX: usize = 200;
-/// A session that is not used for so long is closed.
-const IDLE: Duration = Duration::from_secs(60);
-/// How long a server may take to accept a connection.
-const CONNECT: Duration = Duration::from_secs(10);
+/// A session is closed after it has been idle for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for connecting to an instance.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who logs in, and where to.
+/// The administrator's credentials and the default database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Login {
+pub struct ConsoleLogin {
     pub user: String,
     pub password: String,
     pub database: String,
 }
 
-impl Login {
-    /// A key that follows from the credentials, where several serve one console: each knows it, and it ends with them.
-    pub fn key(&self) -> String {
+impl ConsoleLogin {
+    /// Derives the access key from the credentials, so that all operator replicas agree on it and a password
+    /// change invalidates it.
+    pub fn access_key(&self) -> String {
         let digest = Sha256::digest(format!("borealis console\0{}\0{}", self.user, self.password));
         digest.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 
-/// A statement: the body of `POST /v1/sql`.
+/// Body of `POST /v1/sql`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Statement {
-    /// Any name; statements of the same name share a session.
+pub(crate) struct SqlRequest {
+    /// A name chosen by the client. Statements with the same name share a session.
     pub(crate) session: String,
-    /// An endpoint's name.
+    /// Name of the endpoint to connect to.
     pub(crate) endpoint: String,
     pub(crate) sql: String,
-    /// The session's connection is closed after it.
+    /// Whether to close the session after this statement.
     #[serde(default)]
     pub(crate) last: bool,
 }
 
-/// What the server answered.
+/// The result of a statement.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Answer {
-    /// The instance that answered.
+pub(crate) struct SqlResponse {
+    /// The instance that executed the statement.
     server: Option<String>,
     columns: Vec<String>,
     rows: Vec<Vec<Option<String>>>,
     affected: u64,
-    error: Option<Failure>,
+    error: Option<SqlErrorInfo>,
     milliseconds: f64,
 }
 
-/// What an application would have to deal with.
+/// The error that an application would receive.
 #[derive(Clone, Debug, Serialize)]
-struct Failure {
-    /// MySQL's number; absent if the connection is lost.
+struct SqlErrorInfo {
+    /// The MySQL error code; `None` if the connection was lost.
     code: Option<u16>,
     text: String,
 }
 
-type Asked = (String, oneshot::Sender<Answer>);
+type QueuedStatement = (String, oneshot::Sender<SqlResponse>);
 
-/// Every session, by its name and endpoint.
+/// The open sessions, by session name and endpoint.
 #[derive(Debug, Default)]
-pub(crate) struct Sessions {
-    open: Mutex<HashMap<(String, String), mpsc::UnboundedSender<Asked>>>,
+pub(crate) struct SqlSessions {
+    open: Mutex<HashMap<(String, String), mpsc::UnboundedSender<QueuedStatement>>>,
 }
 
-impl Sessions {
-    /// Executes a statement; none if there are too many sessions.
-    pub(crate) async fn ask(
+impl SqlSessions {
+    /// Executes a statement. Returns `None` if the session limit has been reached.
+    pub(crate) async fn run_statement(
         &self,
-        statement: Statement,
-        login: &Login,
+        statement: SqlRequest,
+        login: &ConsoleLogin,
         host: &str,
         port: u16,
-    ) -> Option<Answer> {
-        let (reply, answer) = oneshot::channel();
+    ) -> Option<SqlResponse> {
+        let (reply, response) = oneshot::channel();
         let key = (statement.session, statement.endpoint);
-        let mut asked = (statement.sql, reply);
+        let mut queued = (statement.sql, reply);
         {
             let mut open = self.open.lock().await;
             open.retain(|_, session| !session.is_closed());
             if let Some(session) = open.get(&key) {
-                match session.send(asked) {
+                match session.send(queued) {
                     Ok(()) => {
                         if statement.last {
-                            // It ends when nobody can ask it any more.
+                            // Dropping the sender makes the session's thread exit.
                             open.remove(&key);
                         }
                         drop(open);
-                        return Some(answer.await.unwrap_or_else(|_| lost("the session has ended".into())));
+                        return Some(
+                            response.await.unwrap_or_else(|_| {
+                                connection_lost_response("the session was closed".into())
+                            }),
+                        );
                     }
-                    Err(returned) => asked = returned.0,
+                    Err(returned) => queued = returned.0,
                 }
             }
             if open.len() >= SESSIONS_MAX {
                 return None;
             }
             let (sender, receiver) = mpsc::unbounded_channel();
-            let _ = sender.send(asked);
+            let _ = sender.send(queued);
             let options = OptsBuilder::new()
                 .ip_or_hostname(Some(host))
                 .tcp_port(port)
@@ -117,47 +122,53 @@ impl Sessions {
                 .pass(Some(&login.password))
                 .db_name(Some(&login.database))
                 .prefer_socket(false)
-                .tcp_connect_timeout(Some(CONNECT));
+                .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
             let thread = std::thread::Builder::new().name("console-sql".into());
-            if thread.spawn(move || serve(options, receiver)).is_ok() {
+            if thread.spawn(move || run_session(options, receiver)).is_ok() {
                 open.insert(key, sender);
             }
         }
-        Some(answer.await.unwrap_or_else(|_| lost("no thread can be started".into())))
+        Some(
+            response.await.unwrap_or_else(|_| {
+                connection_lost_response("failed to start a thread for the session".into())
+            }),
+        )
     }
 }
 
-/// A session's life: until its connection is lost, or nobody has needed it for a while.
-fn serve(options: OptsBuilder, mut statements: mpsc::UnboundedReceiver<Asked>) {
+/// Executes a session's statements until the connection is lost or the idle timeout expires.
+fn run_session(options: OptsBuilder, mut statements: mpsc::UnboundedReceiver<QueuedStatement>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let Ok(runtime) = runtime else { return };
-    let mut next =
-        || runtime.block_on(async { tokio::time::timeout(IDLE, statements.recv()).await.ok().flatten() });
-    let begun = Instant::now();
+    let mut next = || {
+        runtime.block_on(async { tokio::time::timeout(IDLE_TIMEOUT, statements.recv()).await.ok().flatten() })
+    };
+    let started_at = Instant::now();
     let mut connection = match Conn::new(options) {
         Ok(connection) => connection,
         Err(error) => {
             if let Some((_, reply)) = next() {
-                let _ = reply.send(Answer { milliseconds: since(begun), ..failed(&error) });
+                let _ = reply
+                    .send(SqlResponse { milliseconds: elapsed_ms(started_at), ..error_response(&error) });
             }
             return;
         }
     };
     let server: Option<String> = connection.query_first("SELECT @@aurora_server_id").ok().flatten();
     while let Some((sql, reply)) = next() {
-        let begun = Instant::now();
-        let mut answer = execute(&mut connection, &sql).unwrap_or_else(|error| failed(&error));
-        answer.milliseconds = since(begun);
-        answer.server.clone_from(&server);
-        let over = answer.error.as_ref().is_some_and(|error| error.code.is_none());
-        let _ = reply.send(answer);
-        if over {
+        let started_at = Instant::now();
+        let mut response = execute(&mut connection, &sql).unwrap_or_else(|error| error_response(&error));
+        response.milliseconds = elapsed_ms(started_at);
+        response.server.clone_from(&server);
+        let disconnected = response.error.as_ref().is_some_and(|error| error.code.is_none());
+        let _ = reply.send(response);
+        if disconnected {
             return;
         }
     }
 }
 
-fn execute(connection: &mut Conn, sql: &str) -> mysql::Result<Answer> {
+fn execute(connection: &mut Conn, sql: &str) -> mysql::Result<SqlResponse> {
     let mut result = connection.query_iter(sql)?;
     let columns = result.columns().as_ref().iter().map(|column| column.name_str().into_owned()).collect();
     let mut rows = Vec::new();
@@ -167,7 +178,7 @@ fn execute(connection: &mut Conn, sql: &str) -> mysql::Result<Answer> {
             rows.push(row.unwrap().into_iter().map(text).collect());
         }
     }
-    Ok(Answer { columns, rows, affected: result.affected_rows(), ..Answer::default() })
+    Ok(SqlResponse { columns, rows, affected: result.affected_rows(), ..SqlResponse::default() })
 }
 
 fn text(value: Value) -> Option<String> {
@@ -178,20 +189,20 @@ fn text(value: Value) -> Option<String> {
     }
 }
 
-fn failed(error: &mysql::Error) -> Answer {
+fn error_response(error: &mysql::Error) -> SqlResponse {
     match error {
-        mysql::Error::MySqlError(error) => Answer {
-            error: Some(Failure { code: Some(error.code), text: error.message.clone() }),
-            ..Answer::default()
+        mysql::Error::MySqlError(error) => SqlResponse {
+            error: Some(SqlErrorInfo { code: Some(error.code), text: error.message.clone() }),
+            ..SqlResponse::default()
         },
-        error => lost(error.to_string()),
+        error => connection_lost_response(error.to_string()),
     }
 }
 
-fn lost(text: String) -> Answer {
-    Answer { error: Some(Failure { code: None, text }), ..Answer::default() }
+fn connection_lost_response(text: String) -> SqlResponse {
+    SqlResponse { error: Some(SqlErrorInfo { code: None, text }), ..SqlResponse::default() }
 }
 
-fn since(begun: Instant) -> f64 {
-    begun.elapsed().as_secs_f64() * 1000.0
+fn elapsed_ms(started_at: Instant) -> f64 {
+    started_at.elapsed().as_secs_f64() * 1000.0
 }

@@ -1,4 +1,5 @@
-//! What the console shows: the JSON of `GET /v1/cluster`. Fields are only ever added.
+//! The cluster state that the console shows: the JSON of `GET /v1/cluster`. For compatibility, fields may be
+//! added but never removed.
 
 use std::net::SocketAddr;
 
@@ -6,145 +7,151 @@ use crds::cluster::Mode;
 use crds::node_api::NodeStatus;
 use serde::{Deserialize, Serialize};
 
-/// A cluster at one moment.
+/// The current state of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Cluster {
+pub struct ClusterView {
     pub name: String,
     pub mode: Mode,
-    /// The instance that may write, in single-master mode. The cluster endpoint leads to it, or will.
+    /// The writer, in single-master mode. The cluster endpoint may not point to it yet.
     pub writer: Option<String>,
-    pub endpoints: Vec<Endpoint>,
-    pub members: Vec<Member>,
-    /// What does not get through the network.
-    pub cuts: Vec<Cut>,
-    /// What can be done to it from here; nothing where the console only shows.
+    pub endpoints: Vec<EndpointView>,
+    #[serde(rename = "members")]
+    pub nodes: Vec<NodeView>,
+    /// The active network partitions.
+    #[serde(rename = "cuts")]
+    pub partitions: Vec<NetworkPartition>,
+    /// Names of the supported actions; empty if the console is read-only.
     pub actions: Vec<&'static str>,
 }
 
 /// An address that applications connect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Endpoint {
-    /// `cluster`, `reader`, or the instance's name.
+pub struct EndpointView {
+    /// `cluster`, `reader`, or the name of an instance.
     pub name: String,
     pub host: String,
     pub port: u16,
-    /// The instances that new connections go to.
-    pub leads_to: Vec<String>,
+    /// The instances to which new connections are routed.
+    #[serde(rename = "leads_to")]
+    pub targets: Vec<String>,
 }
 
 /// An instance or a storage node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Member {
+pub struct NodeView {
     pub name: String,
     pub zone: String,
-    pub state: State,
-    /// What it last said of itself; absent while it cannot be heard.
+    pub state: NodeState,
+    /// The status that the node last reported; `None` while it is unreachable.
     pub status: Option<NodeStatus>,
-    /// Whether it is an instance.
+    /// True for an instance, false for a storage node.
     pub instance: bool,
-    /// Where its HTTP interface is.
+    /// Address of the node's HTTP API.
     #[serde(skip)]
     pub http: SocketAddr,
 }
 
-/// What a member is doing, seen from outside.
+/// The state of a node's process, as observed from outside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
-    /// It runs and has not yet been ready.
+pub enum NodeState {
+    /// The node is running but has not been ready yet.
     Starting,
-    /// It serves.
+    /// The node is ready to serve.
     Ready,
-    /// It runs, and says that it cannot serve at the moment.
+    /// The node is running but reports that it is not ready.
     Unready,
-    /// Frozen: it runs no more, and its connections stay open.
+    /// The process is frozen, and its connections stay open.
     Paused,
-    /// Ended in order.
+    /// The process was shut down gracefully.
     Stopped,
-    /// Killed, or fallen by itself.
+    /// The process was killed or crashed.
     Dead,
 }
 
-/// What one member sends does not reach the other.
+/// A one-way network partition: messages from `from` do not reach `to`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Cut {
+pub struct NetworkPartition {
     pub from: String,
     pub to: String,
 }
 
-/// Something that is done to the cluster: the body of `POST /v1/actions`.
+/// An action on the cluster: the body of `POST /v1/actions`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
-pub enum Action {
-    /// Ends a process at once; it stays dead until it is started.
+pub enum ConsoleAction {
+    /// Kills a process. It stays down until it is started again.
     Kill {
         name: String,
     },
-    /// Asks a process to end in order.
+    /// Shuts a process down gracefully.
     Stop {
         name: String,
     },
     Start {
         name: String,
     },
-    /// Freezes a process, as a machine that hangs.
+    /// Freezes a process, which simulates a hung host.
     Pause {
         name: String,
     },
     Resume {
         name: String,
     },
-    /// Nothing reaches the member any more, and nothing that it sends reaches the others.
-    Cut {
+    /// Partitions a node from all other nodes, in both directions.
+    #[serde(rename = "cut")]
+    Partition {
         name: String,
     },
-    /// Ends the cuts of a member, or all.
+    /// Heals the network partitions of one node, or of all nodes.
     Heal {
         name: Option<String>,
     },
-    /// A storage node's disk is gone: it comes back with an empty one.
+    /// Erases a storage node's disk and restarts the node with an empty one.
     LoseDisk {
         name: String,
     },
-    /// The writer hands over, to the named replica or to the best one.
+    /// Switches over to the named replica, or to the best candidate.
     FailOver {
         to: Option<String>,
     },
-    /// Keeps the cluster as it is now.
+    /// Takes a snapshot of the cluster.
     Snapshot {
         name: Option<String>,
     },
-    /// Takes the cluster back to a snapshot, in place.
+    /// Restores the cluster in place from a snapshot.
     Restore {
         name: String,
     },
-    /// Takes the cluster to a moment, in place.
+    /// Backtracks the cluster in place to a point in time.
     Backtrack {
         to: String,
     },
-    /// Starts a second cluster with what there is now, or was at a moment or a snapshot.
+    /// Starts a clone from the current data, a point in time or a snapshot.
     Clone {
         at: Option<String>,
         snapshot: Option<String>,
     },
-    /// From now on the history is kept for so long, such as 24h.
-    KeepMoments {
+    /// Sets the backtrack window, such as `24h`.
+    #[serde(rename = "keep_moments")]
+    SetBacktrackWindow {
         window: String,
     },
-    /// Manners of Aurora's: `aurora`, `off`, or fields of `spec.realism` with = and their values.
+    /// Configures the simulation of Aurora's behavior: `aurora`, `off`, or `field=value` pairs of
+    /// `spec.realism`.
     Realism {
         to: String,
     },
 }
 
-impl Cluster {
-    /// The instance that the cluster endpoint leads to.
-    pub fn led_to(&self) -> Option<&str> {
+impl ClusterView {
+    /// Returns the instance that the cluster endpoint points to.
+    pub fn cluster_endpoint_target(&self) -> Option<&str> {
         let cluster = self.endpoints.iter().find(|endpoint| endpoint.name == "cluster")?;
-        cluster.leads_to.first().map(String::as_str)
+        cluster.targets.first().map(String::as_str)
     }
 
-    pub fn member(&self, name: &str) -> Option<&Member> {
-        self.members.iter().find(|member| member.name == name)
+    pub fn find_node(&self, name: &str) -> Option<&NodeView> {
+        self.nodes.iter().find(|member| member.name == name)
     }
 }

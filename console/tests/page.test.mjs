@@ -157,12 +157,12 @@ describe("single-master", () => {
     const press = (name) => line.getByRole("button", { name }).press("Enter");
     const said = (text) => line.getByRole("status").filter({ hasText: text }).waitFor();
     await press("Keep a snapshot");
-    await said("is a snapshot of");
+    await said("Created snapshot");
     const moment = line.getByRole("slider", { name: "Moment" });
     await moment.press("ArrowLeft");
     const chosen = await moment.getAttribute("aria-valuetext");
     await press(`Clone ${chosen}`);
-    await said("A clone runs beside this cluster");
+    await said("The clone is running on its own ports");
     const clone = await browser.newPage();
     await clone.goto(await line.getByRole("link").getAttribute("href"));
     await well(clone);
@@ -170,7 +170,7 @@ describe("single-master", () => {
     await run(node, ["playground", "down", "--data-dir", path.join(cluster.directory, "clones/1")]);
     await press(/^Snapshot snapshot-1,/);
     await press("Go back to the snapshot snapshot-1");
-    await said("The cluster is back at snapshot-1");
+    await said("Restored the cluster to snapshot-1");
     await cluster.well();
   });
 

@@ -1,5 +1,5 @@
-//! `spec.backup`: what is kept for longer than `backtrackWindow`: snapshots, and a copy of the cluster's history in a store of its
-//! own, from which it comes back when all its disks are lost.
+//! `spec.backup`: backups that outlast `backtrackWindow`. These are snapshots, and a continuous backup in
+//! object storage from which a cluster can be restored after it has lost all its disks.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -13,79 +13,83 @@ use crate::rules;
 use crate::snapshots::{self, Schedule, SnapshotsSpec};
 use crate::validate::is_subdomain;
 
-/// What is kept, where, and for how long.
+/// Backup configuration: where backups are stored and how long they are retained.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BackupSpec {
-    /// Where a copy of the history is kept.
+    /// Object storage to which the cluster's change log and snapshots are continuously backed up. Restore
+    /// from it with spec.bootstrap.store. The Backup condition reports its state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreSpec>,
-    /// How long ago a moment may be to which the store can take the cluster back: 1d to 365d.
-    #[serde(default = "a_week")]
+    /// Retention period for point-in-time recovery from object storage, in days, from 1d to 365d. Defaults to
+    /// 7d.
+    #[serde(default = "default_retention")]
     pub retention: String,
-    /// Snapshots at certain times. They are on the volume of the history; the condition Snapshots says how they are.
+    /// Schedule for automatic snapshots. Snapshots are stored on the archive pod's volume. The Snapshots
+    /// condition reports their state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<SnapshotsSpec>,
-    /// Each snapshot is kept by the volumes' storage, too, as a VolumeSnapshot. It goes with the snapshot, and stays when the volume
-    /// of the history is lost.
+    /// If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. It
+    /// survives the loss of that volume and is deleted together with the snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_snapshots: Option<VolumeSnapshotsSpec>,
 }
 
-/// How the volumes' storage keeps snapshots.
+/// Settings for the Kubernetes VolumeSnapshots that are created for a cluster's snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct VolumeSnapshotsSpec {
-    /// Name of a VolumeSnapshotClass; the storage's usual one where absent.
+    /// Name of the VolumeSnapshotClass to use. Defaults to the storage driver's default class.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub class_name: Option<String>,
 }
 
-fn a_week() -> String {
+fn default_retention() -> String {
     "7d".to_owned()
 }
 
-/// A store of the one kind that there is.
+/// Object storage for backups. Only S3 is supported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StoreSpec {
-    /// A bucket of Amazon S3, or of anything that speaks like it.
+    /// The Amazon S3 or S3-compatible bucket that stores the backups.
     pub s3: S3Spec,
 }
 
-/// A bucket, or a part of one.
+/// Location and credentials of an Amazon S3 or S3-compatible bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct S3Spec {
-    /// Its name.
+    /// Name of the S3 bucket, 3 to 63 characters.
     pub bucket: String,
-    /// What the names of all objects begin with; behind it comes the cluster's name.
+    /// Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// An address such as https://minio.example:9000; without one it is Amazon's.
+    /// URL of an S3-compatible service, such as https://minio.example:9000. Defaults to Amazon S3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// Its region; us-east-1 if nothing is said.
+    /// Region of the bucket. Defaults to us-east-1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and with ca.crt if the store's certificate is of an authority of
-    /// your own. The playground has the keys from its environment, or from a file.
+    /// Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
+    /// the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
+    /// environment or from a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_name: Option<String>,
 }
 
-/// Its fields.
+/// The fields that a manifest may set in `spec.backup`.
 pub(crate) const SHAPE: Shape = Shape::Object(&[
-    ("store", Shape::Object(&[("s3", S3)])),
+    ("store", Shape::Object(&[("s3", S3_SHAPE)])),
     ("retention", Shape::Any),
     ("snapshots", snapshots::SHAPE),
     ("volumeSnapshots", Shape::Object(&[("className", Shape::Any)])),
 ]);
-pub(crate) const S3: Shape = Shape::Object(&[
+pub(crate) const S3_SHAPE: Shape = Shape::Object(&[
     ("bucket", Shape::Any),
     ("prefix", Shape::Any),
     ("endpoint", Shape::Any),
@@ -93,28 +97,28 @@ pub(crate) const S3: Shape = Shape::Object(&[
     ("secretName", Shape::Any),
 ]);
 
-/// A copy in a store, checked.
+/// The validated configuration of a backup to object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
-    /// Where it is kept.
+    /// The bucket that stores the backup.
     pub s3: S3Spec,
-    /// How long ago a moment may be, at least.
+    /// Minimum retention period for point-in-time recovery.
     pub retention: Duration,
 }
 
-/// One of the places where a cluster has backups, as `verify --only` names it.
+/// A backup location that `verify --only` can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupPart {
     /// The named snapshots on the cluster's own disk.
     Snapshots,
-    /// The history on the cluster's own disk.
+    /// The archived change log on the cluster's own disk.
     Archive,
-    /// The history and the snapshots in the object store.
+    /// The change log and the snapshots in the object store.
     Store,
 }
 
 impl BackupPart {
-    /// Its name on a command line.
+    /// Returns the value that selects this location on the command line.
     pub fn word(self) -> &'static str {
         match self {
             BackupPart::Snapshots => "snapshots",
@@ -129,13 +133,13 @@ impl FromStr for BackupPart {
 
     fn from_str(word: &str) -> Result<BackupPart, Self::Err> {
         let mut all = [BackupPart::Snapshots, BackupPart::Archive, BackupPart::Store].into_iter();
-        all.find(|part| part.word() == word).ok_or("use snapshots, archive or store")
+        all.find(|part| part.word() == word).ok_or("must be snapshots, archive or store")
     }
 }
 
 impl BackupSpec {
-    /// Gives each mistake to `require`, as [`crate::validate`] does.
-    pub(crate) fn check(
+    /// Reports each validation rule to `require`, as [`crate::validate`] does.
+    pub(crate) fn validate(
         &self,
         require: &mut impl FnMut(bool, &str, &str),
     ) -> (Option<Backup>, Option<Schedule>) {
@@ -148,22 +152,22 @@ impl BackupSpec {
             "spec.backup.volumeSnapshots.className",
             rules::VOLUME_SNAPSHOT_CLASS,
         );
-        store.iter().for_each(|store| store.s3.check("spec.backup.store.s3", require));
-        let days = days(retention);
+        store.iter().for_each(|store| store.s3.validate("spec.backup.store.s3", require));
+        let days = parse_retention_days(retention);
         require(days.is_some(), "spec.backup.retention", rules::RETENTION);
         let retention = Duration::from_secs(days.unwrap_or_default() * 86_400);
         let backup = store.as_ref().map(|store| Backup { s3: store.s3.clone(), retention });
-        (backup, snapshots.as_ref().and_then(|snapshots| snapshots.check(require)))
+        (backup, snapshots.as_ref().and_then(|snapshots| snapshots.validate(require)))
     }
 }
 
 impl S3Spec {
-    /// Gives each mistake to `require`. `at`: where it stands.
-    pub(crate) fn check(&self, at: &str, require: &mut impl FnMut(bool, &str, &str)) {
+    /// Reports each validation rule to `require`. `at` is the path of this field in the manifest.
+    pub(crate) fn validate(&self, at: &str, require: &mut impl FnMut(bool, &str, &str)) {
         let S3Spec { bucket, prefix, endpoint, region: _, secret_name: _ } = self;
-        require(is_bucket(bucket), &format!("{at}.bucket"), rules::BUCKET);
-        let usual = |char: char| char.is_ascii_alphanumeric() || "-_./".contains(char);
-        let prefixed = prefix.as_deref().is_none_or(|prefix| prefix.chars().all(usual));
+        require(is_bucket_name(bucket), &format!("{at}.bucket"), rules::BUCKET);
+        let is_allowed = |char: char| char.is_ascii_alphanumeric() || "-_./".contains(char);
+        let prefixed = prefix.as_deref().is_none_or(|prefix| prefix.chars().all(is_allowed));
         require(prefixed, &format!("{at}.prefix"), rules::PREFIX);
         let address = |text: &str| {
             let schemes = ["https://", "http://"];
@@ -172,21 +176,21 @@ impl S3Spec {
         require(endpoint.as_deref().is_none_or(address), &format!("{at}.endpoint"), rules::ENDPOINT);
     }
 
-    /// What a node is told of it, but for the keys.
+    /// Returns the node's command-line options for this bucket, without the credentials.
     pub fn arguments(&self) -> Vec<String> {
         let S3Spec { bucket, prefix, endpoint, region, secret_name: _ } = self;
-        let given = [
+        let options = [
             ("--store-bucket", Some(bucket)),
             ("--store-prefix", prefix.as_ref()),
             ("--store-endpoint", endpoint.as_ref()),
             ("--store-region", region.as_ref()),
         ];
-        let given = given.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?.clone()]));
-        given.flatten().collect()
+        let options = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?.clone()]));
+        options.flatten().collect()
     }
 }
 
-fn is_bucket(name: &str) -> bool {
+fn is_bucket_name(name: &str) -> bool {
     let edge = |char: char| char.is_ascii_lowercase() || char.is_ascii_digit();
     (3..=63).contains(&name.len())
         && name.chars().all(|char| edge(char) || "-.".contains(char))
@@ -194,7 +198,10 @@ fn is_bucket(name: &str) -> bool {
         && name.ends_with(edge)
 }
 
-fn days(text: &str) -> Option<u64> {
+fn parse_retention_days(text: &str) -> Option<u64> {
     let digits = text.strip_suffix('d').filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
-    digits.parse().ok().filter(|days| (1..=365).contains(days) && !digits.starts_with('0'))
+    digits
+        .parse()
+        .ok()
+        .filter(|parse_retention_days| (1..=365).contains(parse_retention_days) && !digits.starts_with('0'))
 }

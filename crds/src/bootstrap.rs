@@ -1,89 +1,94 @@
-//! `spec.bootstrap`: what a new cluster begins with, in the place of an empty volume.
+//! `spec.bootstrap`: the source of a new cluster's initial data.
 
 use jiff::Timestamp;
 #[cfg(feature = "k8s")]
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::backup::{S3, S3Spec};
+use crate::backup::{S3_SHAPE, S3Spec};
 use crate::manifest::Shape;
 use crate::names::ClusterName;
 use crate::rules;
 use crate::snapshots::is_name;
 use crate::validate::is_subdomain;
 
-/// What a new cluster begins with; an empty volume where absent. Cannot change.
+/// Source of a new cluster's initial data. Exactly one field must be set. Cannot be changed after creation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct BootstrapSpec {
-    /// The rows of another cluster of this namespace as they were at a moment. That one needs a backtrackWindow. Number of storage
-    /// nodes, mode and instances may differ.
+    /// Clones another cluster in the same namespace at a point in time. The source cluster must have a
+    /// backtrackWindow or a backup. Its mode and its numbers of instances and storage nodes may differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point_in_time: Option<PointInTime>,
-    /// A snapshot of another cluster of this namespace. Number of storage nodes, mode and instances may differ.
+    /// Restores a snapshot of another cluster in the same namespace. The source cluster's mode and its
+    /// numbers of instances and storage nodes may differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<FromSnapshot>,
-    /// What a store has of a cluster: one that has lost its disks, or that ran elsewhere.
+    /// Restores a backup from object storage, for example of a cluster that lost its disks or that ran
+    /// elsewhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<FromStore>,
-    /// A VolumeSnapshot of this namespace, which a cluster has kept by backup.volumeSnapshots. Number of storage nodes, mode and
-    /// instances may differ.
+    /// Name of a VolumeSnapshot in the same namespace to restore. It must have been created through
+    /// spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and storage nodes
+    /// may differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_snapshot: Option<String>,
 }
 
-/// A cluster as it was at a moment.
+/// A source cluster and the point in time at which to clone it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PointInTime {
-    /// Its name.
+    /// Name of the AuroraCluster to clone. It must be in the same namespace.
     pub cluster: String,
-    /// The moment, in UTC, such as 2026-12-24T08:30:00Z. Absent: when this resource was created; the operator writes here which
-    /// moment that is.
+    /// Point in time to clone, in UTC, such as 2026-12-24T08:30:00Z. Defaults to the creation time of this
+    /// resource; the operator then fills in the exact time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
 }
 
-/// A cluster as a snapshot has it.
+/// A snapshot of another cluster to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct FromSnapshot {
-    /// The cluster's name.
+    /// Name of the AuroraCluster that has the snapshot. It must be in the same namespace.
     pub cluster: String,
-    /// The snapshot's.
+    /// Name of the snapshot to restore, as listed in the source cluster's status.snapshots.
     pub name: String,
-    /// The moment that it is of. Nobody needs to say it: the operator writes it here, so that another snapshot of that name is not
-    /// taken for this one.
+    /// Time at which the snapshot was taken, in UTC. Leave it unset: the operator fills it in, so that a
+    /// later snapshot with the same name is not mistaken for this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
 }
 
-/// A cluster as a store has it.
+/// A backup in object storage to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct FromStore {
-    /// The name that it had there; that of the new one where absent.
+    /// Name of the cluster that wrote the backup. Defaults to the name of this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// The moment, in UTC, such as 2026-12-24T08:30:00Z; the last one that is there where absent.
+    /// Point in time to restore, in UTC, such as 2026-12-24T08:30:00Z. Defaults to the latest restorable
+    /// time. Cannot be combined with snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
-    /// A snapshot that the store has, in the place of a time.
+    /// Name of a snapshot in the backup to restore. Cannot be combined with time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
-    /// Which volume, where two clusters of one name have used the store.
+    /// ID of the cluster volume to restore, as 16 hexadecimal digits. Needed only if several clusters with
+    /// the same name have written backups to this location.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
-    /// Where the store is; the place that backup names where absent.
+    /// The S3 bucket that holds the backup. Defaults to spec.backup.store.s3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Spec>,
 }
 
-/// Its fields.
+/// The fields that a manifest may set in `spec.bootstrap`.
 pub(crate) const SHAPE: Shape = Shape::Object(&[
     ("pointInTime", Shape::Object(&[("cluster", Shape::Any), ("time", Shape::Any)])),
     ("snapshot", Shape::Object(&[("cluster", Shape::Any), ("name", Shape::Any), ("time", Shape::Any)])),
@@ -94,55 +99,56 @@ pub(crate) const SHAPE: Shape = Shape::Object(&[
             ("time", Shape::Any),
             ("snapshot", Shape::Any),
             ("volume", Shape::Any),
-            ("s3", S3),
+            ("s3", S3_SHAPE),
         ]),
     ),
     ("volumeSnapshot", Shape::Any),
 ]);
 
-/// The cluster with whose rows another one begins.
+/// The source cluster from which a new cluster is bootstrapped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origin {
-    /// Its name.
+    /// Name of the source cluster.
     pub cluster: String,
-    /// The snapshot, if it is one; otherwise a moment of its history.
+    /// The snapshot to restore; `None` for a point-in-time restore.
     pub snapshot: Option<String>,
-    /// The moment, once that is settled.
+    /// The target time, once it has been determined.
     pub time: Option<String>,
 }
 
-/// Where the rows come from that a cluster begins with, if not from another one.
+/// A bootstrap source other than a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// A store.
+    /// A backup in object storage.
     Store(Recovery),
-    /// The VolumeSnapshot of that name.
+    /// The VolumeSnapshot with this name.
     Volume(String),
 }
 
-/// What is to come from a store, checked.
+/// A validated request to restore from object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// The name that the cluster had there.
+    /// Name of the cluster that wrote the backup.
     pub cluster: String,
-    /// In milliseconds since 1970; the last one that is there where absent.
+    /// Target time in milliseconds since the Unix epoch; `None` for the latest restorable time.
     pub moment: Option<u64>,
-    /// A snapshot, in the place of a moment.
+    /// The snapshot to restore instead of a point in time.
     pub snapshot: Option<String>,
-    /// One of several volumes.
+    /// The volume ID, if the backup location has several volumes.
     pub volume: Option<String>,
-    /// Where the store is, if anybody says so.
+    /// The bucket, from `spec.bootstrap` or else from `spec.backup`.
     pub s3: Option<S3Spec>,
 }
 
 impl BootstrapSpec {
-    /// Tells `require` of every rule whether it is kept.
-    pub(crate) fn check(&self, require: &mut impl FnMut(bool, &str, &str)) {
+    /// Reports each validation rule to `require`.
+    pub(crate) fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) {
         let BootstrapSpec { point_in_time, snapshot, store, volume_snapshot } = self;
-        let given = [point_in_time.is_some(), snapshot.is_some(), store.is_some(), volume_snapshot.is_some()];
-        let count = given.into_iter().filter(|given| *given).count();
+        let is_set =
+            [point_in_time.is_some(), snapshot.is_some(), store.is_some(), volume_snapshot.is_some()];
+        let count = is_set.into_iter().filter(|is_set| *is_set).count();
         require(count == 1, "spec.bootstrap", rules::BOOTSTRAP);
-        store.iter().for_each(|store| store.check(require));
+        store.iter().for_each(|store| store.validate(require));
         let named = volume_snapshot.as_deref().is_none_or(is_subdomain);
         require(named, "spec.bootstrap.volumeSnapshot", rules::VOLUME_SNAPSHOT_NAME);
         if let Some(FromSnapshot { name, .. }) = snapshot {
@@ -154,10 +160,10 @@ impl BootstrapSpec {
             None => "spec.bootstrap.pointInTime",
         };
         require(ClusterName::is_well_formed(&cluster), at, rules::BOOTSTRAP_CLUSTER);
-        require(time.as_deref().is_none_or(is_time), at, rules::BOOTSTRAP_TIME);
+        require(time.as_deref().is_none_or(is_utc_timestamp), at, rules::BOOTSTRAP_TIME);
     }
 
-    /// The cluster of the same namespace that it begins from, if so.
+    /// Returns the source cluster, if the bootstrap source is a cluster in the same namespace.
     pub(crate) fn origin(&self) -> Option<Origin> {
         match (&self.point_in_time, &self.snapshot) {
             (Some(PointInTime { cluster, time }), _) => {
@@ -170,14 +176,16 @@ impl BootstrapSpec {
         }
     }
 
-    /// Where the rows of the cluster of that name come from otherwise, whose own store is there.
-    pub(crate) fn source(&self, name: &str, own: Option<&S3Spec>) -> Option<Source> {
-        let store = self.store.as_ref().map(|store| Source::Store(store.recovery(name, own)));
+    /// Returns the backup or VolumeSnapshot from which cluster `name` is restored. `backup_bucket` is the
+    /// default bucket.
+    pub(crate) fn source(&self, name: &str, backup_bucket: Option<&S3Spec>) -> Option<Source> {
+        let store = self.store.as_ref().map(|store| Source::Store(store.to_recovery(name, backup_bucket)));
         store.or_else(|| self.volume_snapshot.clone().map(Source::Volume))
     }
 
-    /// Whether another one may take its place: it is the same, or says what was left to the operator.
-    pub(crate) fn may_become(&self, other: &BootstrapSpec) -> bool {
+    /// Returns whether an update to `other` is allowed: it must be equal, or only fill in a time that was
+    /// unset.
+    pub(crate) fn can_change_to(&self, other: &BootstrapSpec) -> bool {
         let same = match (self.origin(), other.origin()) {
             (Some(one), Some(mut other)) => {
                 if one.time.is_none() {
@@ -192,7 +200,7 @@ impl BootstrapSpec {
 }
 
 impl FromStore {
-    fn check(&self, require: &mut impl FnMut(bool, &str, &str)) {
+    fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) {
         let FromStore { cluster, time, snapshot, volume, s3 } = self;
         let at = "spec.bootstrap.store";
         require(
@@ -200,32 +208,32 @@ impl FromStore {
             at,
             rules::BOOTSTRAP_STORE_CLUSTER,
         );
-        require(time.as_deref().is_none_or(is_time), at, rules::BOOTSTRAP_TIME);
+        require(time.as_deref().is_none_or(is_utc_timestamp), at, rules::BOOTSTRAP_TIME);
         require(snapshot.as_deref().is_none_or(is_name), at, rules::SNAPSHOT_NAME);
-        require(snapshot.is_none() || time.is_none(), at, rules::BOOTSTRAP_ONE);
-        require(volume.as_deref().is_none_or(is_volume), at, rules::BOOTSTRAP_VOLUME);
-        s3.iter().for_each(|s3| s3.check("spec.bootstrap.store.s3", require));
+        require(snapshot.is_none() || time.is_none(), at, rules::BOOTSTRAP_TIME_OR_SNAPSHOT);
+        require(volume.as_deref().is_none_or(is_volume_id), at, rules::BOOTSTRAP_VOLUME);
+        s3.iter().for_each(|s3| s3.validate("spec.bootstrap.store.s3", require));
     }
 
-    /// For the cluster of that name, whose own store is there.
-    fn recovery(&self, name: &str, own: Option<&S3Spec>) -> Recovery {
-        let moment = self.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
+    /// Resolves the defaults: `name` for the cluster and `backup_bucket` for the bucket.
+    fn to_recovery(&self, name: &str, backup_bucket: Option<&S3Spec>) -> Recovery {
+        let target_time = self.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
         Recovery {
             cluster: self.cluster.clone().unwrap_or_else(|| name.to_owned()),
-            moment: moment.and_then(|moment| u64::try_from(moment.as_millisecond()).ok()),
+            moment: target_time.and_then(|target_time| u64::try_from(target_time.as_millisecond()).ok()),
             snapshot: self.snapshot.clone(),
             volume: self.volume.clone(),
-            s3: self.s3.as_ref().or(own).cloned(),
+            s3: self.s3.as_ref().or(backup_bucket).cloned(),
         }
     }
 }
 
-fn is_volume(text: &str) -> bool {
+fn is_volume_id(text: &str) -> bool {
     text.len() == 16 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// `2026-12-24T08:30:00Z`, with or without a fraction.
-fn is_time(text: &str) -> bool {
+/// Returns whether `text` has the form `2026-12-24T08:30:00Z`, with optional fractional seconds.
+fn is_utc_timestamp(text: &str) -> bool {
     let shape: String = text.chars().map(|char| if char.is_ascii_digit() { '0' } else { char }).collect();
     let fraction = shape.strip_prefix("0000-00-00T00:00:00").and_then(|rest| rest.strip_suffix('Z'));
     let is_fraction = |rest: &str| {
@@ -239,8 +247,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_in_utc_to_the_second_or_finer() {
-        assert!(["2026-12-24T08:30:00Z", "2026-12-24T08:30:00.123Z"].into_iter().all(is_time));
+    fn timestamps_must_be_utc_with_seconds() {
+        assert!(["2026-12-24T08:30:00Z", "2026-12-24T08:30:00.123Z"].into_iter().all(is_utc_timestamp));
         let wrong = [
             "",
             "now",
@@ -249,25 +257,25 @@ mod tests {
             "2026-12-24T08:30:00.Z",
             "2026-12-24T08:30:00+01:00",
         ];
-        assert!(!wrong.into_iter().any(is_time));
+        assert!(!wrong.into_iter().any(is_utc_timestamp));
     }
 
     #[test]
-    fn what_was_left_to_the_operator_may_be_said_and_nothing_else_changes() {
+    fn only_an_unset_time_may_be_filled_in() {
         let from = |cluster: &str, time: Option<&str>| {
             let (cluster, time) = (cluster.to_owned(), time.map(str::to_owned));
             BootstrapSpec { point_in_time: Some(PointInTime { cluster, time }), ..Default::default() }
         };
         let (open, said) = (from("shop", None), from("shop", Some("a")));
-        assert!(open.may_become(&said) && said.may_become(&said));
-        assert!(!said.may_become(&open) && !open.may_become(&from("other", None)));
+        assert!(open.can_change_to(&said) && said.can_change_to(&said));
+        assert!(!said.can_change_to(&open) && !open.can_change_to(&from("other", None)));
         let snapshot = |name: &str, time: Option<&str>| {
             let time = time.map(str::to_owned);
             let snapshot = FromSnapshot { cluster: "shop".to_owned(), name: name.to_owned(), time };
             BootstrapSpec { snapshot: Some(snapshot), ..Default::default() }
         };
         let monday = snapshot("monday", None);
-        assert!(monday.may_become(&snapshot("monday", Some("a"))) && !monday.may_become(&open));
-        assert!(!monday.may_become(&snapshot("tuesday", None)) && !open.may_become(&monday));
+        assert!(monday.can_change_to(&snapshot("monday", Some("a"))) && !monday.can_change_to(&open));
+        assert!(!monday.can_change_to(&snapshot("tuesday", None)) && !open.can_change_to(&monday));
     }
 }

@@ -1,42 +1,44 @@
-//! Certificates for clients that want TLS, where nobody has given any.
+//! Generates the server certificate for client TLS connections when the user provides none.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
 
-/// Why there is no certificate.
+/// An error in generating a certificate.
 pub type CertificateError = rcgen::Error;
 
-/// An authority of its own for a cluster, and the certificate that all instances show; in PEM.
+/// A cluster's private CA certificate and the server certificate that all its instances present, in PEM
+/// format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
-    /// What clients are given to know the cluster by (`ca.crt`). Its key is gone: nobody can issue another certificate.
+    /// The CA certificate that clients trust (`ca.crt`). Its private key is discarded, so it cannot sign
+    /// further certificates.
     pub authority: String,
-    /// `tls.crt`.
+    /// The server certificate (`tls.crt`).
     pub certificate: String,
-    /// `tls.key`.
+    /// The server's private key (`tls.key`).
     pub key: String,
 }
 
-/// Makes certificates for a cluster whose endpoints have these names and addresses.
+/// Generates a CA and a server certificate for the given DNS names and IP addresses.
 ///
 /// # Errors
 ///
-/// A name that can be none.
+/// Fails if a name is invalid.
 pub fn issue(cluster: &str, names: Vec<String>) -> Result<Certificates, CertificateError> {
     let mut authority = CertificateParams::default();
     authority.distinguished_name.push(DnType::CommonName, format!("Borealis cluster {cluster}"));
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let authority_key = KeyPair::generate()?;
-    let shown = authority.self_signed(&authority_key)?.pem();
-    let issuer = Issuer::new(authority, authority_key);
+    let ca_key = KeyPair::generate()?;
+    let ca_pem = authority.self_signed(&ca_key)?.pem();
+    let issuer = Issuer::new(authority, ca_key);
     let mut server = CertificateParams::new(names)?;
     server.distinguished_name.push(DnType::CommonName, cluster);
     server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     server.use_authority_key_identifier_extension = true;
     let key = KeyPair::generate()?;
     let certificate = server.signed_by(&key, &issuer)?.pem();
-    Ok(Certificates { authority: shown, certificate, key: key.serialize_pem() })
+    Ok(Certificates { authority: ca_pem, certificate, key: key.serialize_pem() })
 }

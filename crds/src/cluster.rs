@@ -1,4 +1,4 @@
-//! The specification of an `AuroraCluster`, as users write it. What is allowed stands in [`crate::rules`].
+//! The spec of an `AuroraCluster`. The validation rules are in [`crate::rules`].
 #![allow(clippy::duplicated_attributes, reason = "each printcolumn has a type and a path of its own")]
 
 use std::collections::BTreeMap;
@@ -19,19 +19,21 @@ use crate::tls::TlsSpec;
 
 /// API group of the resource.
 pub const GROUP: &str = "borealis.dev";
-/// Version of the resource.
+/// API version of the resource, without the group.
 pub const VERSION: &str = "v1alpha1";
-/// Group and version, as a manifest gives them.
+/// The `apiVersion` of a manifest: group and version.
 pub const API_VERSION: &str = "borealis.dev/v1alpha1";
 /// Kind of the resource.
 pub const KIND: &str = "AuroraCluster";
 
-/// An Aurora-shaped MySQL cluster: instances over a shared, replicated volume.
+/// Desired state of the cluster: its database instances, their shared storage volume, and its endpoints and
+/// backups.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(CustomResource, JsonSchema))]
 #[cfg_attr(
     feature = "k8s",
     kube(
+        doc = "AuroraCluster is a MySQL-compatible database cluster that behaves like Amazon Aurora: database instances that share one replicated storage volume.",
         group = "borealis.dev",
         version = "v1alpha1",
         kind = "AuroraCluster",
@@ -67,58 +69,71 @@ pub const KIND: &str = "AuroraCluster";
 )]
 #[serde(rename_all = "camelCase", default)]
 pub struct AuroraClusterSpec {
-    /// SingleMaster: one instance writes, the others are replicas and take over when it fails.
-    /// MultiMaster: every instance reads and writes; applications connect to instances by name.
-    /// Cannot change.
+    /// Write topology of the cluster. With SingleMaster (the default), one instance is the writer, and the
+    /// others are read replicas that are promoted if it fails. With MultiMaster, every instance accepts reads
+    /// and writes, and applications connect to instance endpoints. Cannot be changed after creation.
     pub mode: Mode,
-    /// Image of the pods. The operator sets it where it is absent: its own for a new cluster, that of the pods for one
-    /// that is there. A change upgrades the cluster: its pods are replaced one after another, the writer's last.
+    /// Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
+    /// new cluster, or with the running image for an existing one. Changing it starts a rolling upgrade in
+    /// which the writer is replaced last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// When the operator may upgrade the cluster by itself.
+    /// Maintenance window and automatic upgrades. By default the cluster is never upgraded automatically.
     pub maintenance: MaintenanceSpec,
-    /// Nothing runs, and the volumes stay: with false again all comes back.
+    /// If true, all pods are stopped and their PersistentVolumeClaims are kept. Set it to false to resume the
+    /// cluster. Defaults to false.
     pub hibernated: bool,
-    /// The resource cannot be deleted until this is false. Needs Kubernetes 1.30; the condition DeletionProtected says whether
-    /// it is in force.
+    /// If true, the API server rejects deletion of this resource. Requires Kubernetes 1.30 or later; the
+    /// DeletionProtected condition reports whether the protection is active. Defaults to false.
     pub deletion_protection: bool,
-    /// How long ago a moment may be to which the cluster can go back, up to 72h, such as 24h or 90m; 0: none. One more pod
-    /// records what is written; the condition Backtrack says how that is.
+    /// Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
+    /// 999m), such as 24h or 90m. Setting it adds an archive pod that records all writes; the Backtrack
+    /// condition reports its state. If unset or 0, the retention is 24h when spec.backup is set, and
+    /// backtrack is disabled otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backtrack_window: Option<String>,
-    /// What a new cluster begins with; an empty volume where absent. Cannot change. Events do not run in one that begins with rows
-    /// of another, unless parameters.event_scheduler says ON.
+    /// Source of the cluster's initial data: another cluster, a snapshot or a backup. Exactly one field must
+    /// be set. Defaults to an empty database. In a bootstrapped cluster the MySQL event scheduler is disabled
+    /// unless parameters.event_scheduler is ON. Cannot be changed after creation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
-    /// A copy of the history in an object store, from which the cluster comes back when all its disks are lost (bootstrap.store).
-    /// The condition Backup says how that is.
+    /// Backup configuration: continuous backup to object storage, scheduled snapshots and VolumeSnapshots. At
+    /// least one of them must be set. By default no backups are taken.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupSpec>,
-    /// Number of instances, 1 to 16: one writer and replicas, or in multi-master mode that many writers.
+    /// Number of database instances, from 1 to 16. In SingleMaster mode one of them is the writer; in
+    /// MultiMaster mode all are writers. Defaults to 3.
     pub instances: i32,
-    /// Promotion tier by instance name, 0 (first) to 15; 1 for instances not named. Single-master mode only.
+    /// Failover priority by instance name, such as shop-2, from 0 (promoted first) to 15 (promoted last).
+    /// Instances that are not listed have tier 1. SingleMaster mode only.
     pub promotion_tiers: BTreeMap<String, i32>,
-    /// The volume.
+    /// Configuration of the storage nodes, each of which holds a full copy of the cluster's data.
     pub storage: StorageSpec,
-    /// The database that is created at first start. Cannot change.
+    /// Name of the database that is created when the cluster first starts. Defaults to app. Cannot be changed
+    /// after creation.
     pub database: String,
-    /// The administrator's user name and password.
+    /// Reference to the Secret that holds the database administrator's user name and password.
     pub credentials: CredentialsSpec,
-    /// Server variables of every instance, such as max_connections.
+    /// MySQL server variables for all instances, such as max_connections; at most 128. Most changes apply
+    /// without a restart; the others cause a rolling restart.
     pub parameters: BTreeMap<String, IntOrText>,
-    /// Manners of Aurora's that applications have to live with: off unless they are asked for.
+    /// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit, so that you can
+    /// test applications against them. Disabled by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub realism: Option<RealismSpec>,
-    /// Encryption of connections.
+    /// TLS settings for client connections and for connections between the cluster's pods.
     pub tls: TlsSpec,
-    /// The Services of the endpoints.
+    /// Type and annotations of the Services that expose the cluster's endpoints.
     pub service: ServiceSpec,
-    /// Endpoints that lead to some of the instances, by their names: the endpoint reports of shop is the Service shop-custom-reports.
+    /// Custom endpoints by name, each of which routes to a subset of the instances; at most 20. For example,
+    /// the endpoint reports of the cluster shop is the Service shop-custom-reports.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub endpoints: BTreeMap<String, EndpointSpec>,
-    /// What the instances' pods get besides what the operator gives them.
+    /// Resources, scheduling constraints, labels and annotations for the instance pods. A change causes a
+    /// rolling restart.
     pub instance_template: PodTemplate,
-    /// What the storage nodes' pods get besides what the operator gives them.
+    /// Resources, scheduling constraints, labels and annotations for the storage pods and the archive pod. A
+    /// change causes a rolling restart.
     pub storage_template: PodTemplate,
 }
 
@@ -150,25 +165,25 @@ impl Default for AuroraClusterSpec {
 }
 
 impl AuroraClusterSpec {
-    /// Whether the cluster's history is kept.
+    /// Returns whether the cluster archives its change log, which backtrack and backups require.
     pub fn goes_back(&self) -> bool {
         self.backup.is_some() || self.backtrack_window.as_ref().is_some_and(|window| window != "0")
     }
 }
 
-/// How many instances may write.
+/// Write topology of a cluster: one writer (SingleMaster) or several (MultiMaster).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum Mode {
-    /// One instance writes; replicas read.
+    /// One instance is the writer; the others are read replicas.
     #[default]
     SingleMaster,
-    /// Every instance reads and writes.
+    /// Every instance accepts reads and writes.
     MultiMaster,
 }
 
 impl Mode {
-    /// As the node's command line has it.
+    /// Returns the value of the node's `--mode` option.
     pub fn argument(self) -> &'static str {
         match self {
             Mode::SingleMaster => "single-master",
@@ -177,32 +192,36 @@ impl Mode {
     }
 }
 
-/// When the operator may upgrade the cluster by itself.
+/// Maintenance window and automatic upgrades.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct MaintenanceSpec {
-    /// The weekly window in which an upgrade may begin, in UTC, such as sun:03:00-sun:04:00.
+    /// Weekly time range in which an automatic upgrade may start, in UTC, such as sun:03:00-sun:04:00.
+    /// Required if autoUpgrade is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window: Option<String>,
-    /// Whether the operator sets its own image in that window.
+    /// If true, the operator upgrades the cluster to the operator's own image during the maintenance window.
+    /// Defaults to false.
     pub auto_upgrade: bool,
 }
 
-/// The volume: the storage nodes that hold its copies.
+/// Configuration of the storage nodes, each of which holds a full copy of the cluster's data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct StorageSpec {
-    /// Number of storage nodes: 6 (a commit needs 4; a zone may be lost) or 3 (a commit needs 2).
-    /// Cannot change.
+    /// Number of storage nodes: 6 (write quorum of 4; tolerates the loss of a zone) or 3 (write quorum of 2).
+    /// Defaults to 6. Cannot be changed after creation.
     pub nodes: i32,
-    /// Size of each storage node's volume, such as 10Gi. A larger one is taken where the storage class lets volumes grow.
+    /// Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. It can be increased if the
+    /// StorageClass allows volume expansion, but never decreased.
     pub size: String,
-    /// Storage class of the volumes; the cluster's default class where absent. Cannot change.
+    /// Name of the StorageClass for the cluster's PersistentVolumeClaims. Defaults to the default
+    /// StorageClass. Cannot be changed after creation.
     pub storage_class_name: Option<String>,
-    /// Size of the volume with the history that backtrackWindow or backup asks for; twice `size` where absent. Cannot change while
-    /// there is one of them.
+    /// Size of the archive pod's PersistentVolumeClaim, which holds the change log and the snapshots, such as
+    /// 20Gi. Defaults to twice storage.size. Cannot be changed while backtrackWindow or backup is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive_size: Option<String>,
 }
@@ -213,114 +232,120 @@ impl Default for StorageSpec {
     }
 }
 
-/// Where the administrator's user name and password are.
+/// Reference to the Secret that holds the database administrator's credentials.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct CredentialsSpec {
-    /// Name of the Secret, with the keys username and password; made with a random password where there
-    /// is none. Default: the cluster's name and "-admin".
+    /// Name of the Secret with the administrator's credentials, in the keys username and password. If the
+    /// Secret does not exist, the operator creates it with a random password. Defaults to the cluster's name
+    /// followed by "-admin".
     pub secret_name: Option<String>,
 }
 
-/// The Services of the endpoints.
+/// Settings for the Services that expose the cluster's endpoints.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceSpec {
-    /// Their type.
+    /// Type of the endpoint Services: ClusterIP, NodePort or LoadBalancer. Defaults to ClusterIP.
     #[serde(rename = "type")]
     pub service_type: ServiceType,
-    /// Annotations that they get.
+    /// Annotations to add to the endpoint Services, for example to configure a cloud load balancer.
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Type of the endpoints' Services.
+/// Type of the endpoint Services.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum ServiceType {
-    /// Reachable inside Kubernetes.
+    /// Reachable only inside the Kubernetes cluster.
     #[default]
     ClusterIP,
-    /// Also at a port of every Kubernetes node.
+    /// Also exposed on a port of every Kubernetes node.
     NodePort,
-    /// Also through a load balancer.
+    /// Also exposed through a load balancer.
     LoadBalancer,
 }
 
-/// What pods get besides what the operator gives them.
+/// Overrides for the pods that the operator creates.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodTemplate {
-    /// Resources of the container; small requests where empty.
+    /// CPU and memory requests and limits of the container. The default requests are 20m CPU, and 128Mi
+    /// memory for an instance or 64Mi for a storage node. An instance uses half of its memory limit for its
+    /// cache.
     pub resources: Resources,
-    /// Labels that a Kubernetes node must have to run the pods.
+    /// Labels that a Kubernetes node must have for the pods to be scheduled on it.
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that the pods tolerate.
+    /// Tolerations of the pods, as in a Pod spec.
     pub tolerations: Vec<Toleration>,
-    /// Which machines and which neighbours the pods want, or avoid.
+    /// Node affinity, pod affinity and pod anti-affinity rules of the pods, as in a Pod spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
-    /// How evenly the pods are spread. Each replaces what the operator gives for its topologyKey: zones and machines, as
-    /// evenly as can be had.
+    /// Topology spread constraints of the pods, as in a Pod spec. By default the pods are spread across zones
+    /// and Kubernetes nodes on a best-effort basis. An entry replaces the default constraint with the same
+    /// topologyKey.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
-    /// Class by which the pods go before others, or give way, where there is little room.
+    /// Name of the PriorityClass for the pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
-    /// Secrets with which the image is pulled.
+    /// Secrets in the cluster's namespace that are used to pull the container image.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalReference>,
-    /// Service account of the pods; they get no token of it.
+    /// Name of the ServiceAccount for the pods. Its token is not mounted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Further labels.
+    /// Additional labels for the pods. They cannot override the labels that the operator sets.
     pub labels: BTreeMap<String, String>,
-    /// Further annotations.
+    /// Additional annotations for the pods.
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Resources of a container.
+/// Compute resource requests and limits of a container.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Resources {
-    /// What is set aside for it, by resource: cpu, memory.
+    /// Minimum compute resources reserved for the container, by resource name, such as cpu or memory.
     pub requests: BTreeMap<String, IntOrText>,
-    /// What it may use, by resource.
+    /// Maximum compute resources that the container may use, by resource name, such as cpu or memory. By
+    /// default there are no limits.
     pub limits: BTreeMap<String, IntOrText>,
 }
 
-/// A taint that pods tolerate; fields as in Kubernetes.
+/// A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Toleration {
-    /// The taint's key; absent: every key.
+    /// Taint key that the toleration applies to. If unset, it matches all keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// Exists or Equal.
+    /// How the taint's value is matched: Exists or Equal. Defaults to Equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operator: Option<String>,
-    /// The taint's value.
+    /// Taint value that the toleration matches when operator is Equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// NoSchedule, PreferNoSchedule or NoExecute; absent: every effect.
+    /// Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effect: Option<String>,
-    /// How long a pod stays on a node that got the taint NoExecute.
+    /// Number of seconds for which a pod stays on a node after a matching NoExecute taint is added. If unset,
+    /// the pod is never evicted for that taint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub toleration_seconds: Option<i64>,
 }
 
-/// A value that may be written with or without quotes: `200` or `"200"`.
+/// An integer or a string, such as `200` or `"200"`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum IntOrText {
-    /// Written without quotes.
+    /// An unquoted integer.
     Int(i64),
-    /// Written as text.
+    /// A string value.
     Text(String),
 }
 

@@ -1,108 +1,108 @@
-//! Types and reasons of conditions, phases and Events: no loose strings anywhere else.
+//! Condition types, condition reasons, phases and event reasons. Use these enums instead of string literals.
 
 use std::fmt;
 
-/// Types of a cluster's conditions.
+/// The types of an `AuroraCluster`'s conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ConditionType {
-    /// Everything asked for is there and serves.
+    /// All instances are ready and all storage nodes are healthy.
     Ready,
-    /// Some instance accepts writes.
+    /// At least one instance accepts writes.
     WriterAvailable,
-    /// A write quorum of storage nodes votes.
+    /// A write quorum of storage nodes is healthy.
     StorageQuorum,
-    /// Something asked for is not there yet.
+    /// The cluster has not reached its desired state yet.
     Progressing,
-    /// It works, but with less than was asked for, or what was asked for cannot be had.
+    /// The cluster has lost instances or storage nodes, or its spec cannot be applied.
     Degraded,
-    /// Pods are being replaced, because what they are made of has changed.
+    /// A rolling update is replacing outdated pods.
     Updating,
-    /// The storage nodes' volumes are smaller than specified.
+    /// The storage nodes' volumes are smaller than `spec.storage.size`.
     Resizing,
-    /// Kubernetes refuses to delete the resource, as somebody has asked for.
+    /// The API server rejects deletion of the resource, as `spec.deletionProtection` requests.
     DeletionProtected,
-    /// The cluster has the rows that it was to begin with.
+    /// The cluster has received its initial data from `spec.bootstrap`.
     Bootstrapped,
-    /// The cluster can go back to any moment, as somebody has asked for.
+    /// The archive is recording, so the cluster can be backtracked.
     Backtrack,
-    /// A copy of the history is kept in a store, as somebody has asked for.
+    /// The change log is being backed up to object storage.
     Backup,
-    /// The snapshots that somebody has asked for are there.
+    /// All requested snapshots exist.
     Snapshots,
     /// A warning, present only while some parameter has no effect or only a partial one.
     ParametersIneffective,
 }
 
-/// Why a condition is as it is.
+/// The reason for a condition's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// Everything is as asked for.
+    /// The cluster matches its spec.
     AsSpecified,
     /// Instances are still starting.
     InstancesStarting,
     /// Storage nodes are still starting.
     StorageStarting,
-    /// An instance holds the volume.
+    /// A writer is accepting writes.
     WriterServing,
     /// No instance accepts writes.
     NoWriter,
-    /// Enough storage nodes vote.
+    /// A write quorum of storage nodes is healthy.
     QuorumReached,
-    /// Too few storage nodes vote.
+    /// Too few storage nodes are healthy for a write quorum.
     QuorumLost,
-    /// Instances that were ready are not.
+    /// Some instances are no longer ready.
     InstancesUnavailable,
-    /// Storage nodes that voted do not.
+    /// Some storage nodes are no longer healthy.
     StorageUnavailable,
-    /// Nothing is missing.
+    /// The cluster has not lost any instance or storage node.
     NothingMissing,
-    /// The specification is not allowed.
+    /// The spec failed validation.
     InvalidSpec,
-    /// All pods are made as specified.
+    /// All pods match the spec.
     UpToDate,
-    /// One pod after another is replaced.
+    /// Pods are being replaced one at a time.
     Replacing,
-    /// A replaced pod does not come up: the others stay as they are.
+    /// A replaced pod does not become ready, so the rolling update is halted.
     Stalled,
-    /// No server would start with some of the parameters.
+    /// The instances rejected some of the parameters.
     ParametersRefused,
-    /// Volumes are growing.
+    /// The volumes are being expanded.
     Growing,
-    /// Volumes cannot grow.
+    /// The volumes cannot be expanded.
     GrowthRefused,
-    /// Nothing shall run.
+    /// The cluster is hibernated, or its pods are terminating for hibernation.
     Hibernated,
-    /// The cluster goes back to a moment.
+    /// A backtrack is in progress.
     Backtracking,
-    /// Somebody has asked the operator to keep its hands off.
+    /// Reconciliation is paused by an annotation.
     Paused,
-    /// Kubernetes does not refuse to delete the resource.
+    /// Deletion protection was requested but is not enforced.
     Unprotected,
-    /// Whether it does cannot be seen.
+    /// The operator cannot determine whether deletion protection is enforced.
     ProtectionUnknown,
-    /// It has begun with them.
+    /// The bootstrap has completed.
     Begun,
-    /// They are not here yet.
+    /// The bootstrap is still in progress.
     Beginning,
-    /// Every moment of the window can be reached, or will be.
+    /// The archive is recording, and the restorable range has no gaps.
     Recording,
-    /// The first moment is yet to come.
+    /// The archive has no restore point yet.
     RecordingStarts,
-    /// Some moments in the window cannot be reached.
+    /// The restorable range has gaps.
     HistoryMissing,
-    /// Nothing is recorded, or something stands against it.
+    /// The archive is not recording, or reports an error.
     ArchiveTrouble,
-    /// The store has what has been written.
+    /// The backup in object storage is up to date.
     Stored,
-    /// Nothing is there yet.
+    /// The first upload to object storage has not finished yet.
     StoringStarts,
-    /// Nothing can be put there now.
+    /// Uploads to object storage are failing.
     StoreTrouble,
-    /// All snapshots are there that were asked for.
+    /// All requested snapshots exist.
     Kept,
-    /// One is being made.
+    /// A snapshot is being created.
     SnapshotInTheMaking,
-    /// One cannot be made, or not now.
+    /// A snapshot cannot be created.
     SnapshotTrouble,
     /// An object that the cluster does not own has a name that the cluster needs.
     NameConflict,
@@ -110,75 +110,75 @@ pub enum Reason {
     NoEffect,
 }
 
-/// The one word for the state of a cluster.
+/// A one-word summary of a cluster's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// It starts, for the first time or after hibernation.
+    /// The cluster is starting, for the first time or after hibernation.
     Creating,
-    /// Everything is as asked for.
+    /// All instances are ready and all storage nodes are healthy.
     Available,
-    /// It takes writes, with less than was asked for.
+    /// The cluster accepts writes, but some instances or storage nodes are unavailable.
     Degraded,
-    /// There is a storage quorum and no writer: a failover.
+    /// Storage has a quorum, but there is no writer yet.
     FailingOver,
-    /// Too few storage nodes vote: writes wait.
+    /// Too few storage nodes are healthy, so writes are blocked.
     QuorumLost,
-    /// The specification is not allowed.
+    /// The spec failed validation.
     Invalid,
-    /// It is about to be hibernated.
+    /// The pods are terminating for hibernation.
     Hibernating,
-    /// Nothing runs, as specified.
+    /// The cluster is hibernated and has no pods.
     Hibernated,
-    /// It goes back to a moment.
+    /// A backtrack is in progress.
     Backtracking,
 }
 
-/// Reasons of the Events of an `AuroraCluster`.
+/// The reasons of the Kubernetes events for an `AuroraCluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EventReason {
-    /// A failover was asked for by annotation.
+    /// The writer was asked to step down.
     FailoverRequested,
-    /// It cannot be done.
+    /// A requested failover was rejected.
     FailoverRefused,
-    /// The new writer did not appear in time; the cluster goes on as it was.
+    /// No replica was promoted before the deadline of a requested failover.
     FailoverTimedOut,
-    /// The cluster has gone back to a moment, as somebody has asked.
+    /// A requested backtrack has completed.
     Backtracked,
-    /// It cannot.
+    /// A requested backtrack was rejected or abandoned.
     BacktrackRefused,
-    /// The writer is gone or about to go.
+    /// The writer no longer accepts writes.
     WriterLost,
-    /// An instance holds the volume with a newer epoch.
+    /// An instance became the writer with a newer epoch.
     WriterPromoted,
-    /// The cluster endpoint leads to the new writer.
+    /// The cluster endpoint now points to the new writer.
     EndpointSwitched,
-    /// The cluster is ready for the first time, or again.
+    /// The `Ready` condition became true.
     BecameReady,
-    /// Too few storage nodes vote.
+    /// Too few storage nodes are healthy for a write quorum.
     StorageQuorumLost,
-    /// Enough storage nodes vote again.
+    /// The storage nodes have regained a write quorum.
     StorageQuorumRestored,
-    /// The specification is not allowed.
+    /// The spec failed validation.
     InvalidSpec,
-    /// A Secret with a random password was made.
+    /// The operator created a Secret with a random password.
     CredentialsCreated,
-    /// The maintenance window has begun, and the cluster is upgraded.
+    /// An automatic upgrade started in the maintenance window.
     AutoUpgrade,
-    /// Pods are being replaced.
+    /// A rolling update has started.
     UpdateStarted,
-    /// A replaced pod does not come up.
+    /// A rolling update is halted because a replaced pod does not become ready.
     UpdateStalled,
-    /// All pods have been replaced.
+    /// A rolling update has finished.
     UpdateFinished,
-    /// No server would start with some of the parameters.
+    /// The instances rejected some of the parameters.
     ParametersRefused,
-    /// Volumes cannot grow.
+    /// The volumes cannot be expanded.
     GrowthRefused,
-    /// All volumes have the size that is specified now.
+    /// All volumes have been expanded to the requested size.
     VolumesGrown,
-    /// Nothing runs any more, as specified.
+    /// The cluster is hibernated and has no pods.
     Hibernated,
-    /// Kubernetes does not refuse to delete the resource, though it shall.
+    /// Deletion protection was requested but is not enforced.
     Unprotected,
     /// A manifest names a backtrack that an earlier manifest has already requested.
     BacktrackIgnored,

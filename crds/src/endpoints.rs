@@ -1,4 +1,4 @@
-//! `spec.endpoints`: endpoints that lead to some of the instances, as Aurora's custom endpoints do.
+//! `spec.endpoints`: custom endpoints that route to a subset of the instances, as in Aurora.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,52 +8,54 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::Mode;
 use crate::manifest::Shape;
-use crate::names::is_label;
+use crate::names::is_dns_label;
 use crate::rules;
 
-/// An endpoint that leads to some of the instances, to those of them that serve.
+/// A custom endpoint, which routes connections to the ready instances in a subset of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct EndpointSpec {
-    /// The instances that it leads to, such as shop-2; all where absent.
+    /// Names of the instances that the endpoint routes to, such as shop-2. Defaults to all instances. Cannot
+    /// be combined with except.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instances: Option<Vec<String>>,
-    /// It leads to all instances but these, in the place of instances.
+    /// Names of the instances that the endpoint does not route to; it routes to all others. Cannot be
+    /// combined with instances.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub except: Option<Vec<String>>,
-    /// It never leads to the writer. Single-master mode only.
+    /// If true, the endpoint never routes to the writer. SingleMaster mode only. Defaults to false.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub only_readers: bool,
 }
 
-/// Its fields.
+/// The fields that a manifest may set in `spec.endpoints`.
 pub(crate) const SHAPE: Shape = Shape::Map(&Shape::Object(&[
     ("instances", Shape::Any),
     ("except", Shape::Any),
     ("onlyReaders", Shape::Any),
 ]));
 
-/// One of them, checked.
+/// A validated custom endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CustomEndpoint {
-    /// Its name, which ends that of its Service.
+    /// The endpoint's name, which is the suffix of its Service's name.
     pub name: String,
-    /// It never leads to the writer.
+    /// Whether the endpoint excludes the writer.
     pub only_readers: bool,
     ordinals: BTreeSet<u16>,
     except: bool,
 }
 
 impl CustomEndpoint {
-    /// Whether it may lead to an instance.
+    /// Returns whether the endpoint includes the instance with this ordinal. `writes` is true for the writer.
     pub fn has(&self, ordinal: u16, writes: bool) -> bool {
         self.ordinals.contains(&ordinal) != self.except && !(writes && self.only_readers)
     }
 }
 
-/// Checks the endpoints of a cluster of that name, whose instances' numbers `ordinal_of` knows.
-pub(crate) fn check(
+/// Validates a cluster's custom endpoints. `ordinal_of` maps an instance name to its ordinal.
+pub(crate) fn validate_endpoints(
     all: &BTreeMap<String, EndpointSpec>,
     cluster: &str,
     mode: Mode,
@@ -62,12 +64,12 @@ pub(crate) fn check(
 ) -> Vec<CustomEndpoint> {
     let at = "spec.endpoints";
     require(all.len() <= rules::ENDPOINTS_MAX, at, rules::ENDPOINTS);
-    require(all.keys().all(|name| is_label(name)), at, rules::ENDPOINT_NAMES);
+    require(all.keys().all(|name| is_dns_label(name)), at, rules::ENDPOINT_NAMES);
     let fits = |name: &String| cluster.len() + name.len() <= rules::ENDPOINT_NAMES_MAX;
     require(all.keys().all(fits), at, rules::ENDPOINT_LENGTH);
     let mut checked = Vec::new();
     for (name, EndpointSpec { instances, except, only_readers }) in all {
-        require(instances.is_none() || except.is_none(), at, rules::ENDPOINT_ONE);
+        require(instances.is_none() || except.is_none(), at, rules::ENDPOINT_INSTANCES_OR_EXCEPT);
         require(!only_readers || mode == Mode::SingleMaster, at, rules::ENDPOINT_MODE);
         let named = || instances.iter().chain(except).flatten();
         require(named().all(|one| ordinal_of(one).is_some()), at, rules::ENDPOINT_INSTANCES);

@@ -1,8 +1,8 @@
-//! The shapes that the operator, the playground, the node and the user share: data, its validation and its
-//! names. Nothing here talks to anybody.
+//! Types, validation and object names shared by the operator, the playground and the nodes. This crate does
+//! no network I/O.
 //!
-//! Without the feature `k8s` this crate knows the manifest ([`cluster`], [`manifest`]) and the node's HTTP
-//! interface ([`node_api`]); with it, also the custom resource ([`resource`]) and its status ([`status`]).
+//! It always provides the manifest ([`cluster`], [`manifest`]) and the types of a node's HTTP API
+//! ([`node_api`]). The `k8s` feature adds the CRD ([`resource`]) and its status ([`status`]).
 
 pub mod backup;
 pub mod bootstrap;

@@ -1,7 +1,7 @@
-//! A manifest as a file: YAML (or JSON) text with one `AuroraCluster`.
+//! Parses a manifest file: YAML or JSON with one `AuroraCluster`.
 //!
-//! The API server refuses unknown fields by the schema; outside Kubernetes [`parse`] does, from a table of
-//! the fields that a test compares with the schema.
+//! On Kubernetes the API server rejects unknown fields using the CRD schema. Elsewhere [`parse`] rejects them
+//! using a table of fields, which a test compares with the schema.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use serde_yaml_ng::Value;
 
 use crate::cluster::{AuroraClusterSpec, KIND};
-use crate::scheduling::{Affinity, LocalReference, Shaped, TopologySpreadConstraint};
+use crate::scheduling::{Affinity, HasShape, LocalReference, TopologySpreadConstraint};
 use crate::validate::SpecError;
 
-/// One `AuroraCluster`, as users write it.
+/// An `AuroraCluster` manifest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AuroraClusterManifest {
@@ -20,45 +20,45 @@ pub struct AuroraClusterManifest {
     pub api_version: String,
     /// Must be `AuroraCluster`.
     pub kind: String,
-    /// Its name.
+    /// The object's metadata, including the cluster's name.
     pub metadata: ManifestMetadata,
-    /// What is wanted.
+    /// The desired state of the cluster.
     #[serde(default)]
     pub spec: AuroraClusterSpec,
 }
 
-/// What is used of a manifest's metadata.
+/// The metadata fields that Borealis reads from a manifest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ManifestMetadata {
     /// The cluster's name.
     pub name: String,
-    /// The namespace; means nothing outside Kubernetes.
+    /// The namespace, which is ignored outside Kubernetes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Labels; mean nothing outside Kubernetes.
+    /// The labels, which are ignored outside Kubernetes.
     pub labels: BTreeMap<String, String>,
-    /// Annotations; mean nothing outside Kubernetes.
+    /// The annotations, which are ignored outside Kubernetes.
     pub annotations: BTreeMap<String, String>,
 }
 
-/// What a field may hold.
+/// The structure of a manifest field, used to detect unknown fields.
 #[derive(Clone, Copy, Debug)]
 pub enum Shape {
-    /// Anything that the type allows: names inside are the user's.
+    /// A value whose contents are not checked for unknown fields.
     Any,
-    /// An object with these fields.
+    /// An object with exactly these allowed fields.
     Object(&'static [(&'static str, Shape)]),
-    /// An object whose names are the user's, with such values.
+    /// A map with arbitrary keys and values of this shape.
     Map(&'static Shape),
-    /// A list of such.
+    /// A list of values of this shape.
     List(&'static Shape),
 }
 
-const TEMPLATE: Shape = Shape::Object(&[
+const POD_TEMPLATE_SHAPE: Shape = Shape::Object(&[
     ("resources", Shape::Object(&[("requests", Shape::Any), ("limits", Shape::Any)])),
     ("nodeSelector", Shape::Any),
-    ("tolerations", Shape::List(&TOLERATION)),
+    ("tolerations", Shape::List(&TOLERATION_SHAPE)),
     ("affinity", Affinity::SHAPE),
     ("topologySpreadConstraints", Vec::<TopologySpreadConstraint>::SHAPE),
     ("priorityClassName", Shape::Any),
@@ -67,7 +67,7 @@ const TEMPLATE: Shape = Shape::Object(&[
     ("labels", Shape::Any),
     ("annotations", Shape::Any),
 ]);
-const TOLERATION: Shape = Shape::Object(&[
+const TOLERATION_SHAPE: Shape = Shape::Object(&[
     ("key", Shape::Any),
     ("operator", Shape::Any),
     ("value", Shape::Any),
@@ -75,7 +75,7 @@ const TOLERATION: Shape = Shape::Object(&[
     ("tolerationSeconds", Shape::Any),
 ]);
 
-/// The fields of a specification.
+/// The fields that a manifest may set in `spec`.
 pub const SPEC: Shape = Shape::Object(&[
     ("mode", Shape::Any),
     ("image", Shape::Any),
@@ -103,13 +103,13 @@ pub const SPEC: Shape = Shape::Object(&[
     ("tls", Shape::Object(&[("mode", Shape::Any), ("betweenNodes", Shape::Any)])),
     ("service", Shape::Object(&[("type", Shape::Any), ("annotations", Shape::Any)])),
     ("endpoints", crate::endpoints::SHAPE),
-    ("instanceTemplate", TEMPLATE),
-    ("storageTemplate", TEMPLATE),
+    ("instanceTemplate", POD_TEMPLATE_SHAPE),
+    ("storageTemplate", POD_TEMPLATE_SHAPE),
 ]);
 
-/// The object: of its metadata Kubernetes knows more than this crate, so names there are not checked. A
-/// status is what `kubectl get -o yaml` adds; it is read over.
-const OBJECT: Shape = Shape::Object(&[
+/// The top-level fields of a manifest. Metadata is not checked, because Kubernetes defines more fields than
+/// this crate knows. `status` is ignored, so that the output of `kubectl get -o yaml` is accepted.
+const MANIFEST_SHAPE: Shape = Shape::Object(&[
     ("apiVersion", Shape::Any),
     ("kind", Shape::Any),
     ("metadata", Shape::Any),
@@ -117,50 +117,50 @@ const OBJECT: Shape = Shape::Object(&[
     ("status", Shape::Any),
 ]);
 
-/// Reads a manifest's text. Whether its values are allowed, [`crate::validate::validate`] says.
+/// Parses a manifest. Use [`crate::validate::validate`] to check its values.
 ///
 /// # Errors
 ///
-/// What is wrong, with the field and the line where they are known: text that is no YAML, none or several
-/// objects, unknown fields, values of the wrong type.
+/// Fails on invalid YAML, on zero or several objects, on unknown fields and on values of the wrong type. The
+/// errors include the field and the line where they are known.
 pub fn parse(text: &str) -> Result<AuroraClusterManifest, Vec<SpecError>> {
     let mut objects = Vec::new();
     for (index, document) in serde_yaml_ng::Deserializer::from_str(text).enumerate() {
         let value = Value::deserialize(document)
-            .map_err(|error| vec![SpecError::new("manifest", format!("must be YAML: {error}"))])?;
+            .map_err(|error| vec![SpecError::new("manifest", format!("invalid YAML: {error}"))])?;
         if !value.is_null() {
             objects.push((index, value));
         }
     }
     let [(index, value)] = objects.as_slice() else {
-        let message = format!("must hold exactly one object, of kind {KIND}; it holds {}", objects.len());
+        let message = format!("must contain exactly one object of kind {KIND}; found {}", objects.len());
         return Err(vec![SpecError::new("manifest", message)]);
     };
     if let Some(kind) = value.get("kind").and_then(Value::as_str).filter(|kind| *kind != KIND) {
         return Err(vec![SpecError::new("kind", format!("kind must be {KIND}, not {kind}"))]);
     }
     let mut unknown = Vec::new();
-    find_unknown(value, OBJECT, "", &mut unknown);
+    find_unknown_fields(value, MANIFEST_SHAPE, "", &mut unknown);
     if !unknown.is_empty() {
         return Err(unknown);
     }
     let document = serde_yaml_ng::Deserializer::from_str(text).nth(*index);
-    let document = document.expect("it was there a moment ago");
+    let document = document.expect("the document was parsed above");
     AuroraClusterManifest::deserialize(document)
         .map_err(|error| vec![SpecError::new("manifest", error.to_string())])
 }
 
-fn find_unknown(value: &Value, shape: Shape, path: &str, unknown: &mut Vec<SpecError>) {
+fn find_unknown_fields(value: &Value, shape: Shape, path: &str, unknown: &mut Vec<SpecError>) {
     match (shape, value) {
         (Shape::Object(fields), Value::Mapping(mapping)) => {
             for (key, inner) in mapping {
-                let key = key.as_str().unwrap_or("(a key that is no text)");
+                let key = key.as_str().unwrap_or("(non-string key)");
                 let path = if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
                 match fields.iter().find(|(name, _)| *name == key) {
-                    Some((_, shape)) => find_unknown(inner, *shape, &path, unknown),
+                    Some((_, shape)) => find_unknown_fields(inner, *shape, &path, unknown),
                     None => {
                         let names: Vec<&str> = fields.iter().map(|(name, _)| *name).collect();
-                        let message = format!("unknown field; allowed here: {}", names.join(", "));
+                        let message = format!("unknown field; allowed fields: {}", names.join(", "));
                         unknown.push(SpecError::new(path, message));
                     }
                 }
@@ -168,16 +168,16 @@ fn find_unknown(value: &Value, shape: Shape, path: &str, unknown: &mut Vec<SpecE
         }
         (Shape::Map(inner), Value::Mapping(mapping)) => {
             for (key, value) in mapping {
-                let key = key.as_str().unwrap_or("(a key that is no text)");
-                find_unknown(value, *inner, &format!("{path}.{key}"), unknown);
+                let key = key.as_str().unwrap_or("(non-string key)");
+                find_unknown_fields(value, *inner, &format!("{path}.{key}"), unknown);
             }
         }
         (Shape::List(inner), Value::Sequence(items)) => {
             for (index, item) in items.iter().enumerate() {
-                find_unknown(item, *inner, &format!("{path}[{index}]"), unknown);
+                find_unknown_fields(item, *inner, &format!("{path}[{index}]"), unknown);
             }
         }
-        // A value of the wrong type: parsing it says so.
+        // Values of the wrong type are reported later, by deserialization.
         (Shape::Any | Shape::Object(_) | Shape::Map(_) | Shape::List(_), _) => {}
     }
 }
@@ -188,46 +188,50 @@ mod tests {
 
     const HEAD: &str = "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {name: shop}\n";
 
-    fn refused(text: &str) -> String {
+    fn parse_errors(text: &str) -> String {
         parse(text).expect_err("it is wrong").iter().map(SpecError::to_string).collect::<Vec<_>>().join("\n")
     }
 
     #[test]
-    fn unknown_fields_are_refused_with_the_ones_allowed() {
-        let said = refused(&format!("{HEAD}spec: {{replicas: 3, storage: {{disks: 6}}}}"));
-        assert!(said.contains("spec.replicas: unknown field; allowed here: mode, image"), "{said}");
-        assert!(said.contains("spec.storage.disks: unknown field; allowed here: nodes, size"), "{said}");
+    fn unknown_field_error_lists_allowed_fields() {
+        let errors = parse_errors(&format!("{HEAD}spec: {{replicas: 3, storage: {{disks: 6}}}}"));
+        assert!(errors.contains("spec.replicas: unknown field; allowed fields: mode, image"), "{errors}");
+        assert!(
+            errors.contains("spec.storage.disks: unknown field; allowed fields: nodes, size"),
+            "{errors}"
+        );
     }
 
     #[test]
     fn unknown_fields_are_found_inside_lists() {
-        let said = refused(&format!("{HEAD}spec: {{instanceTemplate: {{tolerations: [{{keys: a}}]}}}}"));
-        assert!(said.contains("spec.instanceTemplate.tolerations[0].keys: unknown field"), "{said}");
+        let errors =
+            parse_errors(&format!("{HEAD}spec: {{instanceTemplate: {{tolerations: [{{keys: a}}]}}}}"));
+        assert!(errors.contains("spec.instanceTemplate.tolerations[0].keys: unknown field"), "{errors}");
     }
 
     #[test]
-    fn names_inside_maps_are_the_users() {
+    fn map_keys_are_not_checked_as_fields() {
         let text =
             format!("{HEAD}spec: {{parameters: {{whatever: 1}}, storageTemplate: {{labels: {{a: b}}}}}}");
         assert!(parse(&text).is_ok());
     }
 
     #[test]
-    fn a_value_of_the_wrong_type_is_named_with_its_place() {
-        let said = refused(&format!("{HEAD}spec: {{instances: many}}"));
-        assert!(said.contains("spec.instances") && said.contains("line 4"), "{said}");
+    fn type_error_names_field_and_line() {
+        let errors = parse_errors(&format!("{HEAD}spec: {{instances: many}}"));
+        assert!(errors.contains("spec.instances") && errors.contains("line 4"), "{errors}");
     }
 
     #[test]
-    fn other_kinds_and_several_objects_are_refused() {
-        assert!(refused("apiVersion: v1\nkind: Secret\nmetadata: {name: a}").contains("not Secret"));
-        assert!(refused(&format!("{HEAD}---\n{HEAD}")).contains("it holds 2"));
-        assert!(refused("# nothing\n").contains("it holds 0"));
-        assert!(refused(": : :\n\t-").contains("must be YAML"));
+    fn other_kinds_and_multiple_objects_are_rejected() {
+        assert!(parse_errors("apiVersion: v1\nkind: Secret\nmetadata: {name: a}").contains("not Secret"));
+        assert!(parse_errors(&format!("{HEAD}---\n{HEAD}")).contains("found 2"));
+        assert!(parse_errors("# nothing\n").contains("found 0"));
+        assert!(parse_errors(": : :\n\t-").contains("invalid YAML"));
     }
 
     #[test]
-    fn empty_documents_around_the_object_do_not_matter() {
+    fn empty_yaml_documents_are_ignored() {
         assert_eq!(parse(&format!("---\n{HEAD}---\n")).expect("one object").metadata.name, "shop");
     }
 }

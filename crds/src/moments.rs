@@ -1,4 +1,4 @@
-//! Moments of the past, as people write and read them.
+//! Parses and formats the target times of backtracks and point-in-time restores.
 
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,12 +7,12 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// A moment as somebody has written it.
+/// A target time as entered by the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// So long ago.
+    /// A duration before now.
     Ago(Duration),
-    /// At that time.
+    /// An absolute time.
     At(Timestamp),
 }
 
@@ -22,16 +22,15 @@ impl FromStr for When {
         let text = text.trim();
         let utc = || text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok();
         let time = text.parse().ok().or_else(|| utc().map(|time| time.timestamp()));
-        time.map(When::At).or_else(|| ago(text).map(When::Ago)).ok_or_else(|| {
-            "must be how long ago, such as 90s, 5m or 2h, or a time, such as 2026-12-24T08:30:00Z or \
-             '2026-12-24 08:30:00', which is UTC"
+        time.map(When::At).or_else(|| parse_duration(text).map(When::Ago)).ok_or_else(|| {
+            "must be a duration before now, such as 90s, 5m or 2h, or a UTC time, such as 2026-12-24T08:30:00Z or '2026-12-24 08:30:00'"
                 .to_owned()
         })
     }
 }
 
-/// 1h30m: numbers, each with its unit.
-fn ago(text: &str) -> Option<Duration> {
+/// Parses a duration such as `1h30m`: a sequence of numbers, each followed by its unit.
+fn parse_duration(text: &str) -> Option<Duration> {
     let (mut total, mut rest) = (0_u64, text);
     while !rest.is_empty() {
         let digits = rest.find(|char: char| !char.is_ascii_digit())?;
@@ -49,17 +48,19 @@ fn ago(text: &str) -> Option<Duration> {
 }
 
 impl When {
-    /// In milliseconds since 1970.
+    /// Returns the target time in milliseconds since the Unix epoch.
     pub fn milliseconds(self) -> u64 {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         match self {
-            When::Ago(ago) => u64::try_from(now.saturating_sub(ago).as_millis()).unwrap_or(u64::MAX),
+            When::Ago(duration) => {
+                u64::try_from(now.saturating_sub(duration).as_millis()).unwrap_or(u64::MAX)
+            }
             When::At(time) => u64::try_from(time.as_millisecond()).unwrap_or(0),
         }
     }
 }
 
-/// A time in milliseconds since 1970, as [`When`] reads it.
+/// Formats milliseconds since the Unix epoch as a UTC time that [`When`] can parse.
 pub fn shown(milliseconds: u64) -> String {
     let time = Timestamp::from_millisecond(i64::try_from(milliseconds).unwrap_or(i64::MAX));
     time.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string()
@@ -70,11 +71,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_written_as_people_do() {
-        let ago = |seconds| Ok(When::Ago(Duration::from_secs(seconds)));
+    fn parses_relative_and_absolute_times() {
+        let parse_duration = |seconds| Ok(When::Ago(Duration::from_secs(seconds)));
         assert_eq!(
             ["90s", "5m", "1h30m", "2d"].map(str::parse::<When>),
-            [ago(90), ago(300), ago(5_400), ago(172_800)]
+            [parse_duration(90), parse_duration(300), parse_duration(5_400), parse_duration(172_800)]
         );
         let time: When = "2026-12-24T08:30:00Z".parse().expect("a time");
         assert_eq!(time.milliseconds(), 1_798_101_000_000);

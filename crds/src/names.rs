@@ -1,53 +1,53 @@
-//! Names and labels of everything that belongs to a cluster.
+//! Names, labels and annotations of a cluster's Kubernetes objects.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::rules::NAME_LENGTH_MAX;
 
-/// Label: what the objects belong to (a well-known label of Kubernetes).
+/// Kubernetes' recommended label for the application name.
 pub const LABEL_NAME: &str = "app.kubernetes.io/name";
-/// Label: which cluster.
+/// Label with the name of the cluster that an object belongs to.
 pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
-/// Label: which part of it, `instance` or `storage`.
+/// Label with a pod's component, such as `instance` or `storage`.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
-/// Label: who manages the object.
+/// Label with the tool that manages an object.
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// Label of an instance's pod: `writer` or `reader`; absent while it is neither.
+/// Label with an instance pod's role, `writer` or `reader`. It is absent while the role is unknown.
 pub const LABEL_ROLE: &str = "borealis.dev/role";
-/// Label of an EndpointSlice and annotation of a Service: epoch of the writer it was written for.
+/// Label of an EndpointSlice, and annotation of a Service, with the epoch of the writer that it points to.
 pub const LABEL_EPOCH: &str = "borealis.dev/epoch";
-/// Annotation of an AuroraCluster: the instance that shall become the writer; empty: by promotion tier.
+/// Annotation that requests a failover to the named instance. An empty value selects the instance by
+/// promotion tier.
 pub const ANNOTATION_FAILOVER_TO: &str = "borealis.dev/failover-to";
-/// Annotation of an AuroraCluster: the moment to which it shall go back, in place, such as 2026-12-24T08:30:00Z, or a snapshot's
-/// name.
+/// Annotation that requests a backtrack to a time, such as 2026-12-24T08:30:00Z, or to a named snapshot.
 pub const ANNOTATION_BACKTRACK_TO: &str = "borealis.dev/backtrack-to";
-/// Annotation of an AuroraCluster: a snapshot of this name is made, once. The annotation stays.
+/// Annotation that requests a snapshot with this name. The snapshot is created once, and the annotation
+/// stays.
 pub const ANNOTATION_SNAPSHOT: &str = "borealis.dev/snapshot";
-/// Annotation of an AuroraCluster: the snapshot of this name goes.
+/// Annotation that requests the deletion of the named snapshot.
 pub const ANNOTATION_DELETE_SNAPSHOT: &str = "borealis.dev/delete-snapshot";
-/// Annotation of an AuroraCluster: the operator keeps its hands off all but the endpoints while it is there, unless it says
-/// false.
+/// Annotation that pauses reconciliation unless its value is `false`. Endpoints are still updated.
 pub const ANNOTATION_PAUSED: &str = "borealis.dev/paused";
 /// Value of [`LABEL_NAME`] and prefix of field managers.
 pub const APPLICATION: &str = "borealis";
 /// Value of [`LABEL_MANAGED_BY`].
 pub const OPERATOR: &str = "borealis-operator";
 
-/// Value of [`LABEL_COMPONENT`] of the archive.
+/// Value of [`LABEL_COMPONENT`] for the archive pod.
 pub const ARCHIVE: &str = "archive";
 
-/// The parts of a cluster that have pods, beside the archive.
+/// The components of a cluster that run as pods, apart from the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Component {
-    /// Database servers.
+    /// The database instances.
     Instance,
-    /// Storage nodes.
+    /// The storage nodes.
     Storage,
 }
 
 impl Component {
-    /// Value of [`LABEL_COMPONENT`].
+    /// Returns the component's value of [`LABEL_COMPONENT`].
     pub fn label(self) -> &'static str {
         match self {
             Component::Instance => "instance",
@@ -56,84 +56,87 @@ impl Component {
     }
 }
 
-/// Lower-case letters, digits or `-`; a letter first, a letter or digit last.
-pub(crate) fn is_label(name: &str) -> bool {
+/// Returns whether `name` consists of lowercase letters, digits and `-`, starts with a letter, and does not
+/// end with `-`.
+pub(crate) fn is_dns_label(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && !name.ends_with('-')
 }
 
-/// A well-formed name of a cluster, from which every other name is made.
+/// A valid cluster name, from which the names of all the cluster's objects are derived.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterName(String);
 
 impl ClusterName {
-    /// The name, if it is well-formed.
+    /// Returns the cluster name, or `None` if it is invalid.
     pub fn new(name: &str) -> Option<ClusterName> {
         ClusterName::is_well_formed(name).then(|| ClusterName(name.to_owned()))
     }
 
-    /// 1 to 40 lower-case letters, digits or `-`; a letter first, a letter or digit last.
+    /// Returns whether `name` has 1 to 40 lowercase letters, digits or `-`, starts with a letter, and does
+    /// not end with `-`.
     pub fn is_well_formed(name: &str) -> bool {
-        name.len() <= NAME_LENGTH_MAX && is_label(name)
+        name.len() <= NAME_LENGTH_MAX && is_dns_label(name)
     }
 
-    /// The name itself; also that of the instances' StatefulSet.
+    /// Returns the cluster name, which is also the name of the instance StatefulSet.
     pub fn as_str(&self) -> &str {
         &self.0
     }
-    /// An instance: its pod, its Service and its `@@aurora_server_id`.
+    /// Returns the name of an instance, which is used for its pod, its Service and `@@aurora_server_id`.
     pub fn instance(&self, ordinal: u16) -> String {
         format!("{self}-{ordinal}")
     }
-    /// The storage nodes' StatefulSet and their headless Service.
+    /// Returns the name of the storage StatefulSet and of its headless Service.
     pub fn storage(&self) -> String {
         format!("{self}-storage")
     }
-    /// One storage node and its pod.
+    /// Returns the name of a storage node and of its pod.
     pub fn storage_node(&self, id: u8) -> String {
         format!("{self}-storage-{id}")
     }
-    /// Service of the archive, which records what is written.
+    /// Returns the name of the archive's Service.
     pub fn archive(&self) -> String {
         format!("{self}-archive")
     }
-    /// The archive's StatefulSet. Not as its Service: there may be a cluster of that name.
+    /// Returns the name of the archive's StatefulSet. It differs from the Service's name, which could also be
+    /// the name of another cluster's StatefulSet.
     pub fn archive_set(&self) -> String {
         format!("{self}-storage-log")
     }
-    /// The claim of the archive's pod.
+    /// Returns the name of the archive pod's PVC.
     pub fn archive_claim(&self) -> String {
         format!("data-{}-0", self.archive_set())
     }
-    /// Labels by which the archive's pod is selected.
+    /// Returns the labels that select the archive pod.
     pub fn archive_selector(&self) -> BTreeMap<String, String> {
         let mut labels = self.selector(Component::Storage);
         labels.insert(LABEL_COMPONENT.to_owned(), ARCHIVE.to_owned());
         labels
     }
-    /// Headless Service of the instances.
+    /// Returns the name of the instances' headless Service.
     pub fn instances(&self) -> String {
         format!("{self}-instances")
     }
-    /// The cluster endpoint (single-master mode).
+    /// Returns the name of the cluster endpoint's Service (single-master mode).
     pub fn cluster_endpoint(&self) -> String {
         format!("{self}-cluster")
     }
-    /// The reader endpoint (single-master mode).
+    /// Returns the name of the reader endpoint's Service (single-master mode).
     pub fn reader_endpoint(&self) -> String {
         format!("{self}-cluster-ro")
     }
-    /// An endpoint that leads to some of the instances.
+    /// Returns the name of a custom endpoint's Service.
     pub fn custom_endpoint(&self, name: &str) -> String {
         format!("{self}-custom-{name}")
     }
-    /// Address of a Service inside Kubernetes.
+    /// Returns the in-cluster DNS name of a Service.
     pub fn host(service: &str, namespace: &str) -> String {
         format!("{service}.{namespace}.svc.cluster.local")
     }
 
-    /// Labels by which the pods of a part are selected.
+    /// Returns the labels that select a component's pods.
     pub fn selector(&self, component: Component) -> BTreeMap<String, String> {
         [(LABEL_NAME, APPLICATION), (LABEL_INSTANCE, self.as_str()), (LABEL_COMPONENT, component.label())]
             .into_iter()
@@ -141,7 +144,7 @@ impl ClusterName {
             .collect()
     }
 
-    /// Labels of every object of the cluster.
+    /// Returns the labels that every object of the cluster has.
     pub fn labels(&self) -> BTreeMap<String, String> {
         [(LABEL_NAME, APPLICATION), (LABEL_INSTANCE, self.as_str()), (LABEL_MANAGED_BY, OPERATOR)]
             .into_iter()
@@ -149,7 +152,7 @@ impl ClusterName {
             .collect()
     }
 
-    /// The ordinal of an instance of this cluster: `shop-2` of `shop` is 2.
+    /// Parses the ordinal from the name of one of this cluster's instances: 2 for `shop-2`.
     pub fn ordinal_of(&self, instance: &str) -> Option<u16> {
         let digits = instance.strip_prefix(self.as_str())?.strip_prefix('-')?;
         let ordinal: u16 = digits.parse().ok()?;
@@ -168,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_would_break_a_child_are_refused() {
+    fn names_invalid_for_child_objects_are_rejected() {
         for bad in ["", "-a", "a-", "1a", "A", "a.b", "a_b", &"a".repeat(41)] {
             assert_eq!(ClusterName::new(bad), None, "{bad}");
         }
@@ -179,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn ordinals_are_read_back_from_names() {
+    fn ordinal_is_parsed_from_instance_name() {
         let shop = ClusterName::new("shop").expect("it is well-formed");
         assert_eq!(shop.ordinal_of(&shop.instance(12)), Some(12));
         assert_eq!(shop.ordinal_of("shop-012"), None);

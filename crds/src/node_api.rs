@@ -1,29 +1,31 @@
-//! JSON of a node's HTTP interface: the only contract between a node and the operator or the playground.
+//! The JSON types of a node's HTTP API, which is the only contract between a node and the operator or the
+//! playground.
 //!
-//! - `GET /v1/status` answers one [`NodeStatus`].
-//! - `GET /v1/status?watch` answers `application/x-ndjson`: the present [`NodeStatus`] at once, then one more,
-//!   each on a line of its own, whenever something but a lag or a position has changed, and at least every
-//!   [`WATCH_HEARTBEAT_SECONDS`] even if nothing has. A reader that hears nothing for
-//!   [`WATCH_SILENCE_SECONDS`] takes the node for unreachable.
-//! - `POST /v1/resign` with a [`ResignRequest`], on the writer of a single-master cluster: it finishes what is
-//!   in flight and hands over. `202` once it has begun; `409` where the instance is not the writer, or not of that epoch. Where
-//!   the request names a successor the replicas get it first: that one takes the seat, and the others leave it to it for two seconds.
-//!   Credentials: HTTP basic authentication as the administrator.
+//! - `GET /v1/status` returns a [`NodeStatus`].
+//! - `GET /v1/status?watch` streams `application/x-ndjson`: the current [`NodeStatus`], then a new line
+//!   whenever anything other than a lag or a position changes, and at least every
+//!   [`WATCH_HEARTBEAT_SECONDS`]. A client that receives nothing for [`WATCH_SILENCE_SECONDS`] considers the
+//!   node unreachable.
+//! - `POST /v1/resign` with a [`ResignRequest`] makes the writer of a single-master cluster finish its
+//!   in-flight transactions and step down. It returns `202` once the switchover has started, or `409` if the
+//!   instance is not the writer or has another epoch. A request that names a successor is sent to the
+//!   replicas first: the successor takes the writer slot, and the others wait two seconds for it. Requires
+//!   HTTP basic authentication as the administrator.
+//! - `POST /v1/settings` with [`Settings`] makes an instance apply every setting that needs no restart. It
+//!   returns a [`SettingsStatus`], which also appears in later statuses, or `503` until the instance is
+//!   ready. Requires the same authentication.
+//! - `GET /v1/writes/next` traces an instance's next write and returns a [`WriteFollowed`], or `204` if there
+//!   is no write within [`NEXT_WRITE_SECONDS`].
+//! - `GET /v1/writes/arrival?seat=…&epoch=…&seq=…` returns when that write reached the instance, in
+//!   milliseconds since the Unix epoch, or `404` if that is unknown.
+//! - `POST /v1/seed` with a [`SeedRequest`] makes a playground storage node take a base backup that includes
+//!   every acknowledged write. It returns `201` on success, or `503` with an error message.
+//! - `POST /v1/moment` with a [`MomentRequest`] makes an archive prepare a restore point for storage nodes to
+//!   bootstrap from. It returns `201` when the restore point is ready, `202` while it is in progress, or
+//!   `503` with an error message.
 //!
-//! - `POST /v1/settings` with [`Settings`], on an instance: it goes by them from now on, as far as it can without a restart. The
-//!   answer, and from then on its status, is a [`SettingsStatus`]. `503` before it serves. The same credentials.
-//! - `GET /v1/writes/next`, on an instance: how the next write is decided there, a [`WriteFollowed`]; `204` if there is
-//!   none within [`NEXT_WRITE_SECONDS`].
-//! - `GET /v1/writes/arrival?seat=…&epoch=…&seq=…`, on an instance: when that write had arrived there, in milliseconds
-//!   since 1970; `404` where that is not known.
-//!
-//! - `POST /v1/seed` with a [`SeedRequest`], on a storage node of the playground: a snapshot with everything that has been
-//!   acknowledged by then. `201` once it is there; `503` and a sentence where there is none.
-//!
-//! - `POST /v1/moment` with a [`MomentRequest`], on an archive: makes the moment for those who will begin from it. `201` once it
-//!   is there, `202` while it is in the making, `503` and a sentence where it cannot be had.
-//!
-//! Unknown fields are ignored and absent ones get their defaults, so that either side may be upgraded first.
+//! Unknown fields are ignored and missing fields get their defaults, so that either side can be upgraded
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,277 +35,285 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Mode;
 use crate::tls::BetweenNodes;
 
-/// Port of the HTTP interface inside a pod.
+/// Port of the HTTP API inside a pod.
 pub const HTTP_PORT: u16 = 8080;
 /// Port of the MySQL protocol inside a pod.
 pub const MYSQL_PORT: u16 = 3306;
 /// Port on which storage nodes serve instances and each other, inside a pod.
 pub const STORAGE_PORT: u16 = 7400;
-/// Port on which an archive gives moments to those who begin from them, inside a pod.
+/// Port on which an archive serves restore points to bootstrapping storage nodes, inside a pod.
 pub const ARCHIVE_PORT: u16 = 7500;
-/// Longest time between two lines of a watched status.
+/// Maximum interval between two lines of a status watch.
 pub const WATCH_HEARTBEAT_SECONDS: u64 = 2;
-/// How long `GET /v1/writes/next` waits.
+/// How long `GET /v1/writes/next` waits for a write.
 pub const NEXT_WRITE_SECONDS: u64 = 5;
-/// Silence after which a watcher gives the connection up.
+/// Read timeout after which a client closes a status watch.
 pub const WATCH_SILENCE_SECONDS: u64 = 7;
-const _: () = assert!(WATCH_SILENCE_SECONDS > 3 * WATCH_HEARTBEAT_SECONDS, "two lost lines are no silence");
+const _: () = assert!(
+    WATCH_SILENCE_SECONDS > 3 * WATCH_HEARTBEAT_SECONDS,
+    "a watch must survive two missed heartbeats"
+);
 
-/// What a node says of itself.
+/// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum NodeStatus {
-    /// A database server.
+    /// The status of a database instance.
     Instance(InstanceStatus),
-    /// A storage node.
+    /// The status of a storage node.
     Storage(StorageStatus),
-    /// The archive.
+    /// The status of an archive.
     Archive(ArchiveStatus),
 }
 
-/// What an instance says of itself.
+/// The status that an instance reports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct InstanceStatus {
-    /// Its name, such as `shop-0`: `@@aurora_server_id`.
+    /// The instance's name (`@@aurora_server_id`), such as `shop-0`.
     pub name: String,
     /// The number at the end of the name.
     pub ordinal: u16,
-    /// This run of the process: hexadecimal, random, never reused.
+    /// The process's incarnation ID: random, hexadecimal and never reused.
     pub run: String,
-    /// Whether it may write.
+    /// Whether the instance is a writer or a reader.
     pub role: Role,
     /// The cluster's mode.
     pub mode: Mode,
-    /// Epoch of the seat it holds; of the newest writer it knows where it holds none. 0: it knows of none.
+    /// Epoch of the writer slot that the instance holds, or else of the newest writer that it knows; 0 if it
+    /// knows none.
     pub epoch: u64,
-    /// What it is doing.
+    /// The instance's lifecycle state.
     pub state: InstanceState,
-    /// Whether it takes statements: what `/readyz` says.
+    /// Whether the instance accepts statements, as reported by `/readyz`.
     pub ready: bool,
-    /// How far it has applied each seat's transactions.
+    /// The position up to which the instance has applied each writer slot's transactions.
     pub applied: Vec<SeatPosition>,
-    /// How far it lags behind the writer, in milliseconds. Absent on a writer and where it is not known.
+    /// Replica lag in milliseconds; `None` on a writer or if unknown.
     pub lag_ms: Option<f64>,
-    /// Its zone, where it was told.
+    /// The instance's availability zone, if configured.
     pub zone: Option<String>,
-    /// Name of the instance that it takes for the writer (single-master mode).
+    /// Name of the writer, as far as this instance knows (single-master mode).
     pub writer: Option<String>,
-    /// How it became the writer, if it is the writer (single-master mode).
+    /// How this instance was promoted, if it is the writer (single-master mode).
     pub takeover: Option<Takeover>,
     /// Promotion tier, 0 (first) to 15 (single-master mode).
     pub tier: u8,
-    /// Client connections open.
+    /// Number of open client connections.
     pub connections: u64,
-    /// Storage nodes that vote and that it is connected to. Absent on a release that does not say so.
+    /// Number of voting storage nodes that the instance is connected to. Older releases do not report it.
     pub storage_nodes: Option<u8>,
-    /// Tables that an earlier release has stored and that are still to be stored anew: they are read, and writes of them
-    /// wait.
+    /// Number of tables in an earlier release's format that still have to be rebuilt. They can be read, but
+    /// writes to them wait.
     pub outdated_tables: u64,
-    /// The cluster endpoint is not to lead to it yet, writer or not, but to go on leading where it does: a name that has been
-    /// looked up before a failover is as old as that. Only where somebody wants it so (`spec.realism`).
+    /// Whether the cluster endpoint must keep its current target for now, even if this instance is the
+    /// writer. This simulates stale DNS after a failover (`spec.realism`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub endpoint_waits: bool,
-    /// What it goes by. Absent on a release that learns it at its start only.
+    /// The state of the instance's settings. Older releases, which read settings only at startup, do not
+    /// report it.
     pub settings: Option<SettingsStatus>,
-    /// Whether it encrypts what it says to other nodes. Absent: it does not.
+    /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between_nodes: Option<BetweenNodes>,
 }
 
-/// What a storage node says of itself.
+/// The status that a storage node reports.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StorageStatus {
-    /// Its name, such as `shop-storage-0`.
+    /// The storage node's name, such as `shop-storage-0`.
     pub name: String,
-    /// Its number in the volume, from 0.
+    /// The storage node's index in the volume, starting at 0.
     pub id: u8,
-    /// This run of the process: hexadecimal, random, never reused.
+    /// The process's incarnation ID: random, hexadecimal and never reused.
     pub run: String,
-    /// Its zone, where it was told.
+    /// The storage node's availability zone, if configured.
     pub zone: Option<String>,
-    /// Number of its membership; grows each time it is readmitted after it lost its disk.
+    /// The membership generation, which increases each time the node is readmitted after losing its disk.
     pub membership: u64,
-    /// Whether it may vote. Not before it is (re)admitted.
+    /// Whether the node may vote; false until it has been admitted or readmitted.
     pub voting: bool,
-    /// Whether it has settled which storage nodes make up the volume and holds what they decided.
+    /// Whether the node knows the volume's membership and has the members' decisions.
     pub settled: bool,
-    /// What `/readyz` says.
+    /// Whether the node is ready, as reported by `/readyz`.
     pub ready: bool,
-    /// Who holds each seat, as far as this node knows.
+    /// The holder of each writer slot, as far as this node knows.
     pub seats: Vec<SeatStatus>,
-    /// Storage nodes that it is connected to, itself not counted.
+    /// Number of other storage nodes that this node is connected to.
     pub peers: u8,
-    /// Why it takes no writes at present, such as a full disk: a sentence for a person.
+    /// A message that explains why the node currently rejects writes, such as a full disk.
     pub refusing: Option<String>,
-    /// What was committed and its rows do not take, a sentence for each. Everything else is there.
+    /// One message for each committed change that was quarantined because it could not be applied to the
+    /// rows. All other changes are applied.
     pub set_aside: Vec<String>,
-    /// Its search for damage on its disk.
+    /// The progress of scrubbing.
     pub scrub: ScrubStatus,
-    /// Everything up to here has been decided and is known to it. Absent where it does not say so.
+    /// The positions up to which the node knows every decided transaction. Older releases do not report them.
     pub ordered: Option<Vec<SeatPosition>>,
-    /// Whether it encrypts what it says to other nodes. Absent: it does not.
+    /// The TLS mode for connections between nodes; `None` means disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between_nodes: Option<BetweenNodes>,
 }
 
-/// What an archive says of itself. All times are in milliseconds since 1970.
+/// The status that an archive reports. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ArchiveStatus {
-    /// Its name, such as `shop-archive`.
+    /// The archive's name, such as `shop-archive`.
     pub name: String,
-    /// Whether it is recording: what `/readyz` says.
+    /// Whether the archive is recording, as reported by `/readyz`.
     pub ready: bool,
-    /// The first moment to which the cluster can go back, if there is one.
+    /// The earliest time to which the cluster can be restored, if any.
     pub earliest_restorable_time: Option<u64>,
-    /// The last one: about a second ago.
+    /// The latest time to which the cluster can be restored, normally about one second ago.
     pub latest_restorable_time: Option<u64>,
-    /// From when to when every moment can be reached; more than one where something is missing in between.
+    /// The restorable time ranges. There is more than one if the change log has gaps.
     pub restorable: Vec<(u64, u64)>,
-    /// The volume, in hexadecimal digits, for which it needs a seed.
+    /// The hexadecimal ID of the volume for which the archive needs a base backup.
     pub wants_seed: Option<String>,
-    /// What is not as it should be: a sentence for a person.
+    /// The archive's current error message, if any.
     pub trouble: Option<String>,
-    /// The moment that has come from a store, until the cluster has begun with it.
+    /// The restore point fetched from object storage, until the cluster has bootstrapped from it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovered: Option<u64>,
-    /// How the copy in a store is doing, where there is to be one.
+    /// The state of the backup to object storage, if one is configured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreStatus>,
-    /// The snapshots that it keeps, the oldest first. Absent: it keeps none for anybody.
+    /// The named snapshots, oldest first; `None` if this archive does not manage snapshots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshots: Option<Vec<SnapshotStatus>>,
 }
 
-/// A snapshot that an archive keeps.
+/// A named snapshot in an archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SnapshotStatus {
-    /// Its name.
+    /// The name that the user or the schedule gave the snapshot.
     pub name: String,
-    /// The moment that it is of, in milliseconds since 1970.
+    /// The time that the snapshot represents, in milliseconds since the Unix epoch.
     pub time: u64,
-    /// What its files have, which other snapshots and the history may share.
+    /// Total size of the snapshot's files, which may be shared with other snapshots and with the archive's
+    /// base backups.
     pub bytes: u64,
 }
 
-/// A copy of the history in a store. Times are in milliseconds since 1970.
+/// The state of the backup to object storage. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StoreStatus {
-    /// The first moment to which the store can take the cluster back, if there is one.
+    /// The earliest time that can be restored from object storage, if any.
     pub earliest_restorable_time: Option<u64>,
-    /// The last one: less than a minute ago.
+    /// The latest time that can be restored from object storage, normally less than a minute ago.
     pub latest_restorable_time: Option<u64>,
-    /// Why nothing can be put there now: a sentence for a person.
+    /// A message that explains why uploads currently fail.
     pub trouble: Option<String>,
 }
 
-/// A storage node's search for damage on its disk, since its start.
+/// The progress of scrubbing (the search for disk corruption) since the storage node started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ScrubStatus {
-    /// What it is doing: `waiting`, `log`, `tables` or `rows`.
+    /// The current stage: `waiting`, `log`, `tables` or `rows`.
     pub stage: String,
-    /// Passes completed.
+    /// Number of completed scrub passes.
     pub passes: u64,
-    /// Bytes read again and compared.
+    /// Number of bytes read and verified.
     pub bytes: u64,
-    /// Damaged files and ranges of rows found here.
+    /// Number of corrupt files and row ranges found on this node.
     pub damaged: u64,
-    /// Rows rewritten from what most storage nodes have.
+    /// Number of rows repaired from the majority of storage nodes.
     pub rows_repaired: u64,
-    /// What was found last, for a person.
+    /// A description of the most recent corruption found.
     pub last_finding: Option<String>,
 }
 
-/// One seat of the volume.
+/// The state of one writer slot of the volume.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SeatStatus {
-    /// The seat: an instance's ordinal in multi-master mode, 0 in single-master mode.
+    /// The slot number: the instance's ordinal in multi-master mode, 0 in single-master mode.
     pub seat: u16,
-    /// Its newest epoch.
+    /// The slot's newest epoch.
     pub epoch: u64,
-    /// The run that took it: hexadecimal.
+    /// The hexadecimal ID of the incarnation that acquired the slot.
     pub run: String,
-    /// Whether that run is connected to this node.
+    /// Whether that incarnation is connected to this storage node.
     pub active: bool,
 }
 
-/// A place in a seat's history.
+/// A position in the transaction stream of a writer slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SeatPosition {
-    /// The seat.
+    /// The writer slot's number.
     pub seat: u16,
     /// The stream's epoch.
     pub epoch: u64,
-    /// The last transaction applied.
+    /// Sequence number of the last transaction applied.
     pub seq: u64,
 }
 
-/// How one write was decided.
+/// The trace of one write's commit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WriteFollowed {
-    /// Its place in the history.
+    /// The write's position in its transaction stream.
     pub position: SeatPosition,
-    /// When it was put to the vote, in milliseconds since 1970.
+    /// When the write was proposed, in milliseconds since the Unix epoch.
     pub begun: f64,
-    /// Rows and index entries that it changes.
+    /// Number of rows and index entries that the write changes.
     pub rows: usize,
-    /// Their bytes.
+    /// Size of the changed rows and index entries.
     pub bytes: usize,
-    /// The answers that came before the decision, in order.
+    /// The votes received before the decision, in order of arrival.
     pub votes: Vec<WriteVote>,
-    /// Milliseconds from the beginning to the decision.
+    /// Milliseconds from the proposal to the decision.
     pub decided: f64,
-    /// Whether it is committed; otherwise another write has won.
+    /// True if the write committed, false if it lost a conflict.
     pub committed: bool,
 }
 
-/// A storage node's answer to a write.
+/// A storage node's vote on a traced write.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WriteVote {
-    /// The storage node's number.
+    /// The storage node's index.
     pub storage: u8,
-    /// Milliseconds from the write's beginning to the answer.
+    /// Milliseconds from the proposal to the vote.
     pub after: f64,
-    /// Whether it has the write on disk, and nothing against it.
+    /// Whether the storage node accepted the write and made it durable.
     pub accepted: bool,
 }
 
-/// A transaction of an instance that was refused because another instance had changed a row first.
+/// A transaction that was aborted because another instance changed one of its rows first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Conflict {
-    /// Those of an instance are counted from 1.
+    /// The conflict's sequence number on its instance, starting at 1.
     pub number: u64,
-    /// Milliseconds since 1970.
+    /// When the conflict occurred, in milliseconds since the Unix epoch.
     pub at: f64,
-    /// `database.table`.
+    /// The table, as `database.table`.
     pub table: String,
-    /// The row by its primary key, as far as it can be said.
+    /// The row's primary key, as far as it can be displayed.
     pub row: String,
-    /// The seat of the instance that has won, once it is known.
+    /// The writer slot of the winning instance, once it is known.
     pub winner: Option<u16>,
-    /// A single statement, which is carried out again by itself: the application hears nothing unless that fails as well.
+    /// Whether the transaction was a single statement that is retried automatically. The application sees an
+    /// error only if the retry fails too.
     pub again: bool,
 }
 
-/// How a writer came to be one.
+/// How an instance became the writer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Takeover {
-    /// The writer before it, where known.
+    /// The previous writer, if known.
     pub from: Option<String>,
-    /// Why it took over.
+    /// What triggered the promotion.
     pub reason: TakeoverReason,
-    /// From noticing that the writer was gone to accepting writes, in milliseconds.
+    /// Milliseconds from detecting the loss of the writer to accepting writes.
     pub milliseconds: f64,
 }
 
@@ -314,11 +324,11 @@ pub enum TakeoverReason {
     /// There was no writer: the cluster has just started.
     #[default]
     FirstStart,
-    /// The writer resigned.
+    /// The previous writer stepped down.
     Resigned,
-    /// The writer's connections broke.
+    /// The previous writer's connections closed.
     Disconnected,
-    /// The writer fell silent.
+    /// The previous writer stopped sending heartbeats.
     Silent,
 }
 
@@ -326,27 +336,27 @@ pub enum TakeoverReason {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// It may. In multi-master mode every instance may.
+    /// The instance accepts writes. In multi-master mode every instance does.
     Writer,
-    /// It may not.
+    /// The instance is a read replica.
     #[default]
     Reader,
 }
 
-/// What an instance is doing.
+/// The lifecycle state of an instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InstanceState {
-    /// It looks for a read quorum of storage nodes, or for the newest snapshot.
+    /// The instance is waiting for a read quorum of storage nodes, or for the newest snapshot.
     #[default]
     Starting,
-    /// It is taking a seat: opens the volume and resolves what was left undecided.
+    /// The instance is acquiring a writer slot: it opens the volume and resolves undecided transactions.
     Recovering,
-    /// It serves statements.
+    /// The instance is serving statements.
     Available,
-    /// It cannot reach a quorum of storage nodes.
+    /// The instance cannot reach a quorum of storage nodes.
     Isolated,
-    /// It finishes what is in flight and will exit.
+    /// The instance is finishing in-flight work before it exits.
     Stopping,
 }
 
@@ -354,17 +364,17 @@ pub enum InstanceState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ResignRequest {
-    /// The instance that shall take over; absent: the one with the best promotion tier.
+    /// The instance to promote; `None` selects the one with the best promotion tier.
     pub to: Option<String>,
-    /// The epoch that shall end: the writer of another refuses, so that a request that comes late or twice changes nothing.
-    /// Absent: whichever it is.
+    /// The epoch to end; `None` means any. A writer with another epoch rejects the request, so a late or
+    /// duplicate request has no effect.
     pub epoch: Option<u64>,
 }
 
 impl ResignRequest {
-    /// All of it, as it is sent to a node at `host`.
+    /// Returns the complete HTTP request for the node at `host`.
     pub fn http(&self, host: &str, authorization: &str) -> String {
-        post("resign", self, host, authorization)
+        format_post_request("resign", self, host, authorization)
     }
 }
 
@@ -372,14 +382,14 @@ impl ResignRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SeedRequest {
-    /// The name of an empty directory in the one that the storage node was started with.
+    /// Name of an empty subdirectory of the base backup directory that the storage node was started with.
     pub into: String,
 }
 
 impl SeedRequest {
-    /// All of it, as it is sent to a node at `host`.
+    /// Returns the complete HTTP request for the node at `host`.
     pub fn http(&self, host: &str) -> String {
-        post("seed", self, host, "none")
+        format_post_request("seed", self, host, "none")
     }
 }
 
@@ -387,75 +397,75 @@ impl SeedRequest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MomentRequest {
-    /// In milliseconds since 1970.
+    /// The target time, in milliseconds since the Unix epoch.
     pub moment: u64,
 }
 
 impl MomentRequest {
-    /// All of it, as it is sent to a node at `host`.
+    /// Returns the complete HTTP request for the node at `host`.
     pub fn http(&self, host: &str) -> String {
-        post("moment", self, host, "none")
+        format_post_request("moment", self, host, "none")
     }
 }
 
-/// Body of `POST /v1/snapshot`: an archive keeps a snapshot, or no longer does.
+/// Body of `POST /v1/snapshot`, which makes an archive create or delete a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SnapshotRequest {
-    /// Its name.
+    /// Name of the snapshot to create or delete.
     pub name: String,
-    /// It goes.
+    /// True to delete the snapshot, false to create it.
     pub remove: bool,
 }
 
 impl SnapshotRequest {
-    /// All of it, as it is sent to a node at `host`.
+    /// Returns the complete HTTP request for the node at `host`.
     pub fn http(&self, host: &str, authorization: &str) -> String {
-        post("snapshot", self, host, authorization)
+        format_post_request("snapshot", self, host, authorization)
     }
 }
 
-/// What an instance goes by and may be told while it runs.
+/// The settings that can be sent to a running instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
-    /// Server variables of the cluster.
+    /// The cluster's server variables.
     pub parameters: BTreeMap<String, String>,
     /// Promotion tier, 0 (first) to 15 (single-master mode).
     pub tier: u8,
 }
 
 impl Settings {
-    /// All of it, as it is sent to a node at `host`.
+    /// Returns the complete HTTP request for the node at `host`.
     pub fn http(&self, host: &str, authorization: &str) -> String {
-        post("settings", self, host, authorization)
+        format_post_request("settings", self, host, authorization)
     }
 }
 
-/// What became of the settings.
+/// The result of applying settings to an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SettingsStatus {
-    /// The last ones that it was told, be it at its start.
+    /// The most recently requested settings, including those given at startup.
     pub told: Settings,
-    /// Parameters that count from its next start on.
+    /// Parameters that take effect only after a restart.
     pub at_restart: BTreeSet<String>,
-    /// Parameters that no start would take either, and why.
+    /// Parameters that were rejected and would also prevent startup, each with the reason.
     pub refused: BTreeMap<String, String>,
     /// Parameters that were accepted but have no effect, or only a part of it, each with a warning for the user.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ineffective: BTreeMap<String, String>,
 }
 
-fn post(what: &str, body: &impl Serialize, host: &str, authorization: &str) -> String {
-    let body = serde_json::to_string(body).expect("plain data serialises");
+fn format_post_request(path: &str, body: &impl Serialize, host: &str, authorization: &str) -> String {
+    let body = serde_json::to_string(body).expect("request bodies serialize to JSON");
     let length = body.len();
     format!(
-        "POST /v1/{what} HTTP/1.0\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nAuthorization: {authorization}\r\n\r\n{body}"
+        "POST /v1/{path} HTTP/1.0\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nAuthorization: {authorization}\r\n\r\n{body}"
     )
 }
 
-/// The value of the `Authorization` header for HTTP basic authentication (RFC 7617).
+/// Returns the value of the `Authorization` header for HTTP basic authentication (RFC 7617).
 pub fn basic_authorization(user: &[u8], password: &[u8]) -> String {
     let credentials = [user, b":", password].concat();
     format!("Basic {}", BASE64_STANDARD.encode(credentials))
@@ -466,7 +476,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instance_status_is_flat_json_with_its_kind() {
+    fn instance_status_is_flat_json_tagged_with_kind() {
         let status = NodeStatus::Instance(InstanceStatus {
             name: "shop-0".into(),
             role: Role::Writer,
@@ -483,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_are_ignored_and_absent_ones_get_defaults() {
+    fn unknown_fields_are_ignored_and_missing_fields_default() {
         let status: NodeStatus = serde_json::from_str(r#"{"kind":"storage","id":4,"from_the_future":[1]}"#)
             .expect("it is tolerant");
         let NodeStatus::Storage(status) = status else { panic!("the kind says storage") };

@@ -1,13 +1,15 @@
-//! What the nodes of a cluster know each other by: authorities that they all believe, and a certificate for each part.
+//! Certificates for mutual TLS between a cluster's nodes: the CAs that all nodes trust, and one certificate
+//! per component.
 //!
-//! An authority is replaced in steps, of which [`Authorities::renewed`] takes one at a time, and not two within a day, so
-//! that every node has heard of one before the next:
+//! A CA is rotated in steps. [`Authorities::renewed`] takes at most one step per day, so that every node sees
+//! each step before the next:
 //!
 //! ```text
-//! signing ── its end comes near ─▶ signing + next (believed) ─▶ former (believed) + signing ─▶ signing
+//! signing ── close to expiry ─▶ signing + next (trusted) ─▶ former (trusted) + signing ─▶ signing
 //! ```
 //!
-//! Between two steps lies a renewal of the certificates, so nobody shows one of an authority that is no longer believed.
+//! The certificates are renewed between any two steps, so no node presents a certificate from a CA that is no
+//! longer trusted.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -21,76 +23,76 @@ use crate::certificates::CertificateError;
 use crate::names::Component;
 
 const DAY_SECONDS: u64 = 24 * 3600;
-/// How long a certificate is valid.
+/// Validity period of a node certificate.
 pub const CERTIFICATE_SECONDS: u64 = 90 * DAY_SECONDS;
-/// After so long it is renewed.
+/// Age at which a node certificate is renewed.
 pub const RENEWAL_SECONDS: u64 = 60 * DAY_SECONDS;
-/// How long an authority is valid.
-const AUTHORITY_SECONDS: u64 = 3 * 365 * DAY_SECONDS;
-/// So long before its end another one begins to take its place.
-const SUCCESSION_SECONDS: u64 = 2 * CERTIFICATE_SECONDS;
-/// Clocks differ.
-const BEFORE_SECONDS: u64 = 3600;
+const CA_VALIDITY_SECONDS: u64 = 3 * 365 * DAY_SECONDS;
+/// How long before a CA expires its rotation starts.
+const CA_ROTATION_LEAD_SECONDS: u64 = 2 * CERTIFICATE_SECONDS;
+/// Certificates are backdated by this much to tolerate clock skew.
+const CLOCK_SKEW_SECONDS: u64 = 3600;
 
-const _: () = assert!(RENEWAL_SECONDS < CERTIFICATE_SECONDS, "a certificate is renewed before its end");
+const _: () =
+    assert!(RENEWAL_SECONDS < CERTIFICATE_SECONDS, "a certificate must be renewed before it expires");
 const _: () = assert!(
-    SUCCESSION_SECONDS > RENEWAL_SECONDS + CERTIFICATE_SECONDS,
-    "what an authority signs last ends before it"
+    CA_ROTATION_LEAD_SECONDS > RENEWAL_SECONDS + CERTIFICATE_SECONDS,
+    "the last certificate that a CA signs must expire before the CA does"
 );
 
-/// What stands in the certificate by which the nodes of a cluster know this part of it, as the name of a host.
-pub fn peer_name(cluster: &str, part: Component) -> String {
-    format!("{}.{cluster}.borealis.internal", part.label())
+/// Returns the DNS name in the certificate that identifies a component of the cluster.
+pub fn peer_name(cluster: &str, component: Component) -> String {
+    format!("{}.{cluster}.borealis.internal", component.label())
 }
 
-/// An authority, in PEM.
+/// A CA's certificate and private key, in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Authority {
+struct CertificateAuthority {
     certificate: String,
     key: String,
-    /// In seconds since 1970.
+    /// Expiry time, in seconds since the Unix epoch.
     expires: u64,
 }
 
-/// The authorities of a cluster, with their keys.
+/// A cluster's CAs and their private keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorities {
-    signing: Authority,
+    signing: CertificateAuthority,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    next: Option<Authority>,
+    next: Option<CertificateAuthority>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    former: Option<Authority>,
-    /// When the last step was taken, in seconds since 1970.
+    former: Option<CertificateAuthority>,
+    /// Time of the last rotation step, in seconds since the Unix epoch.
     changed: u64,
 }
 
-/// A certificate and its key, in PEM.
+/// A certificate and its private key, in PEM format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issued {
-    /// `tls.crt`.
+    /// The certificate (`tls.crt`).
     pub certificate: String,
-    /// `tls.key`.
+    /// The private key (`tls.key`).
     pub key: String,
 }
 
 impl Authorities {
-    /// The first one of a cluster.
+    /// Creates a cluster's first CA.
     ///
     /// # Errors
     ///
-    /// If the system gives no random numbers.
+    /// Fails if the system's random number generator fails.
     pub fn new(cluster: &str, now: SystemTime) -> Result<Authorities, CertificateError> {
-        let (signing, changed) = (Authority::new(cluster, now)?, seconds(now));
+        let (signing, changed) = (CertificateAuthority::new(cluster, now)?, unix_seconds(now));
         Ok(Authorities { signing, next: None, former: None, changed })
     }
 
-    /// To be asked for whenever certificates are renewed: one step further, if there is any to take.
+    /// Advances the CA rotation by one step if one is due. Call it whenever the certificates are renewed.
     ///
     /// # Errors
     ///
-    /// If the system gives no random numbers.
+    /// Fails if the system's random number generator fails.
     pub fn renewed(mut self, cluster: &str, now: SystemTime) -> Result<Authorities, CertificateError> {
-        let time = seconds(now);
+        let time = unix_seconds(now);
         if self.signing.expires <= time {
             return Authorities::new(cluster, now);
         }
@@ -100,52 +102,64 @@ impl Authorities {
         if let Some(next) = self.next.take() {
             self.former = Some(std::mem::replace(&mut self.signing, next));
         } else if self.former.take().is_none() {
-            if self.signing.expires > time + SUCCESSION_SECONDS {
+            if self.signing.expires > time + CA_ROTATION_LEAD_SECONDS {
                 return Ok(self);
             }
-            self.next = Some(Authority::new(cluster, now)?);
+            self.next = Some(CertificateAuthority::new(cluster, now)?);
         }
         self.changed = time;
         Ok(self)
     }
 
-    /// All that are believed, in PEM: `ca.crt`.
+    /// Returns the trust bundle (`ca.crt`): all trusted CA certificates in PEM format.
     pub fn believed(&self) -> String {
         let all = [Some(&self.signing), self.next.as_ref(), self.former.as_ref()];
         all.into_iter().flatten().map(|authority| authority.certificate.as_str()).collect()
     }
 
-    /// A certificate for a part of the cluster.
+    /// Issues a certificate for a component of the cluster.
     ///
     /// # Errors
     ///
-    /// A key that cannot be read, or no random numbers.
-    pub fn issue(&self, cluster: &str, part: Component, now: SystemTime) -> Result<Issued, CertificateError> {
-        let issuer = Issuer::new(params(cluster), KeyPair::from_pem(&self.signing.key)?);
-        let mut params = CertificateParams::new([peer_name(cluster, part)])?;
-        params.distinguished_name.push(DnType::CommonName, format!("{} of {cluster}", part.label()));
-        // Storage nodes connect to each other, and replicas to the writer.
-        params.extended_key_usages =
+    /// Fails if the CA's key cannot be parsed or the random number generator fails.
+    pub fn issue(
+        &self,
+        cluster: &str,
+        component: Component,
+        now: SystemTime,
+    ) -> Result<Issued, CertificateError> {
+        let issuer = Issuer::new(ca_params(cluster), KeyPair::from_pem(&self.signing.key)?);
+        let mut leaf_params = CertificateParams::new([peer_name(cluster, component)])?;
+        leaf_params
+            .distinguished_name
+            .push(DnType::CommonName, format!("{} of {cluster}", component.label()));
+        // Nodes are also TLS clients: storage nodes connect to each other, and replicas connect to the
+        // writer.
+        leaf_params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        params.use_authority_key_identifier_extension = true;
-        limit(&mut params, now, CERTIFICATE_SECONDS);
+        leaf_params.use_authority_key_identifier_extension = true;
+        set_validity(&mut leaf_params, now, CERTIFICATE_SECONDS);
         let key = KeyPair::generate()?;
-        Ok(Issued { certificate: params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
+        Ok(Issued { certificate: leaf_params.signed_by(&key, &issuer)?.pem(), key: key.serialize_pem() })
     }
 }
 
-impl Authority {
-    fn new(cluster: &str, now: SystemTime) -> Result<Authority, CertificateError> {
-        let mut params = params(cluster);
-        limit(&mut params, now, AUTHORITY_SECONDS);
+impl CertificateAuthority {
+    fn new(cluster: &str, now: SystemTime) -> Result<CertificateAuthority, CertificateError> {
+        let mut params = ca_params(cluster);
+        set_validity(&mut params, now, CA_VALIDITY_SECONDS);
         let key = KeyPair::generate()?;
         let certificate = params.self_signed(&key)?.pem();
-        Ok(Authority { certificate, key: key.serialize_pem(), expires: seconds(now) + AUTHORITY_SECONDS })
+        Ok(CertificateAuthority {
+            certificate,
+            key: key.serialize_pem(),
+            expires: unix_seconds(now) + CA_VALIDITY_SECONDS,
+        })
     }
 }
 
-/// Those of every authority of a cluster: what it signs names it by them.
-fn params(cluster: &str) -> CertificateParams {
+/// Returns the parameters that all CAs of a cluster share. Issued certificates identify their issuer by them.
+fn ca_params(cluster: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, format!("Borealis nodes of {cluster}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -153,14 +167,14 @@ fn params(cluster: &str) -> CertificateParams {
     params
 }
 
-fn limit(params: &mut CertificateParams, now: SystemTime, valid_seconds: u64) {
+fn set_validity(params: &mut CertificateParams, now: SystemTime, valid_seconds: u64) {
     let at = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
-    let now = seconds(now);
-    params.not_before = at(now.saturating_sub(BEFORE_SECONDS));
+    let now = unix_seconds(now);
+    params.not_before = at(now.saturating_sub(CLOCK_SKEW_SECONDS));
     params.not_after = at(now + valid_seconds);
 }
 
-fn seconds(time: SystemTime) -> u64 {
+fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
@@ -173,18 +187,21 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_is_believed_before_it_signs_and_after_it_has_signed() {
+    fn ca_is_trusted_before_and_after_it_signs() {
         let mut all = Authorities::new("shop", day(0)).expect("an authority");
         let (first, mut signed, mut changes) = (all.signing.clone(), vec![], vec![]);
-        // What is renewed every sixty days, for seven years.
+        // Renew every sixty days for seven years.
         for renewal in 1..43 {
             let now = day(60 * renewal);
             let before = all.believed();
             all = all.renewed("shop", now).expect("a renewal");
-            assert!(before.contains(&all.signing.certificate), "renewal {renewal}: nobody knows who signs");
-            assert!(all.signing.expires >= seconds(now) + CERTIFICATE_SECONDS, "renewal {renewal}");
-            signed.push((all.signing.certificate.clone(), seconds(now) + CERTIFICATE_SECONDS));
-            // Nodes may still show what was signed last time.
+            assert!(
+                before.contains(&all.signing.certificate),
+                "renewal {renewal}: the signing CA is not trusted yet"
+            );
+            assert!(all.signing.expires >= unix_seconds(now) + CERTIFICATE_SECONDS, "renewal {renewal}");
+            signed.push((all.signing.certificate.clone(), unix_seconds(now) + CERTIFICATE_SECONDS));
+            // Nodes may still present the certificate from the previous renewal.
             if let Some((last, _)) = signed.iter().rev().nth(1) {
                 assert!(all.believed().contains(last), "renewal {renewal}");
             }
@@ -196,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_a_day_apart_at_least() {
+    fn rotation_steps_are_at_least_a_day_apart() {
         let mut all = Authorities::new("shop", day(0)).expect("an authority");
         for _ in 0..3 {
             all = all.renewed("shop", day(1000)).expect("a renewal");
@@ -206,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn after_its_end_an_authority_is_replaced_at_once() {
+    fn expired_ca_is_replaced_immediately() {
         let all = Authorities::new("shop", day(0)).expect("an authority");
         let new = all.clone().renewed("shop", day(1200)).expect("a renewal");
         assert!(new.signing != all.signing && new.next.is_none() && new.former.is_none());

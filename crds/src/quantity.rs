@@ -1,7 +1,7 @@
-//! Amounts as Kubernetes writes them, such as `10Gi`.
+//! Parses Kubernetes resource quantities, such as `10Gi`.
 
-/// An amount in units of one, such as bytes; what is left of one is rounded up. `None`: it is no amount, or is written
-/// in a way that nobody uses for memory or volumes.
+/// Converts a quantity to base units, such as bytes, rounding up. Returns `None` if it is invalid or uses a
+/// notation that is uncommon for memory and volumes.
 pub fn units(quantity: &str) -> Option<u128> {
     let split = quantity.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(quantity.len());
     let (number, unit) = quantity.split_at(split);
@@ -19,9 +19,9 @@ pub fn units(quantity: &str) -> Option<u128> {
         "Pi" => 1 << 50,
         _ => return None,
     };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let (integer, fraction) = number.split_once('.').unwrap_or((number, ""));
     let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let number: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let number: u128 = format!("{integer}{fraction}").parse().ok()?;
     Some(number.checked_mul(unit)?.div_ceil(scale))
 }
 
@@ -30,7 +30,7 @@ mod tests {
     use super::units;
 
     #[test]
-    fn amounts_are_read_in_every_usual_unit() {
+    fn quantities_are_parsed_in_common_units() {
         let amounts = ["10Gi", "1.5Ki", "2G", "1073741824", "0.5", "x", "", "1e3"].map(units);
         let gibibyte = Some(1 << 30);
         assert_eq!(

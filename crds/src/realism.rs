@@ -1,5 +1,5 @@
-//! `spec.realism`: manners of Aurora's that applications have to live with, on request. Everything here becomes server
-//! variables, so that instances go by it alike wherever they run, and can be told while they run.
+//! `spec.realism`: optional simulation of Aurora behavior that applications must tolerate. Every setting is
+//! translated into server variables, so it works the same on every platform and can change at run time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,41 +13,52 @@ use crate::cluster::Mode;
 use crate::manifest::Shape;
 use crate::rules;
 
-/// What is less perfect than it could be, as it is on Aurora. Nothing where absent.
+/// Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit. Unset fields are not
+/// simulated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct RealismSpec {
-    /// Aurora: everything below that is absent is as it has been documented or measured there.
+    /// Preset that supplies defaults for the other realism fields. Fields that you set explicitly override
+    /// it. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preset: Option<Preset>,
-    /// For how many seconds after a failover the cluster endpoint goes on leading to the old writer, as a name does that has
-    /// been looked up before. 0 to 600.
+    /// Number of seconds after a failover for which the cluster endpoint still points to the old writer,
+    /// which simulates DNS caching. From 0 to 600. Defaults to 0, or to 20 with the Aurora preset.
+    /// SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_endpoint_seconds: Option<i32>,
-    /// How many milliseconds replicas are behind the writer. 0 to 10000.
+    /// Artificial replica lag in milliseconds, from 0 to 10000. Defaults to 0, or to 20 with the Aurora
+    /// preset. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replica_lag_milliseconds: Option<i32>,
-    /// For how many seconds nobody writes in a failover, at least. 0 to 600.
+    /// Minimum time without a writer during a failover, in seconds, from 0 to 600. Defaults to
+    /// maxFailoverSeconds if that is set; otherwise to 0, or to 6 with the Aurora preset. SingleMaster mode
+    /// only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_failover_seconds: Option<i32>,
-    /// The same, at most. 0 to 600.
+    /// Maximum simulated time without a writer during a failover, in seconds, from 0 to 600. Defaults to
+    /// minFailoverSeconds if that is set; otherwise to 0, or to 16 with the Aurora preset. SingleMaster mode
+    /// only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_failover_seconds: Option<i32>,
-    /// The class of Aurora's whose limit of connections each instance has, such as db.t4g.medium.
+    /// Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each
+    /// instance. It does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora preset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_class: Option<String>,
 }
 
-/// Values that belong together.
+/// Preset that supplies defaults for the other realism fields. Aurora uses values that are documented or
+/// measured for Amazon Aurora MySQL. Fields that you set explicitly override the preset. SingleMaster mode
+/// only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum Preset {
-    /// As on Amazon Aurora MySQL; `docs/realism.md` says where each value is from.
+    /// Values for Amazon Aurora MySQL. `docs/realism.md` gives the source of each.
     Aurora,
 }
 
-/// Its fields.
+/// The fields that a manifest may set in `spec.realism`.
 pub(crate) const SHAPE: Shape = Shape::Object(FIELDS);
 const FIELDS: &[(&str, Shape)] = &[
     ("preset", Shape::Any),
@@ -58,8 +69,8 @@ const FIELDS: &[(&str, Shape)] = &[
     ("instanceClass", Shape::Any),
 ];
 
-/// Server variables that are about failovers and replicas.
-pub(crate) const OF_REPLICAS: [&str; 4] = [
+/// The server variables for failovers and replicas, which apply only in single-master mode.
+pub(crate) const SINGLE_MASTER_PARAMETERS: [&str; 4] = [
     "borealis_stale_endpoint_seconds",
     "borealis_replica_lag_milliseconds",
     "borealis_min_failover_seconds",
@@ -67,12 +78,13 @@ pub(crate) const OF_REPLICAS: [&str; 4] = [
 ];
 
 const SECONDS_MAX: i32 = 600;
-/// Less than what a read waits for: a replica that is further behind would never be ready.
+/// Must stay below the time that a read waits for a replica; a replica with more lag would never become
+/// ready.
 const LAG_MILLISECONDS_MAX: i32 = 10_000;
 
 impl RealismSpec {
-    /// Everything as on Aurora.
-    fn aurora() -> RealismSpec {
+    /// Returns the values of the Aurora preset.
+    fn aurora_preset() -> RealismSpec {
         RealismSpec {
             preset: None,
             stale_endpoint_seconds: Some(20),
@@ -83,11 +95,13 @@ impl RealismSpec {
         }
     }
 
-    /// What a command line says in words: `off`, `aurora`, and fields with their values, such as `replicaLagMilliseconds=50`.
+    /// Parses command-line arguments: `off`, `aurora`, or `field=value` pairs such as
+    /// `replicaLagMilliseconds=50`.
     ///
     /// # Errors
     ///
-    /// What is wrong, in a sentence. Whether the values are allowed, the cluster's validation says.
+    /// Returns a message if an argument is malformed. Value ranges are checked later, when the cluster is
+    /// validated.
     pub fn of_words<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<Option<RealismSpec>, String> {
         let (mut fields, mut off) = (Map::new(), false);
         for word in words {
@@ -103,7 +117,7 @@ impl RealismSpec {
                 Some(_) | None => {
                     let names: Vec<&str> = FIELDS.iter().skip(1).map(|(field, _)| *field).collect();
                     return Err(format!(
-                        "{word} is not known: say off, aurora, or one of {} with = and a value",
+                        "unknown realism setting {word}: use off, aurora, or FIELD=VALUE, where FIELD is one of {}",
                         names.join(", ")
                     ));
                 }
@@ -112,17 +126,20 @@ impl RealismSpec {
         }
         match (off, fields.is_empty()) {
             (true, true) => Ok(None),
-            (true, false) => Err("off stands alone: what is not named is off".to_owned()),
-            (false, true) => Err("say off, aurora, or what there shall be".to_owned()),
+            (true, false) => {
+                Err("off cannot be combined with other settings; any setting that you omit is off".to_owned())
+            }
+            (false, true) => Err("specify off, aurora, or at least one FIELD=VALUE".to_owned()),
             (false, false) => {
                 serde_json::from_value(Value::Object(fields)).map(Some).map_err(|e| e.to_string())
             }
         }
     }
 
-    /// A merge patch by which a resource has this and nothing of what it had there before.
+    /// Returns a merge patch that replaces all of `spec.realism` with these settings.
     pub fn patch(realism: Option<&RealismSpec>) -> Value {
-        let given = realism.map(|realism| serde_json::to_value(realism).expect("plain data serialises"));
+        let given =
+            realism.map(|realism| serde_json::to_value(realism).expect("RealismSpec serializes to JSON"));
         let all = given.map(|given| {
             let value = |name: &str| given.get(name).cloned().unwrap_or(Value::Null);
             Value::Object(FIELDS.iter().map(|(name, _)| ((*name).to_owned(), value(name))).collect())
@@ -130,20 +147,20 @@ impl RealismSpec {
         json!({ "spec": { "realism": all } })
     }
 
-    /// What there is, in one line.
+    /// Returns a one-line summary of the active settings.
     pub fn describe(realism: Option<&RealismSpec>) -> String {
         let parameters = realism.map(RealismSpec::parameters).unwrap_or_default();
         if parameters.is_empty() {
-            return "off: endpoints, replicas and failovers are as quick as they can be".to_owned();
+            return "off: no simulated endpoint delay, replica lag or failover delay".to_owned();
         }
         let parameters: Vec<String> =
             parameters.iter().map(|(name, value)| format!("{name} = {value}")).collect();
-        format!("in force: {}", parameters.join(", "))
+        format!("active settings: {}", parameters.join(", "))
     }
 
-    /// Says of every mistake what is allowed.
-    pub(crate) fn check(&self, mode: Mode, mut require: impl FnMut(bool, &str, &str)) {
-        // A new field fails to compile here.
+    /// Reports each validation rule to `require`.
+    pub(crate) fn validate(&self, mode: Mode, mut require: impl FnMut(bool, &str, &str)) {
+        // Destructured exhaustively, so that a new field must be handled here.
         let RealismSpec {
             preset,
             stale_endpoint_seconds,
@@ -152,7 +169,7 @@ impl RealismSpec {
             max_failover_seconds,
             instance_class,
         } = self;
-        let within = |value: &Option<i32>, most| value.is_none_or(|value| (0..=most).contains(&value));
+        let within = |value: &Option<i32>, limit| value.is_none_or(|value| (0..=limit).contains(&value));
         let at = |field: &str| format!("spec.realism.{field}");
         require(
             within(stale_endpoint_seconds, SECONDS_MAX),
@@ -168,45 +185,45 @@ impl RealismSpec {
         require(range, &at("minFailoverSeconds"), rules::FAILOVER_SECONDS);
         let class = instance_class.as_deref().is_none_or(|class| max_connections(class).is_some());
         require(class, &at("instanceClass"), rules::INSTANCE_CLASS);
-        let of_replicas =
+        let single_master_values =
             [stale_endpoint_seconds, replica_lag_milliseconds, min_failover_seconds, max_failover_seconds];
-        let replicas = preset.is_some() || of_replicas.iter().any(|field| field.is_some());
+        let replicas = preset.is_some() || single_master_values.iter().any(|field| field.is_some());
         require(mode == Mode::SingleMaster || !replicas, "spec.realism", rules::REALISM_MODE);
     }
 
-    /// The server variables that make it so.
+    /// Returns the server variables that implement these settings.
     pub fn parameters(&self) -> BTreeMap<String, String> {
         let preset = match self.preset {
-            Some(Preset::Aurora) => RealismSpec::aurora(),
+            Some(Preset::Aurora) => RealismSpec::aurora_preset(),
             None => RealismSpec::default(),
         };
         let (min, max) = match (self.min_failover_seconds, self.max_failover_seconds) {
             (None, None) => (preset.min_failover_seconds, preset.max_failover_seconds),
-            // One of them alone is both.
+            // If only one bound is set, it is both the minimum and the maximum.
             (min, max) => (min.or(max), max.or(min)),
         };
         let class = self.instance_class.as_ref().or(preset.instance_class.as_ref());
-        let of_replicas = [
+        let single_master_values = [
             self.stale_endpoint_seconds.or(preset.stale_endpoint_seconds),
             self.replica_lag_milliseconds.or(preset.replica_lag_milliseconds),
             min,
             max,
         ];
         let connections = ("max_connections", class.and_then(|class| max_connections(class)));
-        let numbers = OF_REPLICAS.into_iter().zip(of_replicas).chain([connections]);
+        let numbers = SINGLE_MASTER_PARAMETERS.into_iter().zip(single_master_values).chain([connections]);
         numbers.filter_map(|(name, value)| Some((name.to_owned(), value?.to_string()))).collect()
     }
 }
 
-/// For how long nobody writes in a failover beside the time that it takes anyway, at most, where instances go by these.
+/// Returns the longest simulated failover delay that these server variables allow.
 pub fn slowest_failover(parameters: &BTreeMap<String, String>) -> Duration {
     let seconds = |name| parameters.get(name).and_then(|value| value.parse().ok()).unwrap_or(0);
     let bounds = ["borealis_min_failover_seconds", "borealis_max_failover_seconds"].map(seconds);
     Duration::from_secs(bounds.into_iter().max().unwrap_or(0))
 }
 
-/// The connections that Aurora MySQL allows an instance of this class, unless it is told otherwise; `None` for a class that
-/// its documentation does not list.
+/// Returns Aurora MySQL's default `max_connections` for an instance class, or `None` if Aurora's
+/// documentation does not list the class.
 pub fn max_connections(class: &str) -> Option<i32> {
     let (family, size) = class.strip_prefix("db.")?.split_once('.')?;
     let mut letters = family.bytes();
@@ -230,7 +247,7 @@ pub fn max_connections(class: &str) -> Option<i32> {
     };
     match kind {
         b'r' => Some(1000 * thousands),
-        // Twice the memory.
+        // The X classes have twice the memory of the R classes.
         b'x' if size != "24xlarge" => Some(1000 * (thousands + 1)),
         _ => None,
     }
@@ -241,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_instances_class_gives_the_limit_that_aurora_documents() {
+    fn instance_class_gives_documented_connection_limit() {
         let known = [
             ("db.t3.small", 45),
             ("db.t4g.medium", 90),
@@ -263,22 +280,22 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_counts_before_the_preset() {
-        let said = RealismSpec::of_words(["aurora", "staleEndpointSeconds=10", "maxFailoverSeconds=3"]);
-        let parameters = said.expect("it is right").expect("it is something").parameters();
-        let wanted = [
+    fn explicit_fields_override_preset() {
+        let parsed = RealismSpec::of_words(["aurora", "staleEndpointSeconds=10", "maxFailoverSeconds=3"]);
+        let parameters = parsed.expect("it is right").expect("it is something").parameters();
+        let expected = [
             ("borealis_max_failover_seconds", "3"),
             ("borealis_min_failover_seconds", "3"),
             ("borealis_replica_lag_milliseconds", "20"),
             ("borealis_stale_endpoint_seconds", "10"),
             ("max_connections", "90"),
         ];
-        assert_eq!(parameters, wanted.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        assert_eq!(parameters, expected.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         assert_eq!(RealismSpec::default().parameters(), BTreeMap::new());
     }
 
     #[test]
-    fn words_that_mean_nothing_are_refused() {
+    fn invalid_arguments_are_rejected() {
         assert_eq!(RealismSpec::of_words(["off"]), Ok(None));
         for wrong in [&["of"][..], &["lag=3"], &["off", "aurora"], &[], &["replicaLagMilliseconds=much"]] {
             assert!(RealismSpec::of_words(wrong.iter().copied()).is_err(), "{wrong:?}");

@@ -1,25 +1,26 @@
-//! What is allowed in a specification: each rule once as CEL, which the API server evaluates, and its sentence,
-//! which [`crate::validate`] gives too.
+//! Validation rules for the spec. Each rule has a CEL expression, which the API server evaluates, and an
+//! error message, which [`crate::validate`] also uses.
 //!
-//! Rules are added to the generated schema by `resource::definition`; none of them needs a webhook.
+//! `resource::definition` adds the rules to the generated schema, so no admission webhook is needed.
 
-/// One rule of the custom resource's schema.
+/// A CEL validation rule in the CRD schema.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Where the rule stands: names of properties from the root of the object; empty: the object itself.
+    /// Path of property names from the root of the object to the validated value; empty for the root.
     pub at: &'static [&'static str],
-    /// The expression: true where the value is allowed.
+    /// The CEL expression, which is true for valid values.
     pub expression: &'static str,
-    /// What is allowed, in one sentence.
+    /// The error message for an invalid value.
     pub message: &'static str,
 }
 
-/// In a path: whatever an object has whose names are the user's.
-pub(crate) const EACH: &str = "*";
-/// In a path: each member of a list.
-pub(crate) const ITEM: &str = "[]";
+/// Path segment that selects every value of a map.
+pub(crate) const MAP_VALUE: &str = "*";
+/// Path segment that selects every item of a list.
+pub(crate) const LIST_ITEM: &str = "[]";
 
-/// Limits that let the API server bound the cost of the rules: a property and a keyword of its schema.
+/// Size limits that let the API server estimate the cost of the CEL rules: property path, schema keyword and
+/// limit.
 pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "promotionTiers"], "maxProperties", 16),
     (&["spec", "parameters"], "maxProperties", 128),
@@ -50,10 +51,10 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["spec", "maintenance", "window"], "maxLength", 19),
     (&["spec", "realism", "instanceClass"], "maxLength", 64),
     (&["spec", "endpoints"], "maxProperties", ENDPOINTS_MAX as u64),
-    (&["spec", "endpoints", EACH, "instances"], "maxItems", 16),
-    (&["spec", "endpoints", EACH, "instances", ITEM], "maxLength", 43),
-    (&["spec", "endpoints", EACH, "except"], "maxItems", 16),
-    (&["spec", "endpoints", EACH, "except", ITEM], "maxLength", 43),
+    (&["spec", "endpoints", MAP_VALUE, "instances"], "maxItems", 16),
+    (&["spec", "endpoints", MAP_VALUE, "instances", LIST_ITEM], "maxLength", 43),
+    (&["spec", "endpoints", MAP_VALUE, "except"], "maxItems", 16),
+    (&["spec", "endpoints", MAP_VALUE, "except", LIST_ITEM], "maxLength", 43),
     (&["spec", "storage", "size"], "maxLength", 64),
     (&["spec", "storage", "archiveSize"], "maxLength", 64),
     (&["spec", "storage", "storageClassName"], "maxLength", 253),
@@ -61,102 +62,98 @@ pub const BOUNDS: &[(&[&str], &str, u64)] = &[
     (&["status", "storage", "size"], "maxLength", 64),
 ];
 
-/// Longest name of a cluster: what is left of a label's 63 bytes after `-storage-` and a revision's hash.
+/// Maximum length of a cluster name: a label's 63 bytes minus `-storage-` and a revision hash.
 pub const NAME_LENGTH_MAX: usize = 40;
-/// Most instances of a cluster: what AUTO_INCREMENT's increment of 16 gives room for.
+/// Maximum number of instances, which is limited by the AUTO_INCREMENT increment of 16.
 pub const INSTANCES_MAX: i32 = 16;
-/// Most endpoints that lead to some instances.
+/// Maximum number of custom endpoints.
 pub const ENDPOINTS_MAX: usize = 20;
-/// Longest name of such an endpoint and of its cluster together: what `-custom-` leaves of a Service's 63 bytes.
+/// Maximum combined length of a custom endpoint's name and its cluster's name: a Service name's 63 bytes
+/// minus `-custom-`.
 pub const ENDPOINT_NAMES_MAX: usize = 55;
-/// Last promotion tier.
+/// The highest promotion tier, which is promoted last.
 pub const TIER_MAX: i32 = 15;
 
-pub(crate) const NAME: &str = "metadata.name must be 1 to 40 lower-case letters, digits or -, begin with a letter and end with a letter or digit";
-pub(crate) const NAME_SUFFIX: &str =
-    "metadata.name must not end in -storage: the storage nodes of another cluster may have that name";
-pub(crate) const MODE_FIXED: &str =
-    "mode cannot change: create a cluster of the other mode and copy the data into it";
-pub(crate) const INSTANCES: &str = "instances must be 1 to 16";
-pub(crate) const TIER_VALUES: &str = "promotion tiers must be 0 (first) to 15";
-pub(crate) const TIER_NAMES: &str =
-    "promotionTiers must name instances: the cluster's name, - and a number from 0 to 15, such as shop-2";
-pub(crate) const TIER_MODE: &str = "promotionTiers are for mode SingleMaster: in mode MultiMaster every instance writes and none is promoted";
+pub(crate) const NAME: &str = "metadata.name must consist of 1 to 40 lowercase letters, digits or '-', start with a letter, and end with a letter or digit";
+pub(crate) const NAME_SUFFIX: &str = "metadata.name must not end in -storage, because it could collide with the storage nodes of another cluster";
+pub(crate) const MODE_IMMUTABLE: &str =
+    "mode cannot change after creation: create a new cluster in the other mode and copy the data into it";
+pub(crate) const INSTANCES: &str = "instances must be between 1 and 16";
+pub(crate) const TIER_VALUES: &str = "promotion tiers must be between 0 (promoted first) and 15";
+pub(crate) const TIER_NAMES: &str = "promotionTiers keys must be instance names: the cluster name, '-' and a number from 0 to 15, such as shop-2";
+pub(crate) const TIER_MODE: &str =
+    "promotionTiers requires mode SingleMaster: in MultiMaster mode every instance is already a writer";
 pub(crate) const STORAGE_NODES: &str = "storage.nodes must be 3 or 6";
-pub(crate) const STORAGE_NODES_FIXED: &str = "storage.nodes cannot change";
+pub(crate) const STORAGE_NODES_IMMUTABLE: &str = "storage.nodes cannot change after creation";
 pub(crate) const STORAGE_SIZE: &str =
-    "storage.size must be a whole number with one of Ki, Mi, Gi, Ti, k, M, G or T, such as 10Gi";
-pub(crate) const STORAGE_SIZE_GROWS: &str =
-    "storage.size cannot be less than the volumes have: they only grow";
+    "storage.size must be an integer followed by Ki, Mi, Gi, Ti, k, M, G or T, such as 10Gi";
+pub(crate) const STORAGE_SIZE_NO_SHRINK: &str =
+    "storage.size cannot be less than the current size of the volumes: volumes can only be expanded";
 pub(crate) const ARCHIVE_SIZE: &str =
-    "storage.archiveSize must be a whole number with one of Ki, Mi, Gi, Ti, k, M, G or T, such as 20Gi";
-pub(crate) const ARCHIVE_SIZE_FIXED: &str = "storage.archiveSize cannot change while there is a backtrackWindow or a backup: remove that first, and the archive's volume";
-pub(crate) const STORAGE_CLASS_FIXED: &str = "storage.storageClassName cannot change";
-pub(crate) const DATABASE: &str = "database must be 1 to 64 letters, digits or _, and none of mysql, information_schema, performance_schema and sys";
-pub(crate) const DATABASE_FIXED: &str =
-    "database cannot change: create further databases with CREATE DATABASE";
-pub(crate) const ENDPOINTS: &str = "endpoints must be 20 at most";
-pub(crate) const ENDPOINT_NAMES: &str = "endpoints must be named with lower-case letters, digits or -, beginning with a letter and ending with a letter or digit";
+    "storage.archiveSize must be an integer followed by Ki, Mi, Gi, Ti, k, M, G or T, such as 20Gi";
+pub(crate) const ARCHIVE_SIZE_IMMUTABLE: &str = "storage.archiveSize cannot change while backtrackWindow or backup is set: remove those fields and delete the archive's PersistentVolumeClaim first";
+pub(crate) const STORAGE_CLASS_IMMUTABLE: &str = "storage.storageClassName cannot change after creation";
+pub(crate) const DATABASE: &str = "database must consist of 1 to 64 letters, digits or '_', and must not be mysql, information_schema, performance_schema or sys";
+pub(crate) const DATABASE_IMMUTABLE: &str =
+    "database cannot change after creation: use CREATE DATABASE to add more databases";
+pub(crate) const ENDPOINTS: &str = "endpoints must have at most 20 entries";
+pub(crate) const ENDPOINT_NAMES: &str = "endpoint names must consist of lowercase letters, digits or '-', start with a letter, and end with a letter or digit";
 pub(crate) const ENDPOINT_LENGTH: &str =
-    "an endpoint's name and that of its cluster must have 55 characters together at most";
-pub(crate) const ENDPOINT_ONE: &str = "an endpoint must have instances or except, not both";
-pub(crate) const ENDPOINT_INSTANCES: &str =
-    "an endpoint must name instances: the cluster's name, - and a number from 0 to 15, such as shop-2";
+    "the endpoint name and the cluster name together must not exceed 55 characters";
+pub(crate) const ENDPOINT_INSTANCES_OR_EXCEPT: &str = "an endpoint may set instances or except, but not both";
+pub(crate) const ENDPOINT_INSTANCES: &str = "an endpoint's instances and except entries must be instance names: the cluster name, '-' and a number from 0 to 15, such as shop-2";
 pub(crate) const ENDPOINT_MODE: &str =
-    "onlyReaders is for mode SingleMaster: in mode MultiMaster every instance writes";
-pub(crate) const SECRET_NAME: &str = "credentials.secretName must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
-pub(crate) const PARAMETER_NAMES: &str = "parameters must be named like server variables: 1 to 64 lower-case letters, digits or _, beginning with a letter";
-pub(crate) const STALE_ENDPOINT: &str = "realism.staleEndpointSeconds must be 0 to 600";
-pub(crate) const REPLICA_LAG: &str = "realism.replicaLagMilliseconds must be 0 to 10000";
+    "onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer";
+pub(crate) const SECRET_NAME: &str = "credentials.secretName must consist of 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
+pub(crate) const PARAMETER_NAMES: &str = "parameters keys must be server variable names: 1 to 64 lowercase letters, digits or '_', starting with a letter";
+pub(crate) const STALE_ENDPOINT: &str = "realism.staleEndpointSeconds must be between 0 and 600";
+pub(crate) const REPLICA_LAG: &str = "realism.replicaLagMilliseconds must be between 0 and 10000";
 pub(crate) const FAILOVER_SECONDS: &str =
-    "realism.minFailoverSeconds and maxFailoverSeconds must be 0 to 600";
+    "realism.minFailoverSeconds and realism.maxFailoverSeconds must be between 0 and 600";
 pub(crate) const INSTANCE_CLASS: &str =
-    "realism.instanceClass must be a class of Aurora MySQL's, such as db.t4g.medium or db.r6g.large";
-pub(crate) const REALISM_MODE: &str =
-    "realism in mode MultiMaster is instanceClass alone: there is no failover, and no replica";
+    "realism.instanceClass must be an Aurora MySQL instance class, such as db.t4g.medium or db.r6g.large";
+pub(crate) const REALISM_MODE: &str = "in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate";
 pub(crate) const IMAGE: &str =
-    "image must name an image, such as ghcr.io/borealis-db/borealis:0.1.0, without spaces";
+    "image must be a container image reference without spaces, such as ghcr.io/borealis-db/borealis:0.1.0";
 pub(crate) const BACKTRACK_WINDOW: &str =
-    "backtrackWindow must be hours up to 72h or minutes up to 999m, such as 24h, or 0";
+    "backtrackWindow must be 0, a number of hours up to 72h, or a number of minutes up to 999m, such as 24h";
 pub(crate) const BOOTSTRAP: &str =
-    "bootstrap must have a pointInTime, a snapshot, a store or a volumeSnapshot";
+    "bootstrap must set exactly one of pointInTime, snapshot, store and volumeSnapshot";
 pub(crate) const BOOTSTRAP_CLUSTER: &str =
-    "the cluster in bootstrap must be the name of one of the same namespace";
+    "the bootstrap source cluster must be the name of an AuroraCluster in the same namespace";
 pub(crate) const BOOTSTRAP_TIME: &str =
-    "the time in bootstrap must be one in UTC, such as 2026-12-24T08:30:00Z";
+    "the bootstrap time must be a UTC timestamp, such as 2026-12-24T08:30:00Z";
 pub(crate) const BOOTSTRAP_STORE_CLUSTER: &str =
-    "bootstrap.store.cluster must be the name that a cluster had when it wrote there";
-pub(crate) const BOOTSTRAP_ONE: &str = "bootstrap.store must have a time or a snapshot, not both";
+    "bootstrap.store.cluster must be the name of the cluster that wrote the backup";
+pub(crate) const BOOTSTRAP_TIME_OR_SNAPSHOT: &str = "bootstrap.store may set time or snapshot, but not both";
 pub(crate) const BOOTSTRAP_VOLUME: &str = "bootstrap.store.volume must be 16 hexadecimal digits";
-pub(crate) const BOOTSTRAP_FIXED: &str =
-    "bootstrap cannot change: create another cluster, which begins from another moment";
-pub(crate) const SNAPSHOT_NAME: &str =
-    "a snapshot's name must be 1 to 63 letters, digits, -, . or _, and begin with a letter or digit";
-pub(crate) const BACKUP: &str = "backup must have a store, snapshots or volumeSnapshots";
-pub(crate) const VOLUME_SNAPSHOT_CLASS: &str = "backup.volumeSnapshots.className must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
-pub(crate) const VOLUME_SNAPSHOT_NAME: &str = "bootstrap.volumeSnapshot must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit";
-pub(crate) const SCHEDULE: &str = "backup.snapshots.schedule must be minute, hour, day of the month, month and day of the week as cron has them, in UTC, such as 0 3 * * *";
-pub(crate) const KEEP: &str = "backup.snapshots.keep must be 1 to 100";
-pub(crate) const RETENTION: &str = "backup.retention must be 1d to 365d";
-pub(crate) const BUCKET: &str =
-    "s3.bucket must be 3 to 63 lower-case letters, digits, - or ., and begin and end with a letter or digit";
-pub(crate) const PREFIX: &str = "s3.prefix must be letters, digits, -, _, . and /";
-pub(crate) const ENDPOINT: &str = "s3.endpoint must begin with https:// or http://";
+pub(crate) const BOOTSTRAP_IMMUTABLE: &str =
+    "bootstrap cannot change after creation: create a new cluster to restore from another source or time";
+pub(crate) const SNAPSHOT_NAME: &str = "a snapshot name must consist of 1 to 63 letters, digits, '-', '.' or '_', and start with a letter or digit";
+pub(crate) const BACKUP: &str = "backup must set at least one of store, snapshots and volumeSnapshots";
+pub(crate) const VOLUME_SNAPSHOT_CLASS: &str = "backup.volumeSnapshots.className must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
+pub(crate) const VOLUME_SNAPSHOT_NAME: &str = "bootstrap.volumeSnapshot must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
+pub(crate) const SCHEDULE: &str = "backup.snapshots.schedule must be a five-field cron expression in UTC (minute, hour, day of month, month, day of week), such as 0 3 * * *";
+pub(crate) const KEEP: &str = "backup.snapshots.keep must be between 1 and 100";
+pub(crate) const RETENTION: &str = "backup.retention must be a number of days from 1d to 365d";
+pub(crate) const BUCKET: &str = "s3.bucket must be 3 to 63 lowercase letters, digits, '-' or '.', and start and end with a letter or digit";
+pub(crate) const PREFIX: &str = "s3.prefix must contain only letters, digits, '-', '_', '.' and '/'";
+pub(crate) const ENDPOINT: &str = "s3.endpoint must start with https:// or http://";
 pub(crate) const WINDOW: &str =
-    "maintenance.window must be two times of the week in UTC, such as sun:03:00-sun:04:00";
-pub(crate) const AUTO_UPGRADE: &str = "maintenance.autoUpgrade needs a maintenance.window";
+    "maintenance.window must be a weekly time range in UTC, such as sun:03:00-sun:04:00";
+pub(crate) const AUTO_UPGRADE: &str = "maintenance.autoUpgrade requires maintenance.window";
 
-// What several fields have to be.
-const OF_A_CLUSTER: &str = "self.cluster.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')";
+// CEL expressions that several fields share.
+const HAS_CLUSTER_NAME: &str = "self.cluster.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')";
 const IS_TIME: &str =
     "self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?Z$')";
-const NAMES_A_SNAPSHOT: &str = "self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')";
+const IS_SNAPSHOT_NAME: &str = "self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')";
 const IS_SUBDOMAIN: &str = "self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')";
 const IS_BUCKET: &str = "self.matches('^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$')";
 const IS_PREFIX: &str = "self.matches('^[-A-Za-z0-9_./]*$')";
 const IS_ENDPOINT: &str = "self.matches('^https?://.')";
 
-/// Every rule of the resource.
+/// All validation rules of the CRD.
 pub const RULES: &[Rule] = &[
     Rule {
         at: &[],
@@ -184,12 +181,12 @@ pub const RULES: &[Rule] = &[
         expression: "!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches('-([0-9]|1[0-5])$') && one.substring(0, one.lastIndexOf('-')) == self.metadata.name))",
         message: ENDPOINT_INSTANCES,
     },
-    // What the volumes have says the status; before there is any, the specification. So a size that their class refuses can
-    // be taken back.
+    // Compare with the volume size in the status, or with the old spec if there is no status yet. This lets
+    // the user revert an expansion that the StorageClass rejected.
     Rule {
         at: &[],
         expression: "!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0",
-        message: STORAGE_SIZE_GROWS,
+        message: STORAGE_SIZE_NO_SHRINK,
     },
     Rule {
         at: &["spec"],
@@ -207,11 +204,11 @@ pub const RULES: &[Rule] = &[
         message: ENDPOINT_NAMES,
     },
     Rule {
-        at: &["spec", "endpoints", EACH],
+        at: &["spec", "endpoints", MAP_VALUE],
         expression: "!has(self.instances) || !has(self.except)",
-        message: ENDPOINT_ONE,
+        message: ENDPOINT_INSTANCES_OR_EXCEPT,
     },
-    Rule { at: &["spec", "mode"], expression: "self == oldSelf", message: MODE_FIXED },
+    Rule { at: &["spec", "mode"], expression: "self == oldSelf", message: MODE_IMMUTABLE },
     Rule { at: &["spec", "instances"], expression: "self >= 1 && self <= 16", message: INSTANCES },
     Rule {
         at: &["spec", "promotionTiers"],
@@ -219,7 +216,11 @@ pub const RULES: &[Rule] = &[
         message: TIER_VALUES,
     },
     Rule { at: &["spec", "storage", "nodes"], expression: "self == 3 || self == 6", message: STORAGE_NODES },
-    Rule { at: &["spec", "storage", "nodes"], expression: "self == oldSelf", message: STORAGE_NODES_FIXED },
+    Rule {
+        at: &["spec", "storage", "nodes"],
+        expression: "self == oldSelf",
+        message: STORAGE_NODES_IMMUTABLE,
+    },
     Rule {
         at: &["spec", "storage", "size"],
         expression: "self.matches('^[1-9][0-9]{0,8}([KMGT]i|[kMGT])$')",
@@ -233,19 +234,19 @@ pub const RULES: &[Rule] = &[
     Rule {
         at: &["spec"],
         expression: "(!has(self.backup) && (!has(self.backtrackWindow) || self.backtrackWindow == '0')) || (!has(oldSelf.backup) && (!has(oldSelf.backtrackWindow) || oldSelf.backtrackWindow == '0')) || (has(self.storage.archiveSize) == has(oldSelf.storage.archiveSize) && (!has(self.storage.archiveSize) || self.storage.archiveSize == oldSelf.storage.archiveSize))",
-        message: ARCHIVE_SIZE_FIXED,
+        message: ARCHIVE_SIZE_IMMUTABLE,
     },
     Rule {
         at: &["spec", "storage"],
         expression: "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)",
-        message: STORAGE_CLASS_FIXED,
+        message: STORAGE_CLASS_IMMUTABLE,
     },
     Rule {
         at: &["spec", "database"],
         expression: "self.matches('^[A-Za-z0-9_]{1,64}$') && !(self.lowerAscii() in ['mysql', 'information_schema', 'performance_schema', 'sys'])",
         message: DATABASE,
     },
-    Rule { at: &["spec", "database"], expression: "self == oldSelf", message: DATABASE_FIXED },
+    Rule { at: &["spec", "database"], expression: "self == oldSelf", message: DATABASE_IMMUTABLE },
     Rule { at: &["spec", "credentials", "secretName"], expression: IS_SUBDOMAIN, message: SECRET_NAME },
     Rule {
         at: &["spec", "parameters"],
@@ -302,12 +303,16 @@ pub const RULES: &[Rule] = &[
         expression: "[has(self.pointInTime), has(self.snapshot), has(self.store), has(self.volumeSnapshot)].exists_one(given, given)",
         message: BOOTSTRAP,
     },
-    Rule { at: &["spec", "bootstrap", "pointInTime"], expression: OF_A_CLUSTER, message: BOOTSTRAP_CLUSTER },
+    Rule {
+        at: &["spec", "bootstrap", "pointInTime"],
+        expression: HAS_CLUSTER_NAME,
+        message: BOOTSTRAP_CLUSTER,
+    },
     Rule { at: &["spec", "bootstrap", "pointInTime", "time"], expression: IS_TIME, message: BOOTSTRAP_TIME },
     Rule {
         at: &["spec", "bootstrap"],
         expression: "has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot) && has(self.volumeSnapshot) == has(oldSelf.volumeSnapshot)",
-        message: BOOTSTRAP_FIXED,
+        message: BOOTSTRAP_IMMUTABLE,
     },
     Rule {
         at: &["spec", "bootstrap", "volumeSnapshot"],
@@ -317,9 +322,9 @@ pub const RULES: &[Rule] = &[
     Rule {
         at: &["spec", "bootstrap", "volumeSnapshot"],
         expression: "self == oldSelf",
-        message: BOOTSTRAP_FIXED,
+        message: BOOTSTRAP_IMMUTABLE,
     },
-    Rule { at: &["spec", "bootstrap", "store"], expression: "self == oldSelf", message: BOOTSTRAP_FIXED },
+    Rule { at: &["spec", "bootstrap", "store"], expression: "self == oldSelf", message: BOOTSTRAP_IMMUTABLE },
     Rule {
         at: &["spec", "bootstrap", "store", "cluster"],
         expression: "self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')",
@@ -328,13 +333,13 @@ pub const RULES: &[Rule] = &[
     Rule { at: &["spec", "bootstrap", "store", "time"], expression: IS_TIME, message: BOOTSTRAP_TIME },
     Rule {
         at: &["spec", "bootstrap", "store", "snapshot"],
-        expression: NAMES_A_SNAPSHOT,
+        expression: IS_SNAPSHOT_NAME,
         message: SNAPSHOT_NAME,
     },
     Rule {
         at: &["spec", "bootstrap", "store"],
         expression: "!has(self.time) || !has(self.snapshot)",
-        message: BOOTSTRAP_ONE,
+        message: BOOTSTRAP_TIME_OR_SNAPSHOT,
     },
     Rule {
         at: &["spec", "bootstrap", "store", "volume"],
@@ -351,24 +356,24 @@ pub const RULES: &[Rule] = &[
     Rule {
         at: &["spec"],
         expression: "has(self.bootstrap) == has(oldSelf.bootstrap)",
-        message: BOOTSTRAP_FIXED,
+        message: BOOTSTRAP_IMMUTABLE,
     },
     Rule {
         at: &["spec", "bootstrap", "pointInTime"],
         expression: "self.cluster == oldSelf.cluster && (!has(oldSelf.time) || (has(self.time) && self.time == oldSelf.time))",
-        message: BOOTSTRAP_FIXED,
+        message: BOOTSTRAP_IMMUTABLE,
     },
-    Rule { at: &["spec", "bootstrap", "snapshot"], expression: OF_A_CLUSTER, message: BOOTSTRAP_CLUSTER },
+    Rule { at: &["spec", "bootstrap", "snapshot"], expression: HAS_CLUSTER_NAME, message: BOOTSTRAP_CLUSTER },
     Rule {
         at: &["spec", "bootstrap", "snapshot", "name"],
-        expression: NAMES_A_SNAPSHOT,
+        expression: IS_SNAPSHOT_NAME,
         message: SNAPSHOT_NAME,
     },
     Rule { at: &["spec", "bootstrap", "snapshot", "time"], expression: IS_TIME, message: BOOTSTRAP_TIME },
     Rule {
         at: &["spec", "bootstrap", "snapshot"],
         expression: "self.cluster == oldSelf.cluster && self.name == oldSelf.name && (!has(oldSelf.time) || (has(self.time) && self.time == oldSelf.time))",
-        message: BOOTSTRAP_FIXED,
+        message: BOOTSTRAP_IMMUTABLE,
     },
     Rule {
         at: &["spec", "backup"],

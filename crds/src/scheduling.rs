@@ -1,4 +1,4 @@
-//! Where pods may run: fields and meanings as in Kubernetes, whose API server checks the values.
+//! Pod scheduling types that mirror those of Kubernetes. The API server validates their values.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::manifest::Shape;
 
-/// A type that knows the fields that a manifest may give it.
-pub(crate) trait Shaped {
+/// A type that declares which fields a manifest may set in it.
+pub(crate) trait HasShape {
     const SHAPE: Shape;
 }
 
-impl Shaped for String {
+impl HasShape for String {
     const SHAPE: Shape = Shape::Any;
 }
-impl Shaped for i32 {
+impl HasShape for i32 {
     const SHAPE: Shape = Shape::Any;
 }
-impl Shaped for BTreeMap<String, String> {
+impl HasShape for BTreeMap<String, String> {
     const SHAPE: Shape = Shape::Any;
 }
-impl Shaped for Vec<String> {
+impl HasShape for Vec<String> {
     const SHAPE: Shape = Shape::Any;
 }
 
-/// Structs whose fields may all be absent, each with its name in a manifest.
+/// Defines structs whose fields are all optional, each with its name in a manifest.
 macro_rules! as_in_kubernetes {
     ($($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $json:literal $field:ident: $type:ty,)* })*) => {$(
         $(#[$about])*
@@ -36,129 +36,140 @@ macro_rules! as_in_kubernetes {
         pub struct $name {
             $($(#[$doc])* #[serde(rename = $json, skip_serializing_if = "Option::is_none")] pub $field: Option<$type>,)*
         }
-        impl Shaped for $name {
-            const SHAPE: Shape = Shape::Object(&[$(($json, <$type as Shaped>::SHAPE)),*]);
+        impl HasShape for $name {
+            const SHAPE: Shape = Shape::Object(&[$(($json, <$type as HasShape>::SHAPE)),*]);
         }
-        impl Shaped for Vec<$name> {
-            const SHAPE: Shape = Shape::List(&<$name as Shaped>::SHAPE);
+        impl HasShape for Vec<$name> {
+            const SHAPE: Shape = Shape::List(&<$name as HasShape>::SHAPE);
         }
     )*};
 }
 
 as_in_kubernetes! {
-    /// An object of the same namespace.
+    /// A reference to an object in the same namespace.
     LocalReference {
-        /// Its name.
+        /// Name of the referenced object.
         "name" name: String,
     }
 
-    /// Which machines and which neighbours pods want, or avoid.
+    /// Affinity scheduling rules for the pods, as in a Pod spec.
     Affinity {
-        /// Machines, by their labels.
+        /// Rules that constrain which Kubernetes nodes the pods are scheduled on, based on node labels.
         "nodeAffinity" node: NodeAffinity,
-        /// Neighbours that they want.
+        /// Rules that place the pods in the same node or zone as certain other pods.
         "podAffinity" pod: PodAffinity,
-        /// Neighbours that they avoid.
+        /// Rules that keep the pods out of the node or zone of certain other pods.
         "podAntiAffinity" pod_anti: PodAffinity,
     }
 
-    /// Machines that pods want.
+    /// Node affinity scheduling rules.
     NodeAffinity {
-        /// Others are out of the question.
+        /// Requirements that a Kubernetes node must meet for the pods to be scheduled on it.
         "requiredDuringSchedulingIgnoredDuringExecution" required: NodeSelector,
-        /// The more weight, the better.
+        /// Weighted node preferences. The scheduler prefers the node with the highest sum of matching
+        /// weights.
         "preferredDuringSchedulingIgnoredDuringExecution" preferred: Vec<PreferredNode>,
     }
 
-    /// Machines that any of the terms fits.
+    /// Selects the Kubernetes nodes that match at least one of the terms.
     NodeSelector {
-        /// The terms.
+        /// Node selector terms. A node must match at least one of them.
         "nodeSelectorTerms" terms: Vec<NodeSelectorTerm>,
     }
 
-    /// Machines that everything in it fits.
+    /// A node selector term. A Kubernetes node must meet all of its requirements.
     NodeSelectorTerm {
-        /// By labels.
+        /// Requirements on the node's labels.
         "matchExpressions" expressions: Vec<Requirement>,
-        /// By fields, such as metadata.name.
+        /// Requirements on the node's fields, such as metadata.name.
         "matchFields" fields: Vec<Requirement>,
     }
 
-    /// Machines, and how much they are preferred.
+    /// A weighted preference for Kubernetes nodes that match a term.
     PreferredNode {
-        /// 1 to 100.
+        /// Weight of this preference, from 1 to 100.
         "weight" weight: i32,
-        /// Which machines.
+        /// The node selector term that preferred nodes match.
         "preference" preference: NodeSelectorTerm,
     }
 
-    /// What a label or field must be.
+    /// A selector requirement that relates a key to a set of values.
     Requirement {
-        /// Its name.
+        /// The label key or field name that the requirement applies to.
         "key" key: String,
-        /// In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+        /// How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+        /// Gt and Lt.
         "operator" operator: String,
-        /// What it is compared with.
+        /// The values to compare with. Must be empty if operator is Exists or DoesNotExist.
         "values" values: Vec<String>,
     }
 
-    /// Neighbours of pods.
+    /// Pod affinity or anti-affinity scheduling rules.
     PodAffinity {
-        /// No place without all of them, or with any that is avoided.
+        /// Terms that must all be satisfied for a pod to be scheduled on a node.
         "requiredDuringSchedulingIgnoredDuringExecution" required: Vec<PodAffinityTerm>,
-        /// The more weight, the better.
+        /// Weighted terms that the scheduler tries to satisfy. Terms with a higher weight take priority.
         "preferredDuringSchedulingIgnoredDuringExecution" preferred: Vec<PreferredPod>,
     }
 
-    /// Neighbours, and how much they count.
+    /// A weighted pod affinity term.
     PreferredPod {
-        /// 1 to 100.
+        /// Weight of this term, from 1 to 100.
         "weight" weight: i32,
-        /// Which neighbours.
+        /// The pod affinity term that the weight applies to.
         "podAffinityTerm" term: PodAffinityTerm,
     }
 
-    /// Pods, and how near they are.
+    /// A set of pods to share a topology domain with (affinity) or to avoid (anti-affinity).
     PodAffinityTerm {
-        /// Which pods.
+        /// Label selector for the pods that this term refers to.
         "labelSelector" selector: LabelSelector,
-        /// Namespaces of these pods; that of the cluster where absent.
+        /// Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
         "namespaces" namespaces: Vec<String>,
-        /// The same, by the namespaces' labels.
+        /// Label selector for the namespaces in which to look for matching pods.
         "namespaceSelector" namespace_selector: LabelSelector,
-        /// Label of machines: those with the same value are one place.
+        /// Node label that defines the topology domain. Nodes with the same value for it count as one
+        /// location.
         "topologyKey" topology_key: String,
-        /// Only pods whose labels of these names have the same values.
+        /// Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+        /// are considered.
         "matchLabelKeys" match_label_keys: Vec<String>,
-        /// Only pods whose labels of these names have other values.
+        /// Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+        /// are considered.
         "mismatchLabelKeys" mismatch_label_keys: Vec<String>,
     }
 
-    /// Objects by their labels.
+    /// A label query over a set of objects.
     LabelSelector {
-        /// Labels that they have.
+        /// Labels and values that a selected object must have.
         "matchLabels" labels: BTreeMap<String, String>,
-        /// What labels must be.
+        /// Label requirements that a selected object must all meet.
         "matchExpressions" expressions: Vec<Requirement>,
     }
 
-    /// How evenly pods are spread over places.
+    /// Specifies how to spread the pods across topology domains, such as zones.
     TopologySpreadConstraint {
-        /// By how many pods two places may differ.
+        /// Maximum allowed difference in the number of matching pods between topology domains.
         "maxSkew" max_skew: i32,
-        /// Label of machines: those with the same value are one place.
+        /// Node label that defines the topology domains. Nodes with the same value for it belong to one
+        /// domain.
         "topologyKey" topology_key: String,
-        /// DoNotSchedule or ScheduleAnyway.
+        /// What to do with a pod that would violate the constraint: DoNotSchedule or ScheduleAnyway.
         "whenUnsatisfiable" when_unsatisfiable: String,
-        /// Which pods are counted; the instances, or the storage nodes, of this cluster where absent.
+        /// Label selector for the pods that are counted in each domain. Defaults to this cluster's pods of
+        /// the same component (instances or storage nodes).
         "labelSelector" selector: LabelSelector,
-        /// Fewer places than that count as none that is full.
+        /// Minimum number of eligible domains. If there are fewer, the skew is calculated against a minimum
+        /// of zero pods.
         "minDomains" min_domains: i32,
-        /// Honor or Ignore: whether machines that the pods cannot run on count.
+        /// Whether the skew calculation includes only nodes that match the pod's node affinity and selector
+        /// (Honor) or all nodes (Ignore). Defaults to Honor.
         "nodeAffinityPolicy" node_affinity_policy: String,
-        /// Honor or Ignore: whether machines whose taints the pods do not tolerate count.
+        /// Whether the skew calculation excludes nodes with taints that the pod does not tolerate (Honor) or
+        /// includes all nodes (Ignore). Defaults to Ignore.
         "nodeTaintsPolicy" node_taints_policy: String,
-        /// Only pods whose labels of these names have the same values.
+        /// Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+        /// are counted.
         "matchLabelKeys" match_label_keys: Vec<String>,
     }
 }

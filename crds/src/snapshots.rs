@@ -1,4 +1,4 @@
-//! Snapshots by name: what they may be called, and which of them a schedule makes and lets go.
+//! Named snapshots: name validation, and the schedule that creates and prunes them.
 
 use std::str::FromStr;
 
@@ -13,104 +13,110 @@ use serde::{Deserialize, Serialize};
 use crate::manifest::Shape;
 use crate::rules;
 
-/// Longest name, in characters.
+/// Maximum length of a snapshot name, in characters.
 const NAME_CHARS_MAX: usize = 63;
-/// Most snapshots that a schedule keeps.
+/// Maximum number of scheduled snapshots to retain.
 const KEEP_MAX: i32 = 100;
-/// Names of those that a schedule has made. Of two the later one sorts behind the other.
-const SCHEDULED: &str = "scheduled-%Y-%m-%d-%H-%M";
+/// Name format of scheduled snapshots. The names sort chronologically.
+const SCHEDULED_NAME_FORMAT: &str = "scheduled-%Y-%m-%d-%H-%M";
 
-/// Snapshots that are made by themselves.
+/// Schedule for automatic snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotsSpec {
-    /// When, as cron has it, in UTC: minute, hour, day of the month, month, day of the week, such as 0 3 * * *. The first one is
-    /// made at once, and one that was missed as soon as it can be.
+    /// Cron schedule in UTC (minute, hour, day of month, month, day of week), such as 0 3 * * *. The first
+    /// snapshot is taken immediately, and a missed one is taken as soon as possible.
     pub schedule: String,
-    /// How many of these are kept, 1 to 100; the oldest go. Those that somebody has made by name stay.
-    #[serde(default = "a_week")]
+    /// Number of scheduled snapshots to retain, from 1 to 100; older ones are deleted. Manual snapshots are
+    /// not affected. Defaults to 7.
+    #[serde(default = "default_keep")]
     pub keep: i32,
 }
 
-fn a_week() -> i32 {
+fn default_keep() -> i32 {
     7
 }
 
-/// Its fields.
+/// The fields that a manifest may set in `spec.backup.snapshots`.
 pub(crate) const SHAPE: Shape = Shape::Object(&[("schedule", Shape::Any), ("keep", Shape::Any)]);
 
-/// The same, checked.
+/// A validated snapshot schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
     times: String,
     keep: usize,
 }
 
-/// What a schedule asks for now.
+/// The snapshots that a schedule needs to create and delete now.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Due {
-    /// The name of a snapshot that is to be made.
+    /// Name of the snapshot to create.
     pub make: Option<String>,
-    /// Names of those that may go.
+    /// Names of the expired snapshots to delete.
     pub remove: Vec<String>,
 }
 
-/// Whether a snapshot can have this name: up to 63 letters, digits, dots, hyphens and underscores, a letter or digit first.
+/// Returns whether `name` is a valid snapshot name: up to 63 letters, digits, dots, hyphens and underscores,
+/// starting with a letter or digit.
 pub fn is_name(name: &str) -> bool {
     name.len() <= NAME_CHARS_MAX
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
-/// When a schedule has made the snapshot of that name; nothing if somebody else has.
+/// Returns the time in a scheduled snapshot's name, or `None` for a manual snapshot.
 pub fn scheduled_at(name: &str) -> Option<Timestamp> {
-    let time = DateTime::strptime(SCHEDULED, name).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    let time =
+        DateTime::strptime(SCHEDULED_NAME_FORMAT, name).ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp();
     (scheduled_name(time) == name).then_some(time)
 }
 
 fn scheduled_name(now: Timestamp) -> String {
-    now.strftime(SCHEDULED).to_string()
+    now.strftime(SCHEDULED_NAME_FORMAT).to_string()
 }
 
 impl SnapshotsSpec {
-    /// Gives each mistake to `require`, as [`crate::validate`] does.
-    pub(crate) fn check(&self, require: &mut impl FnMut(bool, &str, &str)) -> Option<Schedule> {
+    /// Reports each validation rule to `require`, as [`crate::validate`] does.
+    pub(crate) fn validate(&self, require: &mut impl FnMut(bool, &str, &str)) -> Option<Schedule> {
         let SnapshotsSpec { schedule, keep } = self;
-        let known = is_schedule(schedule);
-        require(known, "spec.backup.snapshots.schedule", rules::SCHEDULE);
+        let is_valid = is_cron_schedule(schedule);
+        require(is_valid, "spec.backup.snapshots.schedule", rules::SCHEDULE);
         require((1..=KEEP_MAX).contains(keep), "spec.backup.snapshots.keep", rules::KEEP);
         let keep = usize::try_from(*keep).ok()?;
-        known.then(|| Schedule { times: schedule.clone(), keep })
+        is_valid.then(|| Schedule { times: schedule.clone(), keep })
     }
 }
 
-/// Five fields of numbers, names, ranges, steps and lists, without what only some crons know.
-fn is_schedule(text: &str) -> bool {
-    let usual = |field: &str| {
+/// Returns whether `text` is a five-field cron expression of numbers, names, ranges, steps and lists, without
+/// nonstandard extensions.
+fn is_cron_schedule(text: &str) -> bool {
+    let is_standard_field = |field: &str| {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"*,-/".contains(&byte);
         let mut words = field.split(|char: char| !char.is_ascii_alphabetic());
         !field.is_empty() && field.bytes().all(plain) && words.all(|word| matches!(word.len(), 0 | 3))
     };
-    text.split(' ').count() == 5 && text.split(' ').all(usual) && Cron::from_str(text).is_ok()
+    text.split(' ').count() == 5 && text.split(' ').all(is_standard_field) && Cron::from_str(text).is_ok()
 }
 
-/// The first time of a schedule after another one.
-fn next(schedule: &str, last: Timestamp) -> Option<Timestamp> {
+/// Returns the schedule's first occurrence after `last`.
+fn next_occurrence(schedule: &str, last: Timestamp) -> Option<Timestamp> {
     let last = chrono::DateTime::from_timestamp(last.as_second(), 0)?;
-    let next = Cron::from_str(schedule).ok()?.find_next_occurrence(&last, false).ok()?;
-    Timestamp::from_second(next.timestamp()).ok()
+    let occurrence = Cron::from_str(schedule).ok()?.find_next_occurrence(&last, false).ok()?;
+    Timestamp::from_second(occurrence.timestamp()).ok()
 }
 
 impl Schedule {
-    /// What is to be done, where there are snapshots of these names.
+    /// Returns which snapshots to create and delete, given the names of the existing ones.
     pub fn due<'a>(&self, names: impl IntoIterator<Item = &'a str>, now: Timestamp) -> Due {
         let scheduled = names.into_iter().filter_map(|name| Some((scheduled_at(name)?, name)));
         let mut scheduled: Vec<(Timestamp, &str)> = scheduled.collect();
         scheduled.sort_unstable();
-        // A clock that was wrong for a while may have made some that are yet to come.
+        // Ignore snapshots dated in the future, which a temporarily wrong clock may have produced.
         let last = scheduled.iter().rev().map(|(time, _)| *time).find(|time| *time <= now);
-        let due = last.is_none_or(|last| next(&self.times, last).is_some_and(|next| next <= now));
+        let due = last.is_none_or(|last| {
+            next_occurrence(&self.times, last).is_some_and(|occurrence| occurrence <= now)
+        });
         let surplus = scheduled.len().saturating_sub(self.keep);
         Due {
             make: due.then(|| scheduled_name(now)),
@@ -124,8 +130,8 @@ mod tests {
     use super::*;
     use crate::rules::RULES;
 
-    /// As the API server judges.
-    fn allowed_by_rule(message: &str, text: &str) -> bool {
+    /// Evaluates a CEL rule's pattern as the API server would.
+    fn matches_cel_rule(message: &str, text: &str) -> bool {
         let rule = RULES.iter().find(|rule| rule.message == message).expect("there is one");
         let pattern = rule.expression.strip_prefix("self.matches('").and_then(|rest| rest.strip_suffix("')"));
         let pattern = fancy_regex::Regex::new(pattern.expect("it is a pattern")).expect("it is a right one");
@@ -133,9 +139,9 @@ mod tests {
     }
 
     #[test]
-    fn schedules_are_judged_alike_by_the_rule_and_here() {
+    fn schedule_validation_matches_cel_rule() {
         for right in ["0 3 * * *", "*/15 * * * *", "0,30 8-18/2 1,15 jan-mar mon-fri", "59 23 31 12 7"] {
-            assert!(is_schedule(right) && allowed_by_rule(rules::SCHEDULE, right), "{right}");
+            assert!(is_cron_schedule(right) && matches_cel_rule(rules::SCHEDULE, right), "{right}");
         }
         let wrong = [
             "",
@@ -156,12 +162,12 @@ mod tests {
             "0 3 * * mon#1",
         ];
         for wrong in wrong {
-            assert!(!is_schedule(wrong) && !allowed_by_rule(rules::SCHEDULE, wrong), "{wrong}");
+            assert!(!is_cron_schedule(wrong) && !matches_cel_rule(rules::SCHEDULE, wrong), "{wrong}");
         }
     }
 
     #[test]
-    fn names_are_judged_alike_by_the_rule_and_here() {
+    fn name_validation_matches_cel_rule() {
         let long = "x".repeat(64);
         for (name, right) in [
             ("monday", true),
@@ -174,7 +180,7 @@ mod tests {
             ("a b", false),
         ] {
             assert_eq!(
-                (is_name(name), allowed_by_rule(rules::SNAPSHOT_NAME, name)),
+                (is_name(name), matches_cel_rule(rules::SNAPSHOT_NAME, name)),
                 (right, right),
                 "{name}"
             );
@@ -182,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_makes_what_is_due_or_was_missed_and_lets_only_its_own_go() {
+    fn schedule_creates_due_snapshots_and_prunes_only_its_own() {
         let schedule = Schedule { times: "0 3 * * *".to_owned(), keep: 2 };
         let due = |names: &[&str], now: &str| {
             let Due { make, remove } = schedule.due(names.iter().copied(), now.parse().expect("a time"));

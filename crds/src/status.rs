@@ -1,247 +1,267 @@
-//! The status of an `AuroraCluster`, as the operator writes it.
+//! The status of an `AuroraCluster`, which the operator writes.
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the operator last saw of a cluster.
+/// Most recently observed state of the cluster. Populated by the operator; read-only.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AuroraClusterStatus {
-    /// The generation of the specification that this status is about.
+    /// The metadata.generation of the spec that this status reflects.
     pub observed_generation: i64,
-    /// Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating, Hibernated, Backtracking or Invalid.
+    /// Summary of the cluster's state: Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating,
+    /// Hibernated, Backtracking or Invalid.
     pub phase: String,
-    /// Pods that are as specified of all, such as 2/9, while the others are being replaced.
+    /// Progress of a rolling update, as updated pods out of all pods, such as 2/9. Absent if no update is in
+    /// progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updating: Option<String>,
-    /// The image that an upgrade would bring, if the cluster runs another.
+    /// The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_available: Option<String>,
-    /// Ready instances of those asked for, such as 3/3.
+    /// Number of ready instances out of the desired number, such as 3/3.
     pub ready: String,
-    /// The instance that writes (single-master mode).
+    /// Name of the current writer instance, or of the last one during a failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writer: Option<String>,
-    /// The writer's epoch; grows with every change of writer (single-master mode).
+    /// Epoch of the writer, which increases with every failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
-    /// Where applications connect.
+    /// Addresses (host:port) that applications connect to.
     pub endpoints: EndpointsStatus,
-    /// Each instance.
+    /// Observed state of each database instance.
     pub instances: Vec<InstanceSummary>,
-    /// Instances that exist: for the scale subresource.
+    /// Number of instance pods that exist. Used by the scale subresource.
     pub instance_count: i32,
-    /// Label selector of the instances' pods: for the scale subresource.
+    /// Label selector for the instance pods. Used by the scale subresource.
     pub selector: String,
-    /// The volume.
+    /// Observed state of the storage nodes.
     pub storage: StorageSummary,
-    /// The last change of writer (single-master mode).
+    /// The most recent failover. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<FailoverSummary>,
-    /// A failover asked for by annotation and not done yet.
+    /// The planned failover that is in progress, requested by the borealis.dev/failover-to annotation or by a
+    /// rolling update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_failover: Option<RequestedFailover>,
-    /// A way back that was asked for by annotation and has not come to its end.
+    /// The backtrack that is in progress, requested by the borealis.dev/backtrack-to annotation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requested_backtrack: Option<RequestedBacktrack>,
-    /// A backtrack that has finished with a quorum, until every storage node votes again. The old disk of a node that
-    /// missed it is erased when the node returns.
+    /// A backtrack that completed on a quorum of storage nodes but not on all of them. When a node that
+    /// missed it returns, its old disk is erased. Cleared once every storage node is healthy again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incomplete_backtrack: Option<RequestedBacktrack>,
-    /// For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
+    /// For each one-shot request annotation, the values from manifests that the operator has already handled.
+    /// Applying one of these values again has no effect.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub handled_annotations: BTreeMap<String, Vec<String>>,
-    /// The first moment to which the cluster can go back, or from which another one can begin (backtrackWindow).
+    /// Earliest time to which the cluster can be backtracked or cloned, in UTC. Limited by
+    /// spec.backtrackWindow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earliest_restorable_time: Option<String>,
-    /// The last one, as it was within the last minute.
+    /// Latest time to which the cluster can be backtracked or cloned, in UTC. Updated about once a minute, so
+    /// the actual value is usually more recent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_restorable_time: Option<String>,
-    /// From when to when the store can take the cluster back (backup).
+    /// Time range that can be restored from the backup in object storage (spec.backup.store).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupSummary>,
-    /// The snapshots that can be gone back to, and from which others can begin, the oldest first.
+    /// Snapshots that the cluster can be backtracked to or cloned from, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<SnapshotSummary>,
-    /// The name in the annotation borealis.dev/snapshot, once that snapshot has been made: it is made once.
+    /// Value of the borealis.dev/snapshot annotation, once that snapshot has been created. It prevents the
+    /// snapshot from being created again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_made: Option<String>,
-    /// The moment of which the cluster has the rows that came from a store (bootstrap.store).
+    /// Point in time to which the cluster's initial data was restored from object storage or from a
+    /// VolumeSnapshot (spec.bootstrap), in UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap_time: Option<String>,
-    /// Name of the Secret with the administrator's user name and password.
+    /// Name of the Secret with the database administrator's user name and password.
     pub credentials_secret: String,
-    /// Conditions: Ready, WriterAvailable, StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack,
-    /// Bootstrapped, Backup, Snapshots, ParametersIneffective.
+    /// Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
+    /// StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
+    /// Backup, Snapshots and ParametersIneffective.
     pub conditions: Vec<Condition>,
 }
 
-/// What a store can do for a cluster that has lost its disks.
+/// Time range that can be restored from the backup in object storage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupSummary {
-    /// The first moment there.
+    /// Earliest time that can be restored from object storage, in UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earliest_restorable_time: Option<String>,
-    /// The last one, as it was within the last minutes.
+    /// Latest time that can be restored from object storage, in UTC. It may be a few minutes out of date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_restorable_time: Option<String>,
 }
 
-/// A snapshot.
+/// A named snapshot of the cluster's data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SnapshotSummary {
-    /// Its name.
+    /// Name of the snapshot, for use in a backtrack or in spec.bootstrap.snapshot.
     pub name: String,
-    /// The moment that it is of.
+    /// Point in time that the snapshot represents, in UTC.
     pub time: String,
-    /// What a cluster that begins with it gets, such as 120Mi. Much of it may be files that the history has as well.
+    /// Size of the data in the snapshot, such as 120Mi. The snapshot may use less disk space, because it
+    /// shares files with the archive.
     pub size: String,
-    /// The VolumeSnapshot that has it, too, once the volumes' storage is done with it (backup.volumeSnapshots).
+    /// Name of the VolumeSnapshot that contains this snapshot, once it is ready to use. Requires
+    /// spec.backup.volumeSnapshots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_snapshot: Option<String>,
 }
 
-/// Where applications connect: host names and ports.
+/// Addresses (host:port) that applications connect to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EndpointsStatus {
-    /// Leads to the writer (single-master mode).
+    /// Address (host:port) of the cluster endpoint, which routes to the writer. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Leads to the replicas, or to the writer where there are none (single-master mode).
+    /// Address (host:port) of the reader endpoint, which routes to the replicas, or to the writer if no
+    /// replica is ready. SingleMaster mode only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reader: Option<String>,
-    /// Each instance's own, by instance name.
+    /// Address (host:port) of each instance endpoint, by instance name.
     pub instances: BTreeMap<String, String>,
 }
 
-/// One instance.
+/// Observed state of a database instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InstanceSummary {
-    /// Its name.
+    /// Name of the instance and of its pod.
     pub name: String,
-    /// writer, reader, or unknown while it cannot be reached.
+    /// Role of the instance: writer, reader, fenced (a former writer that has been superseded), or unknown if
+    /// it is unreachable.
     pub role: String,
-    /// What it is doing, in its own words; unreachable while it cannot be reached.
+    /// State of the instance: starting, recovering, available, isolated (no storage quorum), stopping or
+    /// unreachable.
     pub state: String,
-    /// Whether it takes statements.
+    /// Whether the instance is ready to accept SQL statements.
     pub ready: bool,
-    /// It lags at most this many milliseconds behind the writer: 10, 100, 1000 and so on.
+    /// Upper bound of the replica lag in milliseconds, rounded up to 10, 100, 1000 and so on. Absent for a
+    /// writer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_milliseconds_at_most: Option<i64>,
-    /// Its zone.
+    /// Availability zone in which the instance runs, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 
-/// The volume.
+/// Observed state of the storage nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StorageSummary {
-    /// Storage nodes that vote of those asked for, such as 6/6.
+    /// Number of healthy (voting) storage nodes out of the desired number, such as 6/6.
     pub ready: String,
-    /// Whether enough of them vote to commit.
+    /// Whether enough storage nodes are healthy to commit writes.
     pub quorum: bool,
-    /// Size that their volumes have or were asked for: they cannot become smaller.
+    /// Largest size requested by the storage nodes' PersistentVolumeClaims. spec.storage.size cannot be set
+    /// below it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
-    /// Each storage node.
+    /// Observed state of each storage node.
     pub nodes: Vec<StorageNodeSummary>,
 }
 
-/// One storage node.
+/// Observed state of a storage node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StorageNodeSummary {
-    /// Its name.
+    /// Name of the storage node and of its pod.
     pub name: String,
-    /// Whether it votes.
+    /// Whether the storage node is healthy and counts toward the write quorum.
     pub voting: bool,
-    /// Its zone.
+    /// Availability zone in which the storage node runs, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }
 
-/// A change of writer.
+/// A completed failover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailoverSummary {
-    /// The writer before.
+    /// Name of the instance that was the writer before the failover.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The writer after.
+    /// Name of the instance that was promoted to writer.
     pub to: String,
-    /// Why: Resigned, Disconnected, Silent, FirstStart or Unknown.
+    /// Cause of the failover: Resigned (planned switchover), Disconnected (the writer's connections closed),
+    /// Silent (the writer stopped responding), FirstStart or Unknown.
     pub reason: String,
-    /// From the new writer's noticing that the old one was gone to its accepting writes.
+    /// Duration of the promotion in milliseconds, from detecting the loss of the old writer until the new
+    /// writer accepted writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub milliseconds: Option<i64>,
-    /// When the operator saw it.
+    /// Time at which the operator observed the failover, in UTC.
     pub time: String,
 }
 
-/// A failover asked for by annotation.
+/// A planned failover that is in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestedFailover {
-    /// The instance asked for; empty: by promotion tier.
+    /// Name of the instance to promote. If empty, the instance is chosen by promotion tier.
     pub to: String,
-    /// The epoch from which it shall depart.
+    /// Writer epoch at the time of the request. The failover is complete when the epoch exceeds this value.
     pub from_epoch: i64,
-    /// When it is given up.
+    /// Time at which the request is abandoned if no instance has been promoted, in UTC.
     pub deadline: String,
 }
 
-/// A way back, in place.
+/// An in-place backtrack of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestedBacktrack {
-    /// The moment, as it was asked for.
+    /// Target of the backtrack as it was requested: a time or a snapshot name.
     pub to: String,
-    /// The same in milliseconds since 1970.
+    /// Target time of the backtrack, in milliseconds since the Unix epoch.
     pub moment: i64,
-    /// How far it is.
+    /// Current stage of the backtrack: Preparing (the archive builds the restore point), Stopping (instances
+    /// shut down), Recording (the archive saves the last writes), Replacing (storage nodes shut down) or
+    /// Beginning (storage nodes load the restore point).
     pub stage: BacktrackStage,
-    /// Since when.
+    /// Time at which the current stage started, in UTC.
     pub since: String,
 }
 
-/// The stages of a way back, in their order.
+/// The stages of a backtrack, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BacktrackStage {
-    /// The archive makes the moment; the cluster serves.
+    /// The archive builds the restore point while the cluster keeps serving.
     #[default]
     Preparing,
-    /// Instances end.
+    /// The instances shut down.
     Stopping,
-    /// The archive records the last that they wrote.
+    /// The archive records the last writes.
     Recording,
-    /// Storage nodes end.
+    /// The storage nodes shut down.
     Replacing,
-    /// Storage nodes begin from the moment.
+    /// The storage nodes start from the restore point.
     Beginning,
 }
 
-/// One condition, as Kubernetes defines them.
+/// A condition describes one aspect of the cluster's current state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Condition {
-    /// Its type.
+    /// Type of the condition, such as Ready or StorageQuorum.
     #[serde(rename = "type")]
     pub condition_type: String,
-    /// True, False or Unknown.
+    /// Status of the condition: True, False or Unknown.
     pub status: String,
-    /// Why, as one word.
+    /// Machine-readable reason for the condition's status, in CamelCase.
     pub reason: String,
-    /// Why, as a sentence.
+    /// Human-readable explanation of the condition's status.
     pub message: String,
-    /// When the status last changed.
+    /// Time at which the condition's status last changed, in UTC.
     pub last_transition_time: String,
-    /// The generation of the specification that it is about.
+    /// The metadata.generation of the spec that the condition was computed from.
     pub observed_generation: i64,
 }

@@ -1,47 +1,50 @@
-//! Encryption of a cluster's connections, as a specification has it.
+//! `spec.tls`: encryption of a cluster's connections.
 
 #[cfg(feature = "k8s")]
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Encryption of connections.
+/// TLS settings for client connections and for connections between the cluster's pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsSpec {
-    /// Disabled: clients need not encrypt. They may all the same: every instance offers it.
+    /// Whether clients are required to use TLS. The only value is Disabled (the default), which makes TLS
+    /// optional: every instance still offers it.
     pub mode: TlsMode,
-    /// Encryption between the pods of the cluster.
+    /// Mutual TLS between the cluster's pods: Required, Preferred or Disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between_nodes: Option<BetweenNodes>,
 }
 
-/// Whether clients have to encrypt.
+/// Whether clients are required to use TLS.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum TlsMode {
-    /// They need not. (Not "Off": kubectl's YAML takes that for the boolean false.)
+    /// TLS is optional for clients. (The value is not called "Off", because YAML parsers read that as the
+    /// boolean false.)
     #[default]
     Disabled,
 }
 
-/// Encryption between the pods of the cluster. Required: they encrypt, and show each other certificates that the operator
-/// makes and renews. Preferred: they take both kinds of connections. A change is brought about step by step while the cluster
-/// runs. Absent: Required for a new cluster, and no change for one that is there; the operator writes here which it is.
+/// Mutual TLS between the cluster's pods, with certificates that the operator issues and renews. Required
+/// rejects unencrypted connections, Preferred accepts both kinds, and Disabled turns TLS off. A change is
+/// rolled out in steps while the cluster runs. If unset, the operator fills it in: Required for a new cluster
+/// that runs the operator's image, and the current mode for an existing cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum BetweenNodes {
-    /// Nobody encrypts, or is asked who he is.
+    /// Connections between nodes are neither encrypted nor authenticated.
     #[default]
     Disabled,
-    /// Both kinds are taken, and encrypted ones made where the other side takes them.
+    /// Nodes accept both kinds of connection, and use TLS if the peer supports it.
     Preferred,
-    /// Others are refused.
+    /// Nodes reject connections without mutual TLS.
     Required,
 }
 
 impl BetweenNodes {
-    /// As the node's command line has it.
+    /// Returns the value of the node's `--peer-tls` option.
     pub fn argument(self) -> &'static str {
         match self {
             BetweenNodes::Disabled => "disabled",

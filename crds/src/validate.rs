@@ -1,7 +1,7 @@
-//! From a manifest to a cluster that needs no further checks. Pure; says of every mistake what is allowed, in
-//! the API server's own sentences ([`crate::rules`]).
+//! Validates a manifest and turns it into a [`ValidatedCluster`]. The error messages are the same as the API
+//! server's ([`crate::rules`]).
 //!
-//! What forbids a change (of the mode, say) is checked by [`validate_change`].
+//! [`validate_change`] checks the immutable fields, such as the mode.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,18 +17,18 @@ use crate::maintenance::Window;
 use crate::manifest::AuroraClusterManifest;
 use crate::names::ClusterName;
 use crate::quantity::units;
-use crate::realism::{OF_REPLICAS, RealismSpec};
+use crate::realism::{RealismSpec, SINGLE_MASTER_PARAMETERS};
 use crate::rules;
 use crate::snapshots::Schedule;
 use crate::tls::{BetweenNodes, TlsMode, TlsSpec};
 
-/// One mistake in a manifest.
+/// A validation error in a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct SpecError {
-    /// Where: the field's path, such as `spec.instances`.
+    /// Path of the invalid field, such as `spec.instances`.
     pub field: String,
-    /// What is allowed there, in one sentence.
+    /// A message that says which values are allowed.
     pub message: String,
 }
 
@@ -38,32 +38,32 @@ impl SpecError {
     }
 }
 
-/// A cluster whose every field is allowed.
+/// A cluster spec that has passed validation, with defaults applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValidatedCluster {
-    /// Its name.
+    /// The cluster's name, from `metadata.name`.
     pub name: ClusterName,
-    /// Its mode.
+    /// Single-master or multi-master.
     pub mode: Mode,
-    /// Image of the pods, where one is given.
+    /// The pods' image, if the spec sets one.
     pub image: Option<String>,
-    /// When the operator may upgrade the cluster by itself; `None`: never.
+    /// The maintenance window for automatic upgrades; `None` if they are disabled.
     pub auto_upgrade: Option<Window>,
-    /// Nothing runs.
+    /// Whether all pods should be stopped.
     pub hibernated: bool,
-    /// Kubernetes shall refuse to delete the resource.
+    /// Whether the API server should reject deletion of the resource.
     pub deletion_protection: bool,
-    /// How long ago a moment may be to which the cluster can go back; `None`: nothing is said of it.
+    /// The backtrack window; `None` if the spec does not set one.
     pub backtrack_window: Option<Duration>,
-    /// The cluster with whose rows it has begun, or will.
+    /// The source cluster, if this cluster is bootstrapped from another one.
     pub begins_from: Option<Origin>,
-    /// The same, from elsewhere.
+    /// The backup or VolumeSnapshot, if this cluster is bootstrapped from one.
     pub recovers: Option<Source>,
-    /// The copy of its history in a store.
+    /// The backup to object storage, if configured.
     pub backup: Option<Backup>,
-    /// When snapshots are made by themselves.
+    /// The schedule for automatic snapshots, if configured.
     pub snapshots: Option<Schedule>,
-    /// How the volumes' storage keeps them, too.
+    /// The settings for VolumeSnapshots, if they are enabled.
     pub volume_snapshots: Option<VolumeSnapshotsSpec>,
     /// Number of instances, 1 to 16.
     pub instances: u16,
@@ -79,48 +79,50 @@ pub struct ValidatedCluster {
     pub database: String,
     /// Name of the Secret with user name and password.
     pub secret_name: String,
-    /// Server variables, as text; those that make [`crate::realism`] so are among them.
+    /// The server variables as strings, including those derived from [`crate::realism`].
     pub parameters: BTreeMap<String, String>,
-    /// Encryption between its nodes, where something is said of it.
+    /// The TLS mode between nodes, if the spec sets one.
     pub between_nodes: Option<BetweenNodes>,
-    /// The endpoints' Services.
+    /// Settings for the endpoint Services.
     pub service: ServiceSpec,
-    /// Endpoints that lead to some of the instances.
+    /// The validated custom endpoints.
     pub endpoints: Vec<CustomEndpoint>,
-    /// Additions to the instances' pods.
+    /// Overrides for the instance pods.
     pub instance_template: PodTemplate,
-    /// Additions to the storage nodes' pods.
+    /// Overrides for the storage pods.
     pub storage_template: PodTemplate,
     tiers: BTreeMap<u16, u8>,
 }
 
-/// How long moments stay that a backup is made of, where nothing is said of it.
-const FOR_BACKUP: Duration = Duration::from_hours(24);
+/// Retention of the archive if backups are configured but `backtrackWindow` is not.
+const DEFAULT_BACKUP_WINDOW: Duration = Duration::from_hours(24);
 
 impl ValidatedCluster {
-    /// How long ago a moment may be to which the cluster itself can go back, if its history is kept.
+    /// Returns the effective backtrack window, or `None` if the cluster has no archive.
     pub fn window(&self) -> Option<Duration> {
-        let asked = self.backtrack_window.filter(|window| !window.is_zero());
-        let kept = self.backup.is_some() || self.snapshots.is_some() || self.volume_snapshots.is_some();
-        asked.or(kept.then_some(FOR_BACKUP))
+        let requested = self.backtrack_window.filter(|window| !window.is_zero());
+        let has_backups =
+            self.backup.is_some() || self.snapshots.is_some() || self.volume_snapshots.is_some();
+        requested.or(has_backups.then_some(DEFAULT_BACKUP_WINDOW))
     }
 
-    /// Promotion tier of an instance: 0 is first, 15 last, and 1 where none is given.
+    /// Returns an instance's promotion tier, from 0 (first) to 15 (last). The default is 1.
     pub fn tier(&self, ordinal: u16) -> u8 {
         self.tiers.get(&ordinal).copied().unwrap_or(1)
     }
 
-    /// The instances whose tier is given, by ordinal, whether they exist at this number of instances or not.
+    /// Returns the explicitly configured tiers by ordinal, including ordinals beyond the current number of
+    /// instances.
     pub fn tiers(&self) -> impl Iterator<Item = (u16, u8)> + '_ {
         self.tiers.iter().map(|(ordinal, tier)| (*ordinal, *tier))
     }
 }
 
-/// Checks a manifest.
+/// Validates a manifest.
 ///
 /// # Errors
 ///
-/// Every mistake in it, not only the first.
+/// Returns all validation errors, not only the first.
 pub fn validate(manifest: &AuroraClusterManifest) -> Result<ValidatedCluster, Vec<SpecError>> {
     let mut errors = Vec::new();
     if manifest.api_version != API_VERSION {
@@ -139,13 +141,13 @@ pub fn validate(manifest: &AuroraClusterManifest) -> Result<ValidatedCluster, Ve
     }
 }
 
-/// Checks a specification and the name of its cluster.
+/// Validates a cluster's name and spec.
 ///
 /// # Errors
 ///
-/// Every mistake in it, not only the first.
+/// Returns all validation errors, not only the first.
 pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCluster, Vec<SpecError>> {
-    // A new field fails to compile here.
+    // Destructured exhaustively, so that a new field must be handled here.
     let AuroraClusterSpec {
         mode,
         image,
@@ -180,37 +182,38 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     require(matches!(nodes, 3 | 6), "spec.storage.nodes", rules::STORAGE_NODES);
     require(is_size(size), "spec.storage.size", rules::STORAGE_SIZE);
     require(archive_size.as_deref().is_none_or(is_size), "spec.storage.archiveSize", rules::ARCHIVE_SIZE);
-    require(is_database(database), "spec.database", rules::DATABASE);
+    require(is_database_name(database), "spec.database", rules::DATABASE);
     let secret_name = secret_name.clone().unwrap_or_else(|| format!("{name}-admin"));
     require(is_subdomain(&secret_name), "spec.credentials.secretName", rules::SECRET_NAME);
-    require(parameters.keys().all(|key| is_variable(key)), "spec.parameters", rules::PARAMETER_NAMES);
-    require(image.as_deref().is_none_or(is_image), "spec.image", rules::IMAGE);
-    let back = backtrack_window.as_deref().map(backtrack);
-    require(back != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
-    bootstrap.iter().for_each(|bootstrap| bootstrap.check(&mut require));
+    require(parameters.keys().all(|key| is_variable_name(key)), "spec.parameters", rules::PARAMETER_NAMES);
+    require(image.as_deref().is_none_or(is_image_reference), "spec.image", rules::IMAGE);
+    let parsed_window = backtrack_window.as_deref().map(parse_backtrack_window);
+    require(parsed_window != Some(None), "spec.backtrackWindow", rules::BACKTRACK_WINDOW);
+    bootstrap.iter().for_each(|bootstrap| bootstrap.validate(&mut require));
     let volume_snapshots = backup.as_ref().and_then(|backup| backup.volume_snapshots.clone());
-    let (backup, snapshots) = backup.as_ref().map(|backup| backup.check(&mut require)).unwrap_or_default();
+    let (backup, snapshots) = backup.as_ref().map(|backup| backup.validate(&mut require)).unwrap_or_default();
     let parsed = window.as_deref().and_then(Window::parse);
     require(window.is_some() == parsed.is_some(), "spec.maintenance.window", rules::WINDOW);
     require(!auto_upgrade || window.is_some(), "spec.maintenance", rules::AUTO_UPGRADE);
-    realism.iter().for_each(|realism| realism.check(*mode, &mut require));
+    realism.iter().for_each(|realism| realism.validate(*mode, &mut require));
     let single = matches!(mode, Mode::SingleMaster);
-    let of_replicas = parameters.keys().any(|name| OF_REPLICAS.contains(&name.as_str()));
-    require(single || !of_replicas, "spec.parameters", rules::REALISM_MODE);
+    let has_single_master_parameters =
+        parameters.keys().any(|name| SINGLE_MASTER_PARAMETERS.contains(&name.as_str()));
+    require(single || !has_single_master_parameters, "spec.parameters", rules::REALISM_MODE);
     require(single || promotion_tiers.is_empty(), "spec.promotionTiers", rules::TIER_MODE);
     let values_allowed = promotion_tiers.values().all(|tier| (0..=rules::TIER_MAX).contains(tier));
     require(values_allowed, "spec.promotionTiers", rules::TIER_VALUES);
     let tiers: BTreeMap<u16, u8> = promotion_tiers
         .iter()
-        .filter_map(|(instance, tier)| Some((ordinal_of(name, instance)?, u8::try_from(*tier).ok()?)))
+        .filter_map(|(instance, tier)| Some((parse_ordinal(name, instance)?, u8::try_from(*tier).ok()?)))
         .collect();
-    let names_allowed = promotion_tiers.keys().all(|instance| ordinal_of(name, instance).is_some());
+    let names_allowed = promotion_tiers.keys().all(|instance| parse_ordinal(name, instance).is_some());
     require(names_allowed, "spec.promotionTiers", rules::TIER_NAMES);
-    let own = |instance: &str| ordinal_of(name, instance);
-    let endpoints = endpoints::check(endpoints, name, *mode, own, &mut require);
+    let instance_ordinal = |instance: &str| parse_ordinal(name, instance);
+    let endpoints = endpoints::validate_endpoints(endpoints, name, *mode, instance_ordinal, &mut require);
 
-    let own_store = backup.as_ref().map(|backup| &backup.s3);
-    let recovers = bootstrap.as_ref().and_then(|bootstrap| bootstrap.source(name, own_store));
+    let backup_bucket = backup.as_ref().map(|backup| &backup.s3);
+    let recovers = bootstrap.as_ref().and_then(|bootstrap| bootstrap.source(name, backup_bucket));
     let (Some(name), true) = (ClusterName::new(name), errors.is_empty()) else { return Err(errors) };
     Ok(ValidatedCluster {
         name,
@@ -219,20 +222,20 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
         auto_upgrade: parsed.filter(|_| *auto_upgrade),
         hibernated: *hibernated,
         deletion_protection: *deletion_protection,
-        backtrack_window: back.flatten(),
+        backtrack_window: parsed_window.flatten(),
         begins_from: bootstrap.as_ref().and_then(BootstrapSpec::origin),
         recovers,
         backup,
         snapshots,
         volume_snapshots,
-        instances: u16::try_from(*instances).expect("it is within 1 to 16"),
-        storage_nodes: u8::try_from(*nodes).expect("it is 3 or 6"),
+        instances: u16::try_from(*instances).expect("instances was validated to be 1 to 16"),
+        storage_nodes: u8::try_from(*nodes).expect("storage.nodes was validated to be 3 or 6"),
         storage_size: size.clone(),
         storage_class: storage_class_name.clone(),
-        archive_size: archive_size.clone().unwrap_or_else(|| twice(size)),
+        archive_size: archive_size.clone().unwrap_or_else(|| default_archive_size(size)),
         database: database.clone(),
         secret_name,
-        parameters: all_parameters(realism.as_ref(), bootstrap.is_some(), parameters),
+        parameters: effective_parameters(realism.as_ref(), bootstrap.is_some(), parameters),
         between_nodes: *between_nodes,
         service: service.clone(),
         endpoints,
@@ -242,42 +245,42 @@ pub fn validate_spec(name: &str, spec: &AuroraClusterSpec) -> Result<ValidatedCl
     })
 }
 
-/// Checks that nothing changed which cannot.
+/// Checks that an update leaves the immutable fields unchanged.
 ///
 /// # Errors
 ///
-/// Every field that changed and cannot.
+/// Returns an error for each immutable field that changed.
 pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Result<(), Vec<SpecError>> {
-    let fixed = [
-        (old.mode == new.mode, "spec.mode", rules::MODE_FIXED),
-        (old.storage.nodes == new.storage.nodes, "spec.storage.nodes", rules::STORAGE_NODES_FIXED),
+    let immutable = [
+        (old.mode == new.mode, "spec.mode", rules::MODE_IMMUTABLE),
+        (old.storage.nodes == new.storage.nodes, "spec.storage.nodes", rules::STORAGE_NODES_IMMUTABLE),
         (
             units(&old.storage.size) <= units(&new.storage.size),
             "spec.storage.size",
-            rules::STORAGE_SIZE_GROWS,
+            rules::STORAGE_SIZE_NO_SHRINK,
         ),
         (
             old.storage.storage_class_name == new.storage.storage_class_name,
             "spec.storage.storageClassName",
-            rules::STORAGE_CLASS_FIXED,
+            rules::STORAGE_CLASS_IMMUTABLE,
         ),
         (
             old.storage.archive_size == new.storage.archive_size
                 || [old, new].iter().any(|spec| !spec.goes_back()),
             "spec.storage.archiveSize",
-            rules::ARCHIVE_SIZE_FIXED,
+            rules::ARCHIVE_SIZE_IMMUTABLE,
         ),
         (
             match (&old.bootstrap, &new.bootstrap) {
-                (Some(old), Some(new)) => old.may_become(new),
+                (Some(old), Some(new)) => old.can_change_to(new),
                 (old, new) => old == new,
             },
             "spec.bootstrap",
-            rules::BOOTSTRAP_FIXED,
+            rules::BOOTSTRAP_IMMUTABLE,
         ),
-        (old.database == new.database, "spec.database", rules::DATABASE_FIXED),
+        (old.database == new.database, "spec.database", rules::DATABASE_IMMUTABLE),
     ];
-    let errors: Vec<SpecError> = fixed
+    let errors: Vec<SpecError> = immutable
         .iter()
         .filter(|(same, ..)| !same)
         .map(|(_, field, message)| SpecError::new(*field, *message))
@@ -285,34 +288,35 @@ pub fn validate_change(old: &AuroraClusterSpec, new: &AuroraClusterSpec) -> Resu
     if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
-/// What stands under `parameters` counts before what `realism` makes of them. In a copy nothing is done a second time unasked.
-fn all_parameters(
+/// Merges the server variables. Explicit `parameters` override those derived from `realism`. A bootstrapped
+/// cluster disables the event scheduler by default, so that it does not repeat its source's scheduled jobs.
+fn effective_parameters(
     realism: Option<&RealismSpec>,
-    is_copy: bool,
-    given: &BTreeMap<String, IntOrText>,
+    is_bootstrapped: bool,
+    explicit: &BTreeMap<String, IntOrText>,
 ) -> BTreeMap<String, String> {
     let mut all = realism.map(RealismSpec::parameters).unwrap_or_default();
-    all.extend(is_copy.then(|| ("event_scheduler".to_owned(), "OFF".to_owned())));
-    all.extend(given.iter().map(|(key, value)| (key.clone(), value.to_string())));
+    all.extend(is_bootstrapped.then(|| ("event_scheduler".to_owned(), "OFF".to_owned())));
+    all.extend(explicit.iter().map(|(key, value)| (key.clone(), value.to_string())));
     all
 }
 
-/// The ordinal of an instance's name: `shop-2` of `shop` is 2.
-fn ordinal_of(cluster: &str, instance: &str) -> Option<u16> {
+/// Parses the ordinal from an instance name: 2 for `shop-2` in cluster `shop`.
+fn parse_ordinal(cluster: &str, instance: &str) -> Option<u16> {
     let digits = instance.strip_prefix(cluster)?.strip_prefix('-')?;
     let ordinal: u16 = digits.parse().ok()?;
     (ordinal.to_string() == digits && i32::from(ordinal) < rules::INSTANCES_MAX).then_some(ordinal)
 }
 
-/// Minutes or hours, or nothing at all.
-fn backtrack(text: &str) -> Option<Duration> {
-    let (digits, seconds, most) = match text.strip_suffix('h') {
+/// Parses a number of minutes or hours, or `0`.
+fn parse_backtrack_window(text: &str) -> Option<Duration> {
+    let (digits, seconds, max) = match text.strip_suffix('h') {
         Some(digits) => (digits, 3_600, 72),
         None if text == "0" => return Some(Duration::ZERO),
         None => (text.strip_suffix('m')?, 60, 999),
     };
-    let usual = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
-    let count: u64 = digits.parse().ok().filter(|count| usual && (1..=most).contains(count))?;
+    let is_canonical = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
+    let count: u64 = digits.parse().ok().filter(|count| is_canonical && (1..=max).contains(count))?;
     Some(Duration::from_secs(count * seconds))
 }
 
@@ -324,21 +328,21 @@ fn is_size(size: &str) -> bool {
         && matches!(unit, "Ki" | "Mi" | "Gi" | "Ti" | "k" | "M" | "G" | "T")
 }
 
-/// Room for the rows at two moments at least, and for what happens in between.
-fn twice(size: &str) -> String {
+/// Returns twice `size`: enough for at least two base backups and the change log between them.
+fn default_archive_size(size: &str) -> String {
     let digits = size.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = size.split_at(digits);
     format!("{}{unit}", number.parse::<u64>().unwrap_or_default().saturating_mul(2))
 }
 
-fn is_database(name: &str) -> bool {
+fn is_database_name(name: &str) -> bool {
     (1..=64).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         && !["mysql", "information_schema", "performance_schema", "sys"]
             .contains(&name.to_ascii_lowercase().as_str())
 }
 
-fn is_image(name: &str) -> bool {
+fn is_image_reference(name: &str) -> bool {
     (1..=512).contains(&name.len())
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:/@".contains(&byte))
@@ -353,7 +357,7 @@ pub(crate) fn is_subdomain(name: &str) -> bool {
         && bytes.last().copied().is_some_and(alphanumeric)
 }
 
-fn is_variable(name: &str) -> bool {
+fn is_variable_name(name: &str) -> bool {
     (1..=64).contains(&name.len())
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')

@@ -1,7 +1,7 @@
-//! Tests of whole clusters from outside, as applications see them: over MySQL connections.
+//! End-to-end tests that use whole clusters as applications do, over MySQL connections.
 //!
-//! `e2e/run.sh` brings a Kubernetes up where there is none, installs the operator and breaks clusters; `e2e-client` is
-//! the client that it runs, in a pod and outside. `e2e-check` breaks a cluster, a playground or one on Kubernetes, at
-//! random for minutes and judges whether what its clients saw is possible ([`history`]).
+//! `e2e/run.sh` starts Kubernetes if necessary, installs the operator and injects faults. It runs
+//! `e2e-client` both in a pod and outside the cluster. `e2e-check` injects random faults into a playground or
+//! a cluster on Kubernetes for several minutes, and checks the clients' history with [`consistency_checker`].
 
 pub mod check;

@@ -1,36 +1,38 @@
-//! The archive role, and what the playground and the operator have done with an archive: arguments in, `node_storage` works.
+//! The archive role, and the helper commands with which the playground and the operator restore from an
+//! archive. The work is done in `node_storage`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crds::node_api::{self, NodeStatus, SnapshotStatus};
 use futures::future::OptionFuture;
-use node_archive::Moment;
-use node_object_store::StoreStatus;
-use node_storage::{Apart, ArchiveConfig, ArchiveStatus, Beginning, Snapshot};
+use node_archive::RestorePoint;
+use node_object_store::UploadStatus;
+use node_storage::{ArchiveConfig, ArchiveStatus, Bootstrap, SnapshotInfo, StandaloneArchive};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
-use crate::args::{ArchiveArgs, BeginArgs, RebuildArgs};
-use crate::http::Archive;
-use crate::role::{self, Asked, RoleError, stop_on_signals};
+use crate::args::{ArchiveArgs, BootstrapArgs, RebuildArgs};
+use crate::http::ArchiveApi;
+use crate::role::{self, RoleApi, RoleError, stop_on_signals};
 
-/// Records until a signal.
+/// Runs the archive process until it receives a signal.
 pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
     let common = args.common;
-    let certificates = role::certificates(&common.cluster, &common.peers)?;
-    let (orders, ordered) = mpsc::channel(1);
-    let (apart, asked) = match args.listen {
+    let certificates = role::load_peer_certificates(&common.cluster, &common.peers)?;
+    let (request_sender, request_receiver) = mpsc::channel(1);
+    let (remote_access, archive_api) = match args.listen {
         None => (None, None),
         Some(address) => {
-            let listener = TcpListener::bind(address).await.map_err(listen)?;
-            let asked = Archive { orders, credentials: args.administrator };
-            (Some(Apart { listener, orders: ordered }), Some(asked))
+            let listener = TcpListener::bind(address).await.map_err(listen_error)?;
+            let archive_api = ArchiveApi { requests: request_sender, credentials: args.administrator };
+            (Some(StandaloneArchive { listener, requests: request_receiver }), Some(archive_api))
         }
     };
-    let keeps_snapshots = asked.as_ref().is_some_and(|asked| asked.credentials.is_some());
+    let manages_snapshots = archive_api.as_ref().is_some_and(|archive_api| archive_api.credentials.is_some());
     let stop = stop_on_signals()?;
-    let copy = args.store.copy(&common.cluster, (&args.dir, args.snapshots.as_deref()), stop.clone());
+    let copy =
+        args.store.start_uploader(&common.cluster, (&args.dir, args.snapshots.as_deref()), stop.clone());
     let (copier, copying, copied) = match copy {
         Some((copier, copying, copied)) => (Some(copier), Some(copying), Some(copied)),
         None => (None, None, None),
@@ -41,72 +43,80 @@ pub(crate) async fn run(args: ArchiveArgs) -> Result<(), RoleError> {
         dir: args.dir,
         window: Duration::from_secs(args.window_seconds),
         certificates: certificates.clone(),
-        copying,
+        uploader: copying,
     };
-    let recovered = node_storage::recovered(&config.dir);
+    let recovered = node_storage::recovered_restore_point(&config.dir);
     let (status_in, status) = watch::channel(ArchiveStatus::default());
     let name = format!("{}-archive", common.cluster);
-    let record = node_storage::run_archive(config, apart, stop, status_in);
+    let record = node_storage::run_archive(config, remote_access, stop, status_in);
     let work = async { tokio::join!(record, OptionFuture::from(copier)).0 };
-    let translate = move |now: &ArchiveStatus| {
+    let to_node_status = move |now: &ArchiveStatus| {
         let store = copied.as_ref().map(|copied| copied.borrow().clone());
-        // Once there is a history of its own the cluster has begun.
-        let status = translate(&name, now, recovered.filter(|_| !now.follows), store);
-        let snapshots = keeps_snapshots.then(|| now.snapshots.iter().map(snapshot).collect());
+        // Once the archive follows the cluster's own change log, bootstrap is over and the recovered time is
+        // no longer reported.
+        let status = to_api_status(&name, now, recovered.filter(|_| !now.subscribed), store);
+        let snapshots = manages_snapshots.then(|| now.snapshots.iter().map(to_snapshot_status).collect());
         NodeStatus::Archive(node_api::ArchiveStatus { snapshots, ..status })
     };
-    role::serve(common, status, translate, Arc::new(Vec::new), (certificates, Asked::Archive(asked)), work)
-        .await
+    role::serve(
+        common,
+        status,
+        to_node_status,
+        Arc::new(Vec::new),
+        (certificates, RoleApi::Archive(archive_api)),
+        work,
+    )
+    .await
 }
 
-fn listen(source: std::io::Error) -> RoleError {
-    RoleError::System { action: "listen for those who want a moment", source }
+fn listen_error(source: std::io::Error) -> RoleError {
+    RoleError::System { action: "listen for restore requests (--listen)", source }
 }
 
-/// Has a disk begin from a moment.
-pub(crate) async fn begin(args: BeginArgs) -> Result<(), RoleError> {
-    let beginning = Beginning {
-        certificates: role::certificates(&args.cluster, &args.peers)?,
+/// Bootstraps a storage node's disk from a point in time in an archive.
+pub(crate) async fn bootstrap(args: BootstrapArgs) -> Result<(), RoleError> {
+    let disk_bootstrap = Bootstrap {
+        certificates: role::load_peer_certificates(&args.cluster, &args.peers)?,
         archive: args.archive,
         cluster: args.cluster,
-        moment: Moment(args.moment),
+        target_time: RestorePoint(args.moment),
         name: args.name,
-        replaces: args.replace,
-        formed: args.formed,
+        overwrite: args.replace,
+        volume_formed: args.formed,
     };
-    beginning.place(&args.data_dir).await.map_err(|error| RoleError::Role(Box::new(error)))
+    disk_bootstrap.apply(&args.data_dir).await.map_err(|error| RoleError::Role(Box::new(error)))
 }
 
-fn translate(
+fn to_api_status(
     name: &str,
     now: &ArchiveStatus,
-    recovered: Option<Moment>,
-    store: Option<StoreStatus>,
+    recovered: Option<RestorePoint>,
+    store: Option<UploadStatus>,
 ) -> node_api::ArchiveStatus {
     node_api::ArchiveStatus {
         name: name.to_owned(),
-        ready: now.follows,
-        earliest_restorable_time: now.spans.first().map(|(begin, _)| begin.0),
-        latest_restorable_time: now.spans.last().map(|(_, end)| end.0),
-        restorable: now.spans.iter().map(|(begin, end)| (begin.0, end.0)).collect(),
-        wants_seed: now.wants_seed.map(|volume| format!("{volume:016x}")),
-        trouble: now.trouble.clone(),
-        recovered: recovered.map(|moment| moment.0),
+        ready: now.subscribed,
+        earliest_restorable_time: now.restorable_ranges.first().map(|(bootstrap, _)| bootstrap.0),
+        latest_restorable_time: now.restorable_ranges.last().map(|(_, end)| end.0),
+        restorable: now.restorable_ranges.iter().map(|(bootstrap, end)| (bootstrap.0, end.0)).collect(),
+        wants_seed: now.needs_base_backup.map(|volume| format!("{volume:016x}")),
+        trouble: now.last_error.clone(),
+        recovered: recovered.map(|restore_point| restore_point.0),
         store: store.map(|store| node_api::StoreStatus {
-            earliest_restorable_time: store.span.map(|(first, _)| first.0),
-            latest_restorable_time: store.span.map(|(_, last)| last.0),
-            trouble: store.trouble,
+            earliest_restorable_time: store.restorable_range.map(|(first, _)| first.0),
+            latest_restorable_time: store.restorable_range.map(|(_, last)| last.0),
+            trouble: store.last_error,
         }),
         snapshots: None,
     }
 }
 
-fn snapshot(kept: &Snapshot) -> SnapshotStatus {
-    SnapshotStatus { name: kept.name.clone(), time: kept.moment.0, bytes: kept.bytes }
+fn to_snapshot_status(snapshot: &SnapshotInfo) -> SnapshotStatus {
+    SnapshotStatus { name: snapshot.name.clone(), time: snapshot.restore_point.0, bytes: snapshot.bytes }
 }
 
-/// Makes a snapshot of a moment.
+/// Rebuilds a snapshot of a point in time from an archive.
 pub(crate) fn rebuild(args: &RebuildArgs) -> Result<(), RoleError> {
-    let built = node_storage::rebuild(&args.archive, Moment(args.moment), &args.into);
+    let built = node_storage::rebuild(&args.archive, RestorePoint(args.moment), &args.into);
     built.map(drop).map_err(|error| RoleError::Role(Box::new(error)))
 }

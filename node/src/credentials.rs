@@ -1,5 +1,5 @@
-//! The administrator's name and password: out of files, which may change while the instance runs. Kubernetes writes those
-//! of a Secret anew when it changes.
+//! Reads the administrator's name and password from files that may change while the instance runs. Kubernetes
+//! rewrites them when the Secret changes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,56 +12,56 @@ use tracing::info;
 use crate::args::InstanceArgs;
 use crate::role::read_text;
 
-/// Between two looks at the files.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between reads of the files.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Where they are.
-pub(crate) struct Credentials {
+/// Paths of the files with the administrator's name and password.
+pub(crate) struct CredentialFiles {
     user: Option<PathBuf>,
     password: Option<PathBuf>,
 }
 
-impl Credentials {
-    pub(crate) fn of(args: &InstanceArgs) -> Credentials {
-        Credentials { user: args.user_file.clone(), password: args.password_file.clone() }
+impl CredentialFiles {
+    pub(crate) fn from_args(args: &InstanceArgs) -> CredentialFiles {
+        CredentialFiles { user: args.user_file.clone(), password: args.password_file.clone() }
     }
 
-    /// What they are now; `None` while they cannot be read, or are just being changed.
+    /// Reads the name and password. Returns `None` if the files are unreadable or being changed.
     fn read(&self, before: &(String, String)) -> Option<(String, String)> {
-        let once = || {
-            let text = |file: &Option<PathBuf>, otherwise: &String| match file {
+        let read_once = || {
+            let text = |file: &Option<PathBuf>, fallback: &String| match file {
                 Some(file) => read_text(file).ok(),
-                None => Some(otherwise.clone()),
+                None => Some(fallback.clone()),
             };
             Some((text(&self.user, &before.0)?, text(&self.password, &before.1)?))
         };
-        // One of the old files and one of the new ones would be nobody's.
-        once().filter(|found| once().as_ref() == Some(found))
+        // Read twice, to avoid combining an old name with a new password.
+        read_once().filter(|found| read_once().as_ref() == Some(found))
     }
 
-    /// The `Authorization` header of the administrator, and what keeps it up to date for as long as it is polled. `tell`
-    /// gives a new name and password to the server; false: there is none yet.
-    pub(crate) fn follow(
+    /// Returns the administrator's `Authorization` header and a future that keeps it up to date. `apply`
+    /// passes new credentials to the server, and returns false if the server has not started yet.
+    pub(crate) fn watch(
         self,
-        mut now: (String, String),
-        tell: impl Fn(&str, &str) -> bool,
+        mut current: (String, String),
+        apply: impl Fn(&str, &str) -> bool,
     ) -> (watch::Receiver<String>, impl Future<Output = ()>) {
         let header =
             |(user, password): &(String, String)| basic_authorization(user.as_bytes(), password.as_bytes());
-        let (sender, login) = watch::channel(header(&now));
-        let follow = async move {
-            let mut every = interval(LOOK);
+        let (sender, login) = watch::channel(header(&current));
+        let poll_files = async move {
+            let mut ticker = interval(POLL_INTERVAL);
             loop {
-                every.tick().await;
-                let Some(found) = self.read(&now).filter(|found| *found != now) else { continue };
-                if tell(&found.0, &found.1) {
+                ticker.tick().await;
+                let Some(found) = self.read(&current).filter(|found| *found != current) else { continue };
+                if apply(&found.0, &found.1) {
                     info!(user = found.0, "the administrator's name or password has changed");
                     sender.send_replace(header(&found));
-                    now = found;
+                    current = found;
                 }
             }
         };
-        (login, follow)
+        (login, poll_files)
     }
 }
 
@@ -73,18 +73,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_changed_file_changes_the_password_once_there_is_a_server() {
+    async fn changed_password_file_is_applied_once_the_server_is_up() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("password");
         fs::write(&file, "old\n").expect("a file");
-        let files = Credentials { user: None, password: Some(file.clone()) };
+        let files = CredentialFiles { user: None, password: Some(file.clone()) };
         let told = Mutex::new(Vec::new());
-        let tell = |user: &str, password: &str| {
-            let mut told = told.lock().expect("nobody panics");
+        let apply = |user: &str, password: &str| {
+            let mut told = told.lock().expect("the lock is not poisoned");
             told.push(format!("{user}:{password}"));
             told.len() > 1
         };
-        let (mut login, follow) = files.follow(("admin".to_owned(), "old".to_owned()), tell);
+        let (mut login, follow) = files.watch(("admin".to_owned(), "old".to_owned()), apply);
         assert_eq!(*login.borrow(), basic_authorization(b"admin", b"old"));
         let change = async {
             fs::write(&file, "new").expect("a file");
@@ -95,6 +95,6 @@ mod tests {
             () = change => {}
         }
         assert_eq!(*login.borrow(), basic_authorization(b"admin", b"new"));
-        assert_eq!(*told.lock().expect("nobody panics"), ["admin:new", "admin:new"]);
+        assert_eq!(*told.lock().expect("the lock is not poisoned"), ["admin:new", "admin:new"]);
     }
 }

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use node_instance::LiveRows;
+use node_instance::LiveRowFilter;
 
-/// Makes a seed in the empty directory `into` with only the live rows of the seed in `from`.
-pub(crate) fn live_rows(from: &Path, into: &Path) -> Result<(), String> {
-    let mut live = LiveRows::default();
+/// Copies only the live rows of the base backup in `from` to a new base backup in the empty directory `into`.
+pub(crate) fn export_live_rows(from: &Path, into: &Path) -> Result<(), String> {
+    let mut live = LiveRowFilter::default();
     node_storage::export(from, into, &mut |key, value| {
         live.filter(key, value).map_err(|error| error.to_string())
     })
-    .map_err(|error| node_storage::chain(&error))
+    .map_err(|error| node_storage::error_chain(&error))
 }

@@ -1,7 +1,7 @@
-//! The HTTP interface of a node: `/livez`, `/readyz`, `/metrics`, and what `crds::node_api` lists.
+//! A node's HTTP API: `/livez`, `/readyz`, `/metrics` and the routes listed in `crds::node_api`.
 //!
-//! It runs on a thread and a runtime of its own, so that a node that is busy, or waits for its disk, still
-//! answers. The shapes and the rules of `?watch` are `crds::node_api`'s.
+//! It has its own thread and runtime, so it responds even while the node is busy or blocked on its disk.
+//! `crds::node_api` defines the payloads and the rules of `?watch`.
 
 use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -27,57 +27,57 @@ use tokio::time;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::metrics::{self, Figure};
+use crate::metrics::{self, Metric};
 
 mod archive;
+mod base_backups;
 mod listener;
-mod seeds;
 mod settings;
-pub(crate) use archive::Archive;
-use listener::Listening;
-pub(crate) use seeds::Seeds;
-pub(crate) use settings::{Kept, SetParameter};
+pub(crate) use archive::ArchiveApi;
+pub(crate) use base_backups::BaseBackupApi;
+use listener::OptionalTlsListener;
+pub(crate) use settings::{SetParameterFn, SettingsManager};
 
-/// Lines that a slow watcher may be behind; only the newest matter, so one is enough.
-const WATCH_LINES: usize = 1;
-/// How long open requests get to end once the node ends.
-const LAST_REQUESTS: Duration = Duration::from_secs(1);
+/// Number of status lines buffered for a slow watcher. Only the newest matters, so one is enough.
+const WATCH_BUFFER_LINES: usize = 1;
+/// Time that open requests get to finish at shutdown.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// Asks an instance to hand its seat over. False: it is not the writer.
-pub(crate) type Resign = Arc<dyn Fn(ResignRequest) -> bool + Send + Sync>;
+/// Asks the instance to step down as the writer. Returns false if it is not the writer.
+pub(crate) type StepDownFn = Arc<dyn Fn(ResignRequest) -> bool + Send + Sync>;
 
-/// Waits for a write.
-pub(crate) type NextWrite =
+/// Waits for the next write and returns its trace.
+pub(crate) type NextWriteFn =
     Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<WriteFollowed>> + Send>> + Send + Sync>;
 
-/// Knows since when a write has been here, in milliseconds since 1970.
-pub(crate) type Arrival = Arc<dyn Fn(&SeatPosition) -> Option<f64> + Send + Sync>;
+/// Returns when a write arrived at this instance, in milliseconds since the Unix epoch.
+pub(crate) type ArrivalTimeFn = Arc<dyn Fn(&SeatPosition) -> Option<f64> + Send + Sync>;
 
-/// The conflicts after the one of that number.
-pub(crate) type Conflicts = Arc<dyn Fn(u64) -> Vec<Conflict> + Send + Sync>;
+/// Returns the conflicts after the one with the given number.
+pub(crate) type ListConflictsFn = Arc<dyn Fn(u64) -> Vec<Conflict> + Send + Sync>;
 
-/// Reads a role's figures.
-pub(crate) type Figures = Arc<dyn Fn() -> Vec<Figure> + Send + Sync>;
+/// Returns the role-specific metrics.
+pub(crate) type MetricsFn = Arc<dyn Fn() -> Vec<Metric> + Send + Sync>;
 
-/// What the interface shows.
+/// The state shared by all HTTP handlers.
 #[derive(Clone)]
-pub(crate) struct Node {
+pub(crate) struct HttpState {
     pub(crate) status: watch::Receiver<NodeStatus>,
-    pub(crate) figures: Figures,
-    /// Of instances only.
-    pub(crate) instance: Option<Instance>,
-    /// Of storage nodes that make snapshots.
-    pub(crate) seeds: Option<Arc<Seeds>>,
-    /// Of archives that give moments to others.
-    pub(crate) archive: Option<Archive>,
+    pub(crate) role_metrics: MetricsFn,
+    /// Set only on instances.
+    pub(crate) instance: Option<InstanceApi>,
+    /// Set only on storage nodes that accept snapshot requests.
+    pub(crate) base_backups: Option<Arc<BaseBackupApi>>,
+    /// Set only on archives that serve restores.
+    pub(crate) archive: Option<ArchiveApi>,
 }
 
-impl Node {
-    /// What it says of itself now.
-    fn told(&self) -> NodeStatus {
+impl HttpState {
+    /// Returns the node's status, including an instance's current settings.
+    fn current_status(&self) -> NodeStatus {
         let mut status = self.status.borrow().clone();
         if let (NodeStatus::Instance(status), Some(instance)) = (&mut status, &self.instance) {
-            let settings = instance.settings.now();
+            let settings = instance.settings.current();
             status.tier = settings.told.tier;
             status.settings = Some(settings);
         }
@@ -85,37 +85,38 @@ impl Node {
     }
 }
 
-/// What can be asked of an instance.
+/// The operations that only an instance supports.
 #[derive(Clone)]
-pub(crate) struct Instance {
-    pub(crate) resign: Resign,
-    /// The `Authorization` header that is needed for it, as it is now.
-    pub(crate) login: watch::Receiver<String>,
-    /// How the next write is decided.
-    pub(crate) next_write: NextWrite,
-    /// When a write had arrived, in milliseconds since 1970.
-    pub(crate) arrival: Arrival,
-    pub(crate) conflicts: Conflicts,
-    pub(crate) settings: Arc<Kept>,
+pub(crate) struct InstanceApi {
+    pub(crate) step_down: StepDownFn,
+    /// The `Authorization` header that privileged requests currently require.
+    pub(crate) authorization: watch::Receiver<String>,
+    /// Traces how the next write is decided.
+    pub(crate) next_write: NextWriteFn,
+    /// Looks up when a write arrived, in milliseconds since the Unix epoch.
+    pub(crate) arrival: ArrivalTimeFn,
+    pub(crate) conflicts: ListConflictsFn,
+    pub(crate) settings: Arc<SettingsManager>,
 }
 
-impl Instance {
-    /// Whether the administrator asks.
-    fn admits(&self, headers: &HeaderMap) -> bool {
-        let given = headers.get(header::AUTHORIZATION).map(|value| value.as_bytes()).unwrap_or_default();
-        equal_in_constant_time(given, self.login.borrow().as_bytes())
+impl InstanceApi {
+    /// Returns whether the request has the administrator's credentials.
+    fn is_authorized(&self, headers: &HeaderMap) -> bool {
+        let presented = headers.get(header::AUTHORIZATION).map(|value| value.as_bytes()).unwrap_or_default();
+        equal_in_constant_time(presented, self.authorization.borrow().as_bytes())
     }
 }
 
-fn unknown() -> Response {
-    let ask = [(header::WWW_AUTHENTICATE, "Basic realm=\"borealis\"")];
-    (StatusCode::UNAUTHORIZED, ask, "log in as the administrator\n").into_response()
+fn unauthorized() -> Response {
+    let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"borealis\"")];
+    (StatusCode::UNAUTHORIZED, challenge, "the administrator's credentials are required\n").into_response()
 }
 
-/// Serves until the token is cancelled. With certificates also by HTTPS, at the same port.
+/// Starts the HTTP server, which runs until the token is cancelled. With certificates, it also serves HTTPS
+/// on the same port.
 pub(crate) fn start(
     listener: StdListener,
-    node: Node,
+    node: HttpState,
     certificates: Option<Arc<Certificates>>,
     shutdown: CancellationToken,
 ) -> std::io::Result<(SocketAddr, std::thread::JoinHandle<()>)> {
@@ -130,14 +131,16 @@ pub(crate) fn start(
         runtime.block_on(async {
             match certificates {
                 None => serve(listener, node, shutdown).await,
-                Some(certificates) => serve(Listening::start(listener, certificates), node, shutdown).await,
+                Some(certificates) => {
+                    serve(OptionalTlsListener::start(listener, certificates), node, shutdown).await
+                }
             }
         });
     })?;
     Ok((address, thread))
 }
 
-async fn serve<L>(listener: L, node: Node, shutdown: CancellationToken)
+async fn serve<L>(listener: L, node: HttpState, shutdown: CancellationToken)
 where
     L: Listener,
     L::Addr: std::fmt::Debug,
@@ -147,42 +150,45 @@ where
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/v1/status", get(status))
-        .route("/v1/resign", post(resign))
-        .route("/v1/settings", post(settings::change))
-        .route("/v1/seed", post(seeds::make))
-        .route("/v1/moment", post(archive::moment))
-        .route("/v1/snapshot", post(archive::snapshot))
+        .route("/v1/resign", post(step_down))
+        .route("/v1/settings", post(settings::update_settings))
+        .route("/v1/seed", post(base_backups::create))
+        .route("/v1/moment", post(archive::prepare_restore_point))
+        .route("/v1/snapshot", post(archive::manage_snapshot))
         .route("/v1/writes/next", get(next_write))
         .route("/v1/writes/arrival", get(arrival))
         .route("/v1/conflicts", get(conflicts))
         .with_state(node);
-    let ending = shutdown.clone();
-    let server = axum::serve(listener, app).with_graceful_shutdown(async move { ending.cancelled().await });
+    let shutdown_signal = shutdown.clone();
+    let server =
+        axum::serve(listener, app).with_graceful_shutdown(async move { shutdown_signal.cancelled().await });
     tokio::select! {
         ended = server => {
             if let Err(error) = ended {
-                tracing::error!(%error, "the HTTP interface ended");
+                tracing::error!(%error, "the HTTP server failed");
             }
         }
-        // Held-open requests would otherwise keep it for ever.
-        () = async { shutdown.cancelled().await; time::sleep(LAST_REQUESTS).await } => {}
+        // Without this timeout, long-lived watch requests would block shutdown forever.
+        () = async { shutdown.cancelled().await; time::sleep(SHUTDOWN_GRACE_PERIOD).await } => {}
     }
 }
 
-async fn readyz(State(node): State<Node>) -> Response {
-    let (ready, why) = match &*node.status.borrow() {
+async fn readyz(State(node): State<HttpState>) -> Response {
+    let (ready, reason) = match &*node.status.borrow() {
         NodeStatus::Instance(instance) => (instance.ready, format!("{:?}", instance.state)),
         NodeStatus::Storage(storage) => {
             (storage.ready, format!("voting: {}, settled: {}", storage.voting, storage.settled))
         }
-        NodeStatus::Archive(archive) => (archive.ready, "no storage node tells it the history".to_owned()),
+        NodeStatus::Archive(archive) => {
+            (archive.ready, "not receiving changes from any storage node".to_owned())
+        }
     };
     let code = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    (code, format!("{}\n", if ready { "ok".to_owned() } else { why })).into_response()
+    (code, format!("{}\n", if ready { "ok".to_owned() } else { reason })).into_response()
 }
 
-async fn metrics(State(node): State<Node>) -> Response {
-    let text = metrics::page(&node.status.borrow(), (node.figures)());
+async fn metrics(State(node): State<HttpState>) -> Response {
+    let text = metrics::render(&node.status.borrow(), (node.role_metrics)());
     ([(header::CONTENT_TYPE, "application/openmetrics-text; version=1.0.0; charset=utf-8")], text)
         .into_response()
 }
@@ -192,29 +198,30 @@ struct StatusQuery {
     watch: Option<String>,
 }
 
-async fn status(State(mut node): State<Node>, Query(query): Query<StatusQuery>) -> Response {
+async fn status(State(mut node): State<HttpState>, Query(query): Query<StatusQuery>) -> Response {
     if query.watch.is_none_or(|watch| watch == "0" || watch == "false") {
-        let line = line(&node.told());
+        let line = line(&node.current_status());
         return ([(header::CONTENT_TYPE, "application/json")], line).into_response();
     }
-    let (lines, receiver) = mpsc::channel(WATCH_LINES);
-    // Ends when the watcher hangs up or the node's status is no longer kept.
+    let (lines, receiver) = mpsc::channel(WATCH_BUFFER_LINES);
+    // The task ends when the watcher disconnects or the status sender is dropped.
     tokio::spawn(async move { watch_status(&mut node, &lines).await });
     let body = Body::from_stream(ReceiverStream::new(receiver));
     ([(header::CONTENT_TYPE, "application/x-ndjson")], body).into_response()
 }
 
-/// Sends the status now, whenever something that matters has changed, and as a sign of life.
-async fn watch_status(node: &mut Node, lines: &mpsc::Sender<Result<Bytes, Infallible>>) {
+/// Sends the status immediately, after each significant change, and periodically as a heartbeat.
+async fn watch_status(node: &mut HttpState, lines: &mpsc::Sender<Result<Bytes, Infallible>>) {
     let heartbeat = Duration::from_secs(WATCH_HEARTBEAT_SECONDS);
     loop {
         let sent = node.status.borrow_and_update().clone();
-        if lines.send(Ok(line(&node.told()))).await.is_err() {
+        if lines.send(Ok(line(&node.current_status()))).await.is_err() {
             return;
         }
-        let matters = node.status.wait_for(|now| essence(now) != essence(&sent));
+        let significant_change =
+            node.status.wait_for(|now| without_volatile_fields(now) != without_volatile_fields(&sent));
         tokio::select! {
-            changed = time::timeout(heartbeat, matters) => match changed {
+            changed = time::timeout(heartbeat, significant_change) => match changed {
                 Ok(Ok(_)) | Err(_) => {}
                 Ok(Err(_)) => return,
             },
@@ -223,8 +230,8 @@ async fn watch_status(node: &mut Node, lines: &mpsc::Sender<Result<Bytes, Infall
     }
 }
 
-/// A status without what changes all the time.
-fn essence(status: &NodeStatus) -> NodeStatus {
+/// Returns the status without the fields that change constantly.
+fn without_volatile_fields(status: &NodeStatus) -> NodeStatus {
     match status {
         NodeStatus::Instance(instance) => NodeStatus::Instance(InstanceStatus {
             lag_ms: None,
@@ -249,7 +256,7 @@ fn line(status: &NodeStatus) -> Bytes {
     text.into()
 }
 
-async fn next_write(State(node): State<Node>) -> Response {
+async fn next_write(State(node): State<HttpState>) -> Response {
     let Some(instance) = &node.instance else { return StatusCode::NOT_FOUND.into_response() };
     match time::timeout(Duration::from_secs(NEXT_WRITE_SECONDS), (instance.next_write)()).await {
         Ok(Some(followed)) => Json(followed).into_response(),
@@ -257,7 +264,7 @@ async fn next_write(State(node): State<Node>) -> Response {
     }
 }
 
-async fn arrival(State(node): State<Node>, Query(position): Query<SeatPosition>) -> Response {
+async fn arrival(State(node): State<HttpState>, Query(position): Query<SeatPosition>) -> Response {
     match node.instance.and_then(|instance| (instance.arrival)(&position)) {
         Some(at) => Json(at).into_response(),
         None => StatusCode::NOT_FOUND.into_response(),
@@ -265,35 +272,39 @@ async fn arrival(State(node): State<Node>, Query(position): Query<SeatPosition>)
 }
 
 #[derive(serde::Deserialize)]
-struct After {
+struct ConflictsQuery {
     #[serde(default)]
     after: u64,
 }
 
-async fn conflicts(State(node): State<Node>, headers: HeaderMap, Query(asked): Query<After>) -> Response {
+async fn conflicts(
+    State(node): State<HttpState>,
+    headers: HeaderMap,
+    Query(query): Query<ConflictsQuery>,
+) -> Response {
     let Some(instance) = node.instance else { return StatusCode::NOT_FOUND.into_response() };
-    if !instance.admits(&headers) {
-        return unknown();
+    if !instance.is_authorized(&headers) {
+        return unauthorized();
     }
-    // It may have to read definitions of tables.
-    match tokio::task::spawn_blocking(move || (instance.conflicts)(asked.after)).await {
+    // Listing conflicts may block to read table definitions.
+    match tokio::task::spawn_blocking(move || (instance.conflicts)(query.after)).await {
         Ok(conflicts) => Json(conflicts).into_response(),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }
 
-async fn resign(State(node): State<Node>, headers: HeaderMap, body: Bytes) -> Response {
+async fn step_down(State(node): State<HttpState>, headers: HeaderMap, body: Bytes) -> Response {
     let Some(instance) = &node.instance else {
-        return (StatusCode::NOT_FOUND, "a storage node has nothing to resign from\n").into_response();
+        return (StatusCode::NOT_FOUND, "only an instance can step down\n").into_response();
     };
-    if !instance.admits(&headers) {
-        return unknown();
+    if !instance.is_authorized(&headers) {
+        return unauthorized();
     }
     let request = if body.is_empty() { Ok(ResignRequest::default()) } else { serde_json::from_slice(&body) };
     match request {
         Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
-        Ok(request) if (instance.resign)(request.clone()) => {
-            (StatusCode::ACCEPTED, "handing over\n").into_response()
+        Ok(request) if (instance.step_down)(request.clone()) => {
+            (StatusCode::ACCEPTED, "stepping down\n").into_response()
         }
         Ok(_) => (StatusCode::CONFLICT, "this instance is not the writer\n").into_response(),
     }

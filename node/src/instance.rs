@@ -1,4 +1,5 @@
-//! The instance role: arguments in, `node_instance` runs, its status out.
+//! The instance role: builds the configuration from the arguments, runs `node_instance` and publishes its
+//! status.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,86 +9,92 @@ use crds::node_api::{
     Conflict, InstanceState, InstanceStatus, NodeStatus, Role, SeatPosition, Settings, Takeover,
     TakeoverReason, WriteFollowed, WriteVote,
 };
-use node_core::election::Parting;
-use node_core::ids::{Epoch, Position, Seat, Seq, StorageId, TxnId};
-use node_core::quorum::Mode;
-use node_instance::engine::Conflict as Refused;
-use node_instance::role::{InstanceConfig, InstanceError, InstanceFigures, InstanceReport};
-use node_instance::server::SideDoor;
-use node_instance::volume::Followed;
+use node_core::election::WriterLossReason;
+use node_core::ids::{Epoch, Seq, StorageId, StreamPosition, TxnId, WriterSlot};
+use node_core::quorum::ClusterMode;
+use node_instance::engine::WriteConflict as Refused;
+use node_instance::role::{InstanceConfig, InstanceError, InstanceHandle, InstanceReport};
+use node_instance::server::HandoffReceiver;
+use node_instance::volume::WriteTrace;
 
 use crate::args::{InstanceArgs, ordinal};
-use crate::credentials::Credentials;
-use crate::http::{self, Kept, NextWrite, Resign, SetParameter};
-use crate::metrics::{Figure, counter, gauge};
-use crate::role::{self, Asked, RoleError, hostname, read_text, stop_on_signals, volume_mode};
+use crate::credentials::CredentialFiles;
+use crate::http::{self, NextWriteFn, SetParameterFn, SettingsManager, StepDownFn};
+use crate::metrics::{Metric, counter, gauge};
+use crate::role::{self, RoleApi, RoleError, hostname, read_text, stop_on_signals, volume_mode};
 
-/// Runs an instance until a signal.
+/// Runs an instance until it receives a signal.
 pub(crate) async fn run(args: InstanceArgs) -> Result<(), RoleError> {
     let common = args.common.clone();
     let linger = Duration::from_secs(args.linger_seconds);
-    let files = Credentials::of(&args);
-    let config = configure(args)?;
+    let files = CredentialFiles::from_args(&args);
+    let config = build_config(args)?;
     let (mode, certificates) = (config.mode, config.certificates.clone());
     let identity = InstanceStatus {
         name: config.name.clone(),
         ordinal: config.ordinal,
         mode: match mode {
-            Mode::SingleMaster => crds::cluster::Mode::SingleMaster,
-            Mode::MultiMaster => crds::cluster::Mode::MultiMaster,
+            ClusterMode::SingleMaster => crds::cluster::Mode::SingleMaster,
+            ClusterMode::MultiMaster => crds::cluster::Mode::MultiMaster,
         },
         zone: config.zone.clone(),
-        between_nodes: role::between_nodes(certificates.as_ref()),
+        between_nodes: role::peer_tls_mode(certificates.as_ref()),
         ..InstanceStatus::default()
     };
-    let begun = Settings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
-    let begun_as = (config.user.clone(), config.password.clone());
+    let initial_settings =
+        Settings { parameters: config.parameters.iter().cloned().collect(), tier: config.tier };
+    let initial_credentials = (config.user.clone(), config.password.clone());
     let stop = stop_on_signals()?;
     let instance = node_instance::role::start(config).map_err(|error| RoleError::Role(Box::new(error)))?;
-    let (report, read, hand_over) = (instance.report(), instance.figures(), instance.hand_over());
-    let resign: Resign = Arc::new(move |request| hand_over(request.to, request.epoch.map(Epoch)));
-    let translate = move |report: &InstanceReport| translate(&identity, mode, report);
-    let (volume, other, volume_of_tier) = (read.volume.clone(), read.volume.clone(), read.volume.clone());
-    let next_write: NextWrite = Arc::new(move || {
-        let next = volume.next_write();
-        Box::pin(async { next.await.ok().map(followed) })
+    let (report, metrics_source, request_step_down) =
+        (instance.report(), instance.handle(), instance.switchover_handler());
+    let step_down: StepDownFn =
+        Arc::new(move |request| request_step_down(request.to, request.epoch.map(Epoch)));
+    let convert_report = move |report: &InstanceReport| to_node_status(&identity, mode, report);
+    let (volume, other, volume_of_tier) =
+        (metrics_source.volume.clone(), metrics_source.volume.clone(), metrics_source.volume.clone());
+    let next_write: NextWriteFn = Arc::new(move || {
+        let next = volume.trace_next_write();
+        Box::pin(async { next.await.ok().map(to_write_trace) })
     });
-    let arrival = Arc::new(move |of: &SeatPosition| {
-        let position = Position { epoch: Epoch(of.epoch), seq: Seq(of.seq) };
-        other.arrival(Seat(of.seat), position).map(since_1970)
+    let arrival = Arc::new(move |requested: &SeatPosition| {
+        let position = StreamPosition { epoch: Epoch(requested.epoch), seq: Seq(requested.seq) };
+        other.apply_time(WriterSlot(requested.seat), position).map(unix_time_ms)
     });
-    let read = Arc::new(read);
-    let lately = read.clone();
-    let conflicts = Arc::new(move |after| lately.conflicts(after).into_iter().map(conflict).collect());
-    let server = read.clone();
-    let set_parameter: SetParameter = Box::new(move |name, value| server.set_parameter(name, value));
-    let administrator = read.clone();
-    let (login, followed_files) =
-        files.follow(begun_as, move |user, password| administrator.set_administrator(user, password));
-    let server = read.clone();
+    let metrics_source = Arc::new(metrics_source);
+    let conflict_source = metrics_source.clone();
+    let conflicts =
+        Arc::new(move |after| conflict_source.conflicts(after).into_iter().map(to_api_conflict).collect());
+    let server = metrics_source.clone();
+    let set_parameter: SetParameterFn = Box::new(move |name, value| server.set_parameter(name, value));
+    let administrator = metrics_source.clone();
+    let (login, credential_watch) = files
+        .watch(initial_credentials, move |user, password| administrator.set_administrator(user, password));
+    let server = metrics_source.clone();
     let ineffective = Box::new(move || server.ineffective_parameters());
     let set_tier = Box::new(move |tier| volume_of_tier.set_tier(tier));
-    let settings = Arc::new(Kept::new(begun, set_parameter, ineffective, set_tier));
-    let asked = http::Instance { resign, login, next_write, arrival, conflicts, settings };
-    let figures = Arc::new(move || figures(&read));
+    let settings = Arc::new(SettingsManager::new(initial_settings, set_parameter, ineffective, set_tier));
+    let api = http::InstanceApi { step_down, authorization: login, next_write, arrival, conflicts, settings };
+    let collect_metrics = Arc::new(move || instance_metrics(&metrics_source));
     let work = async {
         tokio::select! {
             served = instance.serve(stop) => served?,
-            () = followed_files => {}
+            () = credential_watch => {}
         }
         tokio::time::sleep(linger).await;
         Ok::<_, InstanceError>(())
     };
-    role::serve(common, report, translate, figures, (certificates, Asked::Instance(asked)), work).await
+    role::serve(common, report, convert_report, collect_metrics, (certificates, RoleApi::Instance(api)), work)
+        .await
 }
 
-fn configure(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
+fn build_config(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
     let name = match args.name {
         Some(name) => name,
         None => hostname()?,
     };
     let ordinal = args.ordinal.or_else(|| ordinal(&name)).ok_or_else(|| {
-        RoleError::Argument(format!("the name {name} does not end in - and a number (shop-0)"))
+        RoleError::Argument(format!("the instance name {name} must end in a hyphen and a number, such as shop-0, unless --ordinal is given"))
     })?;
     let user = match &args.user_file {
         Some(file) => read_text(file)?,
@@ -95,27 +102,31 @@ fn configure(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
     };
     let password = match &args.password_file {
         Some(file) => read_text(file)?,
-        None => args.password.expect("the command line has one or the other"),
+        None => args.password.expect("clap requires a password or a password file"),
     };
-    let side_door = args.side_door.then(SideDoor::from_stdin).transpose();
-    let side_door = side_door.map_err(|error| {
+    let handoff_receiver = args.side_door.then(HandoffReceiver::from_stdin).transpose();
+    let handoff_receiver = handoff_receiver.map_err(|error| {
         RoleError::Argument(format!("--side-door needs a Unix socket as standard input: {error}"))
     })?;
     Ok(InstanceConfig {
-        certificates: role::certificates(&args.common.cluster, &args.common.peers)?,
+        certificates: role::load_peer_certificates(&args.common.cluster, &args.common.peers)?,
         cluster: args.common.cluster,
         ordinal,
-        tier: args.tiers.iter().find(|(of, _)| *of == name).map_or(args.tier, |(_, tier)| *tier),
+        tier: args
+            .tiers
+            .iter()
+            .find(|(instance_name, _)| *instance_name == name)
+            .map_or(args.tier, |(_, tier)| *tier),
         name,
         mode: volume_mode(args.common.mode),
         storage: args.storage,
         zone: args.common.zone.filter(|zone| !zone.is_empty()),
         listen: args.listen.to_string(),
         advertised_port: args.advertised_port,
-        side_door,
+        socket_handoff: handoff_receiver,
         user,
         password,
-        token_keys: args.iam_keys.and_of(args.iam_keys_dir),
+        token_keys: args.iam_keys.with_directory(args.iam_keys_dir),
         tls_dir: args.tls_dir,
         database: args.database,
         cache_bytes: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),
@@ -123,48 +134,53 @@ fn configure(args: InstanceArgs) -> Result<InstanceConfig, RoleError> {
     })
 }
 
-fn translate(identity: &InstanceStatus, mode: Mode, report: &InstanceReport) -> NodeStatus {
+fn to_node_status(identity: &InstanceStatus, mode: ClusterMode, report: &InstanceReport) -> NodeStatus {
     let volume = &report.volume;
-    let ready = report.ready(mode);
-    let state = match (report.stopping, ready, volume.taking) {
+    let ready = report.is_ready(mode);
+    let state = match (report.stopping, ready, volume.acquiring) {
         (true, ..) => InstanceState::Stopping,
         (_, true, _) => InstanceState::Available,
         (_, _, true) => InstanceState::Recovering,
         (..) if report.listen.is_some() => InstanceState::Isolated,
         (..) => InstanceState::Starting,
     };
-    let known = volume.writer.as_ref();
-    let epoch = volume.seat.map(|(_, epoch)| epoch).or(known.map(|(_, epoch)| *epoch));
-    let position =
-        |(seat, at): (Seat, Position)| SeatPosition { seat: seat.0, epoch: at.epoch.0, seq: at.seq.0 };
+    let known_writer = volume.writer.as_ref();
+    let epoch = volume.writer_slot.map(|(_, epoch)| epoch).or(known_writer.map(|(_, epoch)| *epoch));
+    let position = |(writer_slot, at): (WriterSlot, StreamPosition)| SeatPosition {
+        seat: writer_slot.0,
+        epoch: at.epoch.0,
+        seq: at.seq.0,
+    };
     NodeStatus::Instance(InstanceStatus {
-        run: format!("{:016x}", report.run),
-        role: if volume.seat.is_some() && !report.stopping { Role::Writer } else { Role::Reader },
+        run: format!("{:016x}", report.incarnation),
+        role: if volume.writer_slot.is_some() && !report.stopping { Role::Writer } else { Role::Reader },
         epoch: epoch.map_or(0, |epoch| epoch.0),
         state,
         ready,
         applied: report.applied.iter().map(position).collect(),
-        lag_ms: volume.lag_us.filter(|_| volume.seat.is_none()).map(|us| us as f64 / 1000.0),
-        writer: known.filter(|_| mode == Mode::SingleMaster).map(|(name, _)| name.clone()),
-        takeover: volume.takeover.as_ref().filter(|_| volume.seat.is_some()).map(|taken| Takeover {
-            from: taken.from.clone(),
-            reason: match (&taken.from, taken.reason) {
-                (None, _) => TakeoverReason::FirstStart,
-                (Some(_), Parting::Resigned) => TakeoverReason::Resigned,
-                (Some(_), Parting::Silent) => TakeoverReason::Silent,
-                (Some(_), Parting::Disconnected) => TakeoverReason::Disconnected,
-            },
-            milliseconds: taken.milliseconds as f64,
+        lag_ms: volume.lag_us.filter(|_| volume.writer_slot.is_none()).map(|us| us as f64 / 1000.0),
+        writer: known_writer.filter(|_| mode == ClusterMode::SingleMaster).map(|(name, _)| name.clone()),
+        takeover: volume.takeover.as_ref().filter(|_| volume.writer_slot.is_some()).map(|takeover| {
+            Takeover {
+                from: takeover.from.clone(),
+                reason: match (&takeover.from, takeover.reason) {
+                    (None, _) => TakeoverReason::FirstStart,
+                    (Some(_), WriterLossReason::SteppedDown) => TakeoverReason::Resigned,
+                    (Some(_), WriterLossReason::Silent) => TakeoverReason::Silent,
+                    (Some(_), WriterLossReason::Disconnected) => TakeoverReason::Disconnected,
+                },
+                milliseconds: takeover.milliseconds as f64,
+            }
         }),
         connections: report.connections as u64,
         storage_nodes: u8::try_from(volume.nodes_up).ok(),
         outdated_tables: report.outdated_tables as u64,
-        endpoint_waits: report.endpoint_waits,
+        endpoint_waits: report.endpoint_delayed,
         ..identity.clone()
     })
 }
 
-fn since_1970(time: SystemTime) -> f64 {
+fn unix_time_ms(time: SystemTime) -> f64 {
     milliseconds(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
@@ -172,39 +188,62 @@ fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1000.0
 }
 
-fn conflict((of, table, row): (Refused, String, String)) -> Conflict {
-    let winner = of.winner.map(|(seat, _)| seat.0);
-    Conflict { number: of.number, at: since_1970(of.at), table, row, winner, again: of.alone }
+fn to_api_conflict((rejection, table, row): (Refused, String, String)) -> Conflict {
+    let winner = rejection.winner.map(|(writer_slot, _)| writer_slot.0);
+    Conflict {
+        number: rejection.number,
+        at: unix_time_ms(rejection.at),
+        table,
+        row,
+        winner,
+        again: rejection.single_statement,
+    }
 }
 
-fn followed(write: Followed) -> WriteFollowed {
+fn to_write_trace(write: WriteTrace) -> WriteFollowed {
     let vote = |(storage, after, accepted): (StorageId, Duration, bool)| WriteVote {
         storage: storage.0,
         after: milliseconds(after),
         accepted,
     };
-    let TxnId { seat, epoch, seq } = write.txn;
+    let TxnId { writer_slot, epoch, seq } = write.txn;
     WriteFollowed {
-        position: SeatPosition { seat: seat.0, epoch: epoch.0, seq: seq.0 },
-        begun: since_1970(write.begun),
+        position: SeatPosition { seat: writer_slot.0, epoch: epoch.0, seq: seq.0 },
+        begun: unix_time_ms(write.begun),
         rows: write.rows,
         bytes: write.bytes,
         votes: write.votes.into_iter().map(vote).collect(),
-        decided: milliseconds(write.decided),
+        decided: milliseconds(write.decided_after),
         committed: write.committed,
     }
 }
 
-fn figures(read: &InstanceFigures) -> Vec<Figure> {
-    let volume = read.volume.counters();
-    let of = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+fn instance_metrics(source: &InstanceHandle) -> Vec<Metric> {
+    let volume = source.volume.counters();
+    let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     vec![
-        counter("commits", "Transactions committed", of(&volume.committed)),
-        counter("commit_microseconds", "Time that they took", of(&volume.commit_us)),
-        counter("conflicts", "Transactions refused because another won", of(&volume.conflicts)),
-        counter("reproposals", "Proposals made again after a rival", of(&volume.reproposed)),
-        counter("read_indexes", "Questions for the present", of(&volume.read_indexes)),
-        counter("block_reads", "Blocks of rows fetched from storage", of(&volume.blocks)),
-        gauge("cache_bytes", "Bytes of cached rows", read.engine.stats().cache.bytes as f64),
+        counter("commits", "Transactions committed", load(&volume.committed)),
+        counter(
+            "commit_microseconds",
+            "Total time spent committing transactions, in microseconds",
+            load(&volume.commit_us),
+        ),
+        counter(
+            "conflicts",
+            "Transactions aborted because they conflicted with another transaction",
+            load(&volume.conflicts),
+        ),
+        counter(
+            "reproposals",
+            "Commit proposals retried after competing with another transaction",
+            load(&volume.reproposed),
+        ),
+        counter(
+            "read_indexes",
+            "Read index requests sent to storage nodes for linearizable reads",
+            load(&volume.read_indexes),
+        ),
+        counter("block_reads", "Row blocks fetched from storage nodes", load(&volume.blocks)),
+        gauge("cache_bytes", "Size of the row cache, in bytes", source.engine.stats().cache.bytes as f64),
     ]
 }

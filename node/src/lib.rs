@@ -1,7 +1,8 @@
-//! `borealis-node`: every process of a cluster, by role.
+//! `borealis-node`, the binary that runs every process of a cluster.
 //!
-//! This file parses arguments, starts logging and runs a role; the roles are in `node-storage`, `node-instance`
-//! and `node-playground`. It is a library for the sake of the image, whose one program is the operator as well.
+//! This file parses the arguments, starts logging and runs a role. The roles are implemented in
+//! `node-storage`, `node-instance` and `node-playground`. The crate is a library so that the image can
+//! combine it with the operator in one binary.
 
 mod archive;
 mod args;
@@ -11,9 +12,9 @@ mod http;
 mod instance;
 mod memory;
 mod metrics;
+mod object_store;
 mod role;
 mod storage;
-mod store;
 mod telemetry;
 mod verify;
 
@@ -24,49 +25,51 @@ use clap::Parser;
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::args::{Arguments, Role};
+use crate::args::{Arguments, NodeCommand};
 use crate::role::RoleError;
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// The whole program: does what the command line says.
+/// Parses the command line, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     if let Err(text) = telemetry::start(&arguments.telemetry) {
         eprintln!("borealis-node: {text}");
         return ExitCode::from(2);
     }
-    allow_many_open_files();
-    memory::give_back();
-    let ended = match arguments.role {
-        Role::Storage(args) => role::run(storage::run(*args)),
-        Role::Instance(args) => role::run(instance::run(*args)),
-        Role::Archive(args) => role::run(archive::run(*args)),
-        Role::Rebuild(args) => archive::rebuild(&args),
-        Role::Begin(args) => role::run(archive::begin(args)),
-        Role::Recover(args) => role::run(store::recover(args)),
-        Role::Verify(args) => role::run(verify::run(*args)),
-        Role::Playground(args) => node_playground::run(&args, role::check_parameter, export::live_rows)
-            .map_err(RoleError::Playground),
-        Role::Container(args) => {
+    raise_open_file_limit();
+    memory::start_purge_thread();
+    let result = match arguments.role {
+        NodeCommand::Storage(args) => role::run(storage::run(*args)),
+        NodeCommand::Instance(args) => role::run(instance::run(*args)),
+        NodeCommand::Archive(args) => role::run(archive::run(*args)),
+        NodeCommand::Rebuild(args) => archive::rebuild(&args),
+        NodeCommand::Begin(args) => role::run(archive::bootstrap(args)),
+        NodeCommand::Recover(args) => role::run(object_store::recover(args)),
+        NodeCommand::Verify(args) => role::run(verify::run(*args)),
+        NodeCommand::Playground(args) => {
+            node_playground::run(&args, role::check_parameter, export::export_live_rows)
+                .map_err(RoleError::Playground)
+        }
+        NodeCommand::Container(args) => {
             node_playground::run_container(&args, role::check_parameter).map_err(RoleError::Playground)
         }
     };
-    match ended {
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // The exit code must be right even if standard error is a file on a full disk.
-            let _ = writeln!(std::io::stderr(), "borealis-node: {}", node_storage::chain(&error));
+            let _ = writeln!(std::io::stderr(), "borealis-node: {}", node_storage::error_chain(&error));
             ExitCode::from(error.exit_code())
         }
     }
 }
 
-/// Takes as many open files as this process may have: every client connection is one, and many systems begin
-/// with 1,024. The playground's children inherit it.
-fn allow_many_open_files() {
+/// Raises the soft limit on open files to the hard limit. Each client connection needs a descriptor, and many
+/// systems default to 1,024. The playground's children inherit the limit.
+fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    // A system that refuses leaves the limit as it was, which is enough for a small cluster.
+    // If this fails, the existing limit is still enough for a small cluster.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
 }

@@ -1,4 +1,4 @@
-//! The program `borealis-node`.
+//! The `borealis-node` binary.
 
 fn main() -> std::process::ExitCode {
     borealis_node::main()

@@ -1,7 +1,7 @@
-//! Every metric of this binary. Names are `borealis_node_<what>_<unit>[_total]`, in base units; none has a label
-//! with an id.
+//! The Prometheus metrics of this binary. Names have the form `borealis_node_<what>_<unit>[_total]`, in base
+//! units. No metric has an ID as a label.
 //!
-//! What the status says becomes gauges; each role adds figures of its own, read when somebody asks.
+//! The node's status is exported as gauges. Each role adds its own metrics, which are read at scrape time.
 
 use std::fmt;
 
@@ -12,50 +12,52 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
-/// One number that a role counts or measures.
+/// One metric and its current value.
 #[derive(Debug)]
-pub(crate) struct Figure {
+pub(crate) struct Metric {
     /// Name without the prefix `borealis_node_` and without `_total`.
     name: &'static str,
-    /// One sentence.
+    /// The help text, in one sentence.
     help: &'static str,
-    value: Value,
+    value: MetricValue,
 }
 
 #[derive(Debug)]
-enum Value {
+enum MetricValue {
     Counter(u64),
     Gauge(f64),
 }
 
-/// A figure that only grows.
-pub(crate) fn counter(name: &'static str, help: &'static str, value: u64) -> Figure {
-    Figure { name, help, value: Value::Counter(value) }
+/// Creates a counter.
+pub(crate) fn counter(name: &'static str, help: &'static str, value: u64) -> Metric {
+    Metric { name, help, value: MetricValue::Counter(value) }
 }
 
-/// A figure that goes up and down.
-pub(crate) fn gauge(name: &'static str, help: &'static str, value: f64) -> Figure {
-    Figure { name, help, value: Value::Gauge(value) }
+/// Creates a gauge.
+pub(crate) fn gauge(name: &'static str, help: &'static str, value: f64) -> Metric {
+    Metric { name, help, value: MetricValue::Gauge(value) }
 }
 
-/// What a status and a role's own figures say, as OpenMetrics text.
-pub(crate) fn page(status: &NodeStatus, figures: Vec<Figure>) -> String {
+/// Renders the status and the role's metrics as OpenMetrics text.
+pub(crate) fn render(status: &NodeStatus, metrics: Vec<Metric>) -> String {
     let mut registry = Registry::with_prefix("borealis_node");
-    registry.register_collector(Box::new(Page(of_status(status).into_iter().chain(figures).collect())));
+    registry.register_collector(Box::new(MetricsCollector(
+        status_metrics(status).into_iter().chain(metrics).collect(),
+    )));
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");
     text
 }
 
 #[derive(Debug)]
-struct Page(Vec<Figure>);
+struct MetricsCollector(Vec<Metric>);
 
-impl Collector for Page {
+impl Collector for MetricsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        for Figure { name, help, value } in &self.0 {
+        for Metric { name, help, value } in &self.0 {
             let metric: &dyn EncodeMetric = match value {
-                Value::Counter(value) => &ConstCounter::new(*value),
-                Value::Gauge(value) => &ConstGauge::new(*value),
+                MetricValue::Counter(value) => &ConstCounter::new(*value),
+                MetricValue::Gauge(value) => &ConstGauge::new(*value),
             };
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)?;
         }
@@ -63,46 +65,70 @@ impl Collector for Page {
     }
 }
 
-fn of_status(status: &NodeStatus) -> Vec<Figure> {
+fn status_metrics(status: &NodeStatus) -> Vec<Metric> {
     let flag = |name, help, value| gauge(name, help, if value { 1.0 } else { 0.0 });
     match status {
         NodeStatus::Instance(instance) => {
             // Epochs stay far below 2^53.
             let epoch = instance.epoch as f64;
-            let mut figures = vec![
-                flag("ready", "Whether the node serves.", instance.ready),
-                flag("writer", "Whether the instance may write.", instance.role == Role::Writer),
-                gauge("epoch", "Epoch of the seat held, or of the newest writer known.", epoch),
-                gauge("client_connections", "Client connections open.", instance.connections as f64),
+            let mut metrics = vec![
+                flag("ready", "Whether the node is ready (1) or not (0).", instance.ready),
+                flag(
+                    "writer",
+                    "Whether the instance is a writer (1) or a replica (0).",
+                    instance.role == Role::Writer,
+                ),
+                gauge(
+                    "epoch",
+                    "Writer epoch of this instance or, on a replica, of the newest known writer.",
+                    epoch,
+                ),
+                gauge(
+                    "client_connections",
+                    "Number of open client connections.",
+                    instance.connections as f64,
+                ),
                 gauge(
                     "outdated_tables",
-                    "Tables of an earlier release that are still to be stored anew.",
+                    "Number of tables in an earlier release's storage format that still have to be rebuilt.",
                     instance.outdated_tables as f64,
                 ),
             ];
             if let Some(lag) = instance.lag_ms {
-                figures.push(gauge("replica_lag_seconds", "How far the instance lags behind.", lag / 1000.0));
+                metrics.push(gauge(
+                    "replica_lag_seconds",
+                    "Replication lag behind the writer, in seconds.",
+                    lag / 1000.0,
+                ));
             }
-            figures
+            metrics
         }
         NodeStatus::Storage(storage) => vec![
-            flag("ready", "Whether the node serves.", storage.ready),
-            flag("voting", "Whether the storage node may vote.", storage.voting),
-            gauge("peers", "Storage nodes it is connected to.", f64::from(storage.peers)),
-            gauge("membership", "Number of its membership.", storage.membership as f64),
+            flag("ready", "Whether the node is ready (1) or not (0).", storage.ready),
+            flag("voting", "Whether the storage node can vote on writes (1) or not (0).", storage.voting),
+            gauge(
+                "peers",
+                "Number of other storage nodes that this node is connected to.",
+                f64::from(storage.peers),
+            ),
+            gauge(
+                "membership",
+                "Generation of this storage node's disk plus one, or 0 if the node is not a member of the volume.",
+                storage.membership as f64,
+            ),
         ],
         NodeStatus::Archive(archive) => {
             let seconds = |milliseconds: Option<u64>| milliseconds.unwrap_or(0) as f64 / 1000.0;
             vec![
-                flag("ready", "Whether the node serves.", archive.ready),
+                flag("ready", "Whether the node is ready (1) or not (0).", archive.ready),
                 gauge(
                     "earliest_restorable_time_seconds",
-                    "First moment to which the cluster can go back, since 1970.",
+                    "Earliest restorable time, in seconds since the Unix epoch.",
                     seconds(archive.earliest_restorable_time),
                 ),
                 gauge(
                     "latest_restorable_time_seconds",
-                    "Last moment to which the cluster can go back, since 1970.",
+                    "Latest restorable time, in seconds since the Unix epoch.",
                     seconds(archive.latest_restorable_time),
                 ),
             ]

@@ -1,4 +1,4 @@
-//! What both roles do around their work: status, HTTP, signals and an orderly end.
+//! Infrastructure shared by all roles: status publishing, the HTTP server, signals and graceful shutdown.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -8,25 +8,25 @@ use crds::names::Component;
 use crds::node_api::NodeStatus;
 use crds::peers::peer_name;
 use crds::tls::BetweenNodes;
-use node_core::quorum::Mode;
-use node_playground::Refusal;
-use node_storage::certificates::{Certificates, Names};
-use node_storage::chain;
+use node_core::quorum::ClusterMode;
+use node_playground::ParameterError;
+use node_storage::certificates::{CertificateNames, Certificates};
+use node_storage::error_chain;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::args::{CommonArgs, ModeArg, PeerArgs, PeerTls};
-use crate::http::{self, Archive, Figures, Instance, Node, Seeds};
+use crate::http::{self, ArchiveApi, BaseBackupApi, HttpState, InstanceApi, MetricsFn};
 
-/// A role cannot start, or ended with an error.
+/// A role failed to start or exited with an error.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RoleError {
-    /// An argument that only the role can judge.
+    /// An invalid argument that only the role can detect.
     #[error("{0}")]
     Argument(String),
-    /// A file named on the command line.
+    /// A file named on the command line cannot be read.
     #[error("cannot read {path:?}")]
     File { path: PathBuf, source: std::io::Error },
     #[error("cannot serve HTTP on {address}")]
@@ -36,11 +36,11 @@ pub(crate) enum RoleError {
     #[error(transparent)]
     Role(Box<dyn std::error::Error + Send + Sync>),
     #[error(transparent)]
-    Playground(node_playground::Error),
+    Playground(node_playground::PlaygroundError),
 }
 
 impl RoleError {
-    /// 2 for what the user wrote, 1 for what went wrong.
+    /// Returns 2 for invalid user input and 1 for any other failure.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             RoleError::Argument(_) | RoleError::File { .. } => 2,
@@ -50,34 +50,39 @@ impl RoleError {
     }
 }
 
-pub(crate) fn volume_mode(mode: ModeArg) -> Mode {
+pub(crate) fn volume_mode(mode: ModeArg) -> ClusterMode {
     match mode {
-        ModeArg::SingleMaster => Mode::SingleMaster,
-        ModeArg::MultiMaster => Mode::MultiMaster,
+        ModeArg::SingleMaster => ClusterMode::SingleMaster,
+        ModeArg::MultiMaster => ClusterMode::MultiMaster,
     }
 }
 
-/// What this process and the other nodes of its cluster know each other by, if they are to.
-pub(crate) fn certificates(cluster: &str, peers: &PeerArgs) -> Result<Option<Arc<Certificates>>, RoleError> {
+/// Loads the certificates for mutual TLS between nodes. Returns `None` if mutual TLS is off.
+pub(crate) fn load_peer_certificates(
+    cluster: &str,
+    peers: &PeerArgs,
+) -> Result<Option<Arc<Certificates>>, RoleError> {
     let Some(dir) = peers.peer_certificates.as_ref().filter(|_| peers.peer_tls != PeerTls::Disabled) else {
         return Ok(None);
     };
-    let name = |part| peer_name(cluster, part);
-    let read = Names::new(name(Component::Storage), name(Component::Instance))
+    let name = |component| peer_name(cluster, component);
+    let read = CertificateNames::new(name(Component::Storage), name(Component::Instance))
         .and_then(|names| Certificates::read(dir, names, peers.peer_tls == PeerTls::Required));
-    read.map(Some).map_err(|error| RoleError::Argument(format!("--peer-certificates: {}", chain(&error))))
+    read.map(Some)
+        .map_err(|error| RoleError::Argument(format!("--peer-certificates: {}", error_chain(&error))))
 }
 
-/// What the process says of it.
-pub(crate) fn between_nodes(certificates: Option<&Arc<Certificates>>) -> Option<BetweenNodes> {
-    certificates.map(|known| if known.required() { BetweenNodes::Required } else { BetweenNodes::Preferred })
+/// Returns the mutual TLS mode to report in the node's status.
+pub(crate) fn peer_tls_mode(certificates: Option<&Arc<Certificates>>) -> Option<BetweenNodes> {
+    certificates
+        .map(|loaded| if loaded.required() { BetweenNodes::Required } else { BetweenNodes::Preferred })
 }
 
-/// Whether a cluster may have this parameter.
-pub(crate) fn check_parameter(name: &str, value: &str) -> Result<(), Refusal> {
+/// Checks that a parameter exists and accepts the value.
+pub(crate) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
     node_instance::server::check_parameter(name, value).map_err(|error| match error.code {
-        1193 => Refusal::Unknown,
-        _ => Refusal::Value(error.to_string()),
+        1193 => ParameterError::Unknown,
+        _ => ParameterError::InvalidValue(error.to_string()),
     })
 }
 
@@ -87,7 +92,7 @@ pub(crate) fn run(role: impl Future<Output = Result<(), RoleError>>) -> Result<(
     runtime.map_err(|source| RoleError::System { action: "start a runtime", source })?.block_on(role)
 }
 
-/// A token that the first SIGTERM or SIGINT cancels.
+/// Returns a token that is cancelled by the first SIGTERM or SIGINT.
 pub(crate) fn stop_on_signals() -> Result<CancellationToken, RoleError> {
     let stop = CancellationToken::new();
     for (kind, name) in [(SignalKind::terminate(), "SIGTERM"), (SignalKind::interrupt(), "SIGINT")] {
@@ -96,7 +101,7 @@ pub(crate) fn stop_on_signals() -> Result<CancellationToken, RoleError> {
         let stop = stop.clone();
         tokio::spawn(async move {
             if stream.recv().await.is_some() {
-                info!(signal = name, "ending");
+                info!(signal = name, "shutting down");
                 stop.cancel();
             }
         });
@@ -104,67 +109,68 @@ pub(crate) fn stop_on_signals() -> Result<CancellationToken, RoleError> {
     Ok(stop)
 }
 
-/// What can be asked of a role beside its status.
-pub(crate) enum Asked {
-    Instance(Instance),
-    /// Snapshots, if it was told where they go.
-    Storage(Option<Seeds>),
-    /// Moments and snapshots, if it has others begin from them.
-    Archive(Option<Archive>),
+/// The role-specific part of the HTTP API.
+pub(crate) enum RoleApi {
+    Instance(InstanceApi),
+    /// Base backup requests, if a snapshot directory is configured.
+    Storage(Option<BaseBackupApi>),
+    /// Restore and snapshot requests, if the archive serves them.
+    Archive(Option<ArchiveApi>),
 }
 
-/// Does a role's work, and meanwhile tells of it what `translate` makes of its reports.
+/// Runs a role's `work` and meanwhile serves its status over HTTP. `to_node_status` converts the role's
+/// reports.
 pub(crate) async fn serve<Report: Send + Sync + 'static, Error: std::error::Error + Send + Sync + 'static>(
     common: CommonArgs,
     mut reports: watch::Receiver<Report>,
-    translate: impl Fn(&Report) -> NodeStatus + Send + 'static,
-    figures: Figures,
-    (certificates, asked): (Option<Arc<Certificates>>, Asked),
+    to_node_status: impl Fn(&Report) -> NodeStatus + Send + 'static,
+    role_metrics: MetricsFn,
+    (certificates, api): (Option<Arc<Certificates>>, RoleApi),
     work: impl Future<Output = Result<(), Error>>,
 ) -> Result<(), RoleError> {
-    let (told, status) = watch::channel(translate(&reports.borrow()));
-    let (instance, seeds, archive) = match asked {
-        Asked::Instance(instance) => (Some(instance), None, None),
-        Asked::Storage(seeds) => (None, seeds.map(Arc::new), None),
-        Asked::Archive(archive) => (None, None, archive),
+    let (status_sender, status) = watch::channel(to_node_status(&reports.borrow()));
+    let (instance, base_backups, archive) = match api {
+        RoleApi::Instance(instance) => (Some(instance), None, None),
+        RoleApi::Storage(base_backups) => (None, base_backups.map(Arc::new), None),
+        RoleApi::Archive(archive) => (None, None, archive),
     };
-    // Not the token of the role: what it says while it ends is worth hearing.
-    let end = CancellationToken::new();
+    // HTTP has its own cancellation token, so that the status stays available while the role shuts down.
+    let http_shutdown = CancellationToken::new();
     let (http, thread) = TcpListener::bind(common.http)
         .and_then(|listener| {
             http::start(
                 listener,
-                Node { status, figures, instance, seeds, archive },
+                HttpState { status, role_metrics, instance, base_backups, archive },
                 certificates,
-                end.clone(),
+                http_shutdown.clone(),
             )
         })
         .map_err(|source| RoleError::Http { address: common.http, source })?;
-    info!(address = %http, "HTTP");
-    let teller = tokio::spawn(async move {
+    info!(address = %http, "HTTP server listening");
+    let status_publisher = tokio::spawn(async move {
         loop {
-            let status = translate(&reports.borrow_and_update());
-            told.send_if_modified(|before| {
-                let news = *before != status;
+            let status = to_node_status(&reports.borrow_and_update());
+            status_sender.send_if_modified(|before| {
+                let is_changed = *before != status;
                 *before = status;
-                news
+                is_changed
             });
             if reports.changed().await.is_err() {
                 return;
             }
         }
     });
-    let ended = work.await;
-    // With it the answers end that were held open for its news; HTTP would wait for them.
-    teller.abort();
-    let _ = teller.await;
-    end.cancel();
-    // A panic there has been reported by the panic itself.
+    let result = work.await;
+    // Stopping the publisher ends the open watch requests, which the HTTP server would otherwise wait for.
+    status_publisher.abort();
+    let _ = status_publisher.await;
+    http_shutdown.cancel();
+    // A panic in the HTTP thread has already been printed.
     let _ = thread.join();
-    ended.map_err(|error| RoleError::Role(Box::new(error)))
+    result.map_err(|error| RoleError::Role(Box::new(error)))
 }
 
-/// The host name, as `hostname` gives it.
+/// Returns the host name.
 pub(crate) fn hostname() -> Result<String, RoleError> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
         .map_err(|source| RoleError::System { action: "read the host name", source })?;

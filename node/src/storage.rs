@@ -1,31 +1,32 @@
-//! The storage role: arguments in, `node_storage` runs, its status out.
+//! The storage role: builds the configuration from the arguments, runs `node_storage` and publishes its
+//! status.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crds::node_api::{NodeStatus, ScrubStatus, SeatPosition, SeatStatus, StorageStatus};
-use node_core::ids::{Position, Seat, StorageId};
+use node_core::ids::{StorageId, StreamPosition, WriterSlot};
 use node_core::wire::Membership;
 use node_storage::{ScrubConfig, StorageConfig};
 use tokio::sync::{mpsc, watch};
 
 use crate::args::{StorageArgs, ordinal};
-use crate::http::Seeds;
-use crate::metrics::{Figure, counter, gauge};
-use crate::role::{self, Asked, RoleError, hostname, stop_on_signals, volume_mode};
+use crate::http::BaseBackupApi;
+use crate::metrics::{Metric, counter, gauge};
+use crate::role::{self, RoleApi, RoleError, hostname, stop_on_signals, volume_mode};
 
-/// Runs a storage node until a signal. One thread moves the messages; the log, the rows and the reads have threads of
-/// their own.
+/// Runs a storage node until it receives a signal. One thread handles the network; the accept log, the row
+/// store and reads have their own threads.
 pub(crate) async fn run(args: StorageArgs) -> Result<(), RoleError> {
-    let id = number(&args)?;
+    let id = storage_node_id(&args)?;
     if args.peers.len() != usize::from(args.nodes) {
         let (given, nodes) = (args.peers.len(), args.nodes);
         let text =
-            format!("--peers names {given} storage nodes, and --nodes is {nodes}: name every one of them");
+            format!("--peers lists {given} storage nodes, but --nodes is {nodes}: list every storage node");
         return Err(RoleError::Argument(text));
     }
     let common = args.common;
-    let certificates = role::certificates(&common.cluster, &common.peers)?;
+    let certificates = role::load_peer_certificates(&common.cluster, &common.peers)?;
     let zone = common.zone.clone().filter(|zone| !zone.is_empty());
     let config = StorageConfig {
         id: StorageId(id),
@@ -36,87 +37,118 @@ pub(crate) async fn run(args: StorageArgs) -> Result<(), RoleError> {
         peers: args.peers,
         data_dir: args.data_dir,
         scrub: ScrubConfig {
-            first: Duration::from_secs(args.scrub_first_seconds),
+            initial_delay: Duration::from_secs(args.scrub_first_seconds),
             period: Duration::from_secs(args.scrub_period_seconds),
             bytes_per_second: args.scrub_bytes_per_second,
         },
         certificates: certificates.clone(),
     };
     let name = format!("{}-storage-{id}", common.cluster);
-    let between_nodes = role::between_nodes(certificates.as_ref());
+    let between_nodes = role::peer_tls_mode(certificates.as_ref());
     let identity = StorageStatus { name, id, zone, between_nodes, ..StorageStatus::default() };
     let (status_in, status) = watch::channel(None);
-    let figures = {
+    let collect_metrics = {
         let status = status.clone();
-        Arc::new(move || status.borrow().as_ref().map_or_else(Vec::new, figures))
+        Arc::new(move || status.borrow().as_ref().map_or_else(Vec::new, storage_metrics))
     };
     let stop = stop_on_signals()?;
-    let (orders, ordered) = mpsc::unbounded_channel();
-    let seeds = args.snapshots.map(|dir| Seeds { dir, orders });
-    let work = node_storage::run(config, stop, status_in, ordered);
-    let translate = move |now: &Option<_>| translate(&identity, now.as_ref());
-    role::serve(common, status, translate, figures, (certificates, Asked::Storage(seeds)), work).await
+    let (backup_requests, backup_request_receiver) = mpsc::unbounded_channel();
+    let base_backups = args.snapshots.map(|dir| BaseBackupApi { dir, requests: backup_requests });
+    let work = node_storage::run(config, stop, status_in, backup_request_receiver);
+    let convert_report = move |now: &Option<_>| to_node_status(&identity, now.as_ref());
+    role::serve(
+        common,
+        status,
+        convert_report,
+        collect_metrics,
+        (certificates, RoleApi::Storage(base_backups)),
+        work,
+    )
+    .await
 }
 
-fn number(args: &StorageArgs) -> Result<u8, RoleError> {
+fn storage_node_id(args: &StorageArgs) -> Result<u8, RoleError> {
     if let Some(id) = args.id {
         return Ok(id);
     }
     let host = hostname()?;
-    let number = ordinal(&host).and_then(|number| u8::try_from(number).ok());
-    number.ok_or_else(|| {
+    let parsed = ordinal(&host).and_then(|parsed| u8::try_from(parsed).ok());
+    parsed.ok_or_else(|| {
         RoleError::Argument(format!("the host name {host} does not end in a number; use --id"))
     })
 }
 
-fn translate(identity: &StorageStatus, now: Option<&node_storage::StorageStatus>) -> NodeStatus {
+fn to_node_status(identity: &StorageStatus, now: Option<&node_storage::StorageStatus>) -> NodeStatus {
     let Some(now) = now else { return NodeStatus::Storage(identity.clone()) };
     let member = matches!(now.membership, Membership::Member(_));
-    let seats = now.seats.iter().map(|info| SeatStatus {
-        seat: info.seat.0,
+    let writer_slots = now.writer_slots.iter().map(|info| SeatStatus {
+        seat: info.writer_slot.0,
         epoch: info.epoch.0,
-        run: format!("{:016x}", info.run.0),
-        active: now.instances.iter().any(|instance| instance.run == info.run && instance.connected),
+        run: format!("{:016x}", info.incarnation.0),
+        active: now
+            .instances
+            .iter()
+            .any(|instance| instance.incarnation == info.incarnation && instance.connected),
     });
-    let (counted, scrub) = (&now.counters, &now.scrub);
+    let (counters, scrub) = (&now.counters, &now.scrub);
     NodeStatus::Storage(StorageStatus {
         membership: if member { 1 + now.generation } else { 0 },
-        voting: now.ready(),
+        voting: now.is_ready(),
         settled: member,
-        ready: now.ready(),
-        seats: seats.collect(),
-        ordered: Some(now.ordered.iter().map(position).collect()),
+        ready: now.is_ready(),
+        seats: writer_slots.collect(),
+        ordered: Some(now.ordered.iter().map(to_api_position).collect()),
         peers: u8::try_from(now.peers_connected).unwrap_or(u8::MAX),
         refusing: now.refusing.clone(),
-        set_aside: now.set_aside.clone(),
+        set_aside: now.quarantined.clone(),
         scrub: ScrubStatus {
             stage: scrub.stage.unwrap_or("waiting").to_owned(),
-            passes: counted.scrub_passes,
-            bytes: counted.scrub_bytes,
-            damaged: counted.scrub_log_damaged + counted.scrub_tables_damaged + counted.scrub_ranges_wrong,
-            rows_repaired: counted.scrub_rows_repaired,
+            passes: counters.scrub_passes,
+            bytes: counters.scrub_bytes,
+            damaged: counters.scrub_log_damaged + counters.scrub_tables_damaged + counters.scrub_ranges_wrong,
+            rows_repaired: counters.scrub_rows_repaired,
             last_finding: scrub.last_finding.clone(),
         },
         ..identity.clone()
     })
 }
 
-fn position((seat, at): (Seat, Position)) -> SeatPosition {
-    SeatPosition { seat: seat.0, epoch: at.epoch.0, seq: at.seq.0 }
+fn to_api_position((writer_slot, at): (WriterSlot, StreamPosition)) -> SeatPosition {
+    SeatPosition { seat: writer_slot.0, epoch: at.epoch.0, seq: at.seq.0 }
 }
 
-fn figures(status: &node_storage::StorageStatus) -> Vec<Figure> {
+fn storage_metrics(status: &node_storage::StorageStatus) -> Vec<Metric> {
     let gauge = |name, help, value: u64| gauge(name, help, value as f64);
-    let counted = status.counters.list().into_iter().map(|(name, help, value)| counter(name, help, value));
-    let measured = [
-        gauge("rows_waiting", "Whether the rows wait for room on the disk", u64::from(status.rows_waiting)),
-        gauge("rows_purging", "Whether deleted rows are purged", u64::from(status.purging)),
-        gauge("rows_set_aside", "Committed rows that the store does not take", status.set_aside.len() as u64),
-        gauge("undecided", "Undecided transactions with a record here", status.undecided as u64),
-        gauge("requests_queued", "Requests waiting for the storage thread", status.requests_queued as u64),
-        gauge("rows_queued", "Decided items waiting for the rows", status.rows_queued as u64),
-        gauge("log_disk_bytes", "Bytes of the accept log on disk", status.log_bytes),
-        gauge("record_disk_bytes", "Bytes on disk that large transactions wrote", status.record_bytes),
+    let counters = status.counters.list().into_iter().map(|(name, help, value)| counter(name, help, value));
+    let gauges = [
+        gauge(
+            "rows_waiting",
+            "Whether writes to the row store are waiting for disk space (1) or not (0)",
+            u64::from(status.rows_waiting),
+        ),
+        gauge(
+            "rows_purging",
+            "Whether purging of deleted rows is enabled (1) or not (0)",
+            u64::from(status.purging),
+        ),
+        gauge(
+            "rows_set_aside",
+            "Committed rows quarantined because the row store rejected them",
+            status.quarantined.len() as u64,
+        ),
+        gauge("undecided", "Undecided transactions recorded on this storage node", status.undecided as u64),
+        gauge("requests_queued", "Requests queued for the storage thread", status.requests_queued as u64),
+        gauge(
+            "rows_queued",
+            "Decided transactions and other items queued for the row store",
+            status.rows_queued as u64,
+        ),
+        gauge("log_disk_bytes", "Disk space used by the accept log, in bytes", status.log_bytes),
+        gauge(
+            "record_disk_bytes",
+            "Disk space used by the payloads of large transactions, in bytes",
+            status.bulk_payload_bytes,
+        ),
     ];
-    counted.chain(measured).collect()
+    counters.chain(gauges).collect()
 }

@@ -1,4 +1,5 @@
-//! `verify`: proves that snapshots, an archive and a store can be restored. The playground and `kubectl aurora` run it.
+//! The `verify` command, which checks that snapshots, an archive and an object store backup can be restored.
+//! The playground and `kubectl aurora` run it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
@@ -7,52 +8,53 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crds::backup::BackupPart;
-use node_archive::{Archive, Fault, Moment};
-use node_base_backup::Seed;
+use node_archive::{Archive, FileFault, RestorePoint};
+use node_base_backup::BaseBackup;
 use node_object_store::{audit, fetch};
-use node_storage::{chain, read_rows, rebuild};
+use node_storage::{error_chain, read_rows, rebuild};
 
+use crate::object_store::ObjectStoreArgs;
 use crate::role::RoleError;
-use crate::store::StoreArgs;
 
-/// Temporary files are among the snapshots, where hard links to the archive work and names with a dot are ignored.
-const WORK: &str = ".verify";
+/// Directory for temporary files. It is inside the snapshot directory, where hard links to the archive work
+/// and names that start with a dot are ignored.
+const WORK_DIR: &str = ".verify";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct VerifyArgs {
-    /// The cluster's name.
+    /// Name of the cluster.
     #[arg(long, value_name = "NAME")]
     cluster: String,
-    /// The archive's directory.
+    /// Directory of the archive.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Where the cluster's snapshots are; in the archive's directory where absent.
+    /// Directory of the cluster's snapshots. Default: the snapshots directory in the archive.
     #[arg(long, value_name = "DIR")]
     snapshots: Option<PathBuf>,
-    /// Verifies only this snapshot: a name, or the absolute path of an exported file.
+    /// Verify only this snapshot: a name, or the absolute path of an exported file.
     #[arg(long, value_name = "NAME", conflicts_with = "only")]
     snapshot: Option<PathBuf>,
-    /// Verifies only this: snapshots, archive or store.
+    /// Verify only one kind of backup: snapshots, archive or store.
     #[arg(long, value_name = "PART")]
     only: Option<BackupPart>,
-    /// Verifies only this volume of the store.
+    /// Verify only this volume in the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
     #[command(flatten)]
-    store: StoreArgs,
+    store: ObjectStoreArgs,
 }
 
-/// What a check has proved, or why it failed.
-type Verdict = Result<String, String>;
+/// A description of what a check verified, or of why it failed.
+type CheckResult = Result<String, String>;
 
 #[derive(Default)]
-struct Report {
+struct VerifyReport {
     checks: usize,
     failures: usize,
 }
 
-impl Report {
-    fn add(&mut self, subject: &str, verdict: Verdict) {
+impl VerifyReport {
+    fn add(&mut self, subject: &str, verdict: CheckResult) {
         self.checks += 1;
         self.failures += usize::from(verdict.is_err());
         let word = if verdict.is_ok() { "ok" } else { "FAILED" };
@@ -61,8 +63,8 @@ impl Report {
         let _ = writeln!(io::stdout(), "{word:<7}{subject}: {text}");
     }
 
-    /// One line for each fault, or one that says that there is none.
-    fn add_faults(&mut self, subject: &str, faults: Result<Vec<Fault>, String>, intact: String) {
+    /// Prints one line per fault, or the `intact` message if there are none.
+    fn add_faults(&mut self, subject: &str, faults: Result<Vec<FileFault>, String>, intact: String) {
         match faults {
             Ok(faults) if faults.is_empty() => self.add(subject, Ok(intact)),
             Ok(faults) => faults.iter().for_each(|fault| self.add(subject, Err(fault.to_string()))),
@@ -73,51 +75,53 @@ impl Report {
 
 pub(crate) async fn run(args: VerifyArgs) -> Result<(), RoleError> {
     let snapshots = args.snapshots.clone().unwrap_or_else(|| args.dir.join("snapshots"));
-    let work = snapshots.join(WORK);
-    let _lock = take(&work)?;
-    let wanted = |part| args.snapshot.is_none() && args.only.is_none_or(|only| only == part);
-    let mut report = Report::default();
+    let work = snapshots.join(WORK_DIR);
+    let _lock = lock_work_dir(&work)?;
+    let is_selected = |part| args.snapshot.is_none() && args.only.is_none_or(|only| only == part);
+    let mut report = VerifyReport::default();
     let names = match &args.snapshot {
         Some(name) => vec![name.clone()],
-        None if wanted(BackupPart::Snapshots) => snapshot_names(&snapshots)?,
+        None if is_selected(BackupPart::Snapshots) => snapshot_names(&snapshots)?,
         None => Vec::new(),
     };
     for name in names {
         report.add(&format!("snapshot {}", name.display()), restore_snapshot(&snapshots.join(name), &work));
     }
-    if wanted(BackupPart::Archive) && args.dir.exists() {
-        let faults = Archive::of(&args.dir).verify().map_err(text);
+    if is_selected(BackupPart::Archive) && args.dir.exists() {
+        let faults = Archive::new(&args.dir).verify().map_err(text);
         report.add_faults("archive", faults, "every file is intact".to_owned());
         report.add("archive", restore_archive(&args.dir, &work));
     }
-    if wanted(BackupPart::Store) {
+    if is_selected(BackupPart::Store) {
         verify_store(&args, &work, &mut report).await;
     }
     let _ = fs::remove_dir_all(&work);
-    // This fails unless the directory is empty. An archive that runs may be about to use its own one.
+    // This succeeds only if the directory is empty. The default directory is left alone, because a running
+    // archive may be about to use it.
     let _ = args.snapshots.as_ref().map(fs::remove_dir);
     match report {
-        Report { checks: 0, .. } => Err(RoleError::Role(
-            "there is no such backup to verify: make a snapshot, or set spec.backtrackWindow or spec.backup"
+        VerifyReport { checks: 0, .. } => Err(RoleError::Role(
+            "no matching backup to verify: create a snapshot, or set spec.backtrackWindow or spec.backup"
                 .into(),
         )),
-        Report { failures: 0, .. } => Ok(()),
-        Report { checks, failures } => {
+        VerifyReport { failures: 0, .. } => Ok(()),
+        VerifyReport { checks, failures } => {
             Err(RoleError::Role(format!("{failures} of {checks} checks failed").into()))
         }
     }
 }
 
 /// Locks the directory for temporary files, and removes what an interrupted run left there.
-fn take(work: &Path) -> Result<File, RoleError> {
-    let failed = |source| RoleError::System { action: "make a directory for temporary files", source };
+fn lock_work_dir(work: &Path) -> Result<File, RoleError> {
+    let failed = |source| RoleError::System { action: "create a directory for temporary files", source };
     let lock = DirBuilder::new()
         .recursive(true)
         .mode(0o700)
         .create(work)
         .and_then(|()| File::open(work))
         .map_err(failed)?;
-    lock.try_lock().map_err(|_| RoleError::Role("another `verify` is running: wait for its end".into()))?;
+    lock.try_lock()
+        .map_err(|_| RoleError::Role("another `verify` is running: wait for it to finish".into()))?;
     for entry in fs::read_dir(work).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.map_err(failed)?;
@@ -126,7 +130,7 @@ fn take(work: &Path) -> Result<File, RoleError> {
 }
 
 fn text(error: impl std::error::Error) -> String {
-    chain(&error)
+    error_chain(&error)
 }
 
 fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, RoleError> {
@@ -137,15 +141,18 @@ fn snapshot_names(dir: &Path) -> Result<Vec<PathBuf>, RoleError> {
     Ok(names)
 }
 
-/// Opens a seed as a storage node would, and reads all of it.
-fn read(seed: &Seed, work: &Path) -> Verdict {
+/// Opens a base backup as a storage node would, and reads all its rows.
+fn read_all_rows(backup: &BaseBackup, work: &Path) -> CheckResult {
     let mut keys = 0_u64;
-    read_rows(seed, &work.join("rows"), |_, _| keys += 1).map_err(text)?;
-    Ok(format!("restored {} and read {keys} rows and index entries", Moment(seed.about().made)))
+    read_rows(backup, &work.join("rows"), |_, _| keys += 1).map_err(text)?;
+    Ok(format!(
+        "restored {} and read {keys} rows and index entries",
+        RestorePoint(backup.manifest().created_at_ms)
+    ))
 }
 
-/// Runs a check that needs an empty directory for a seed.
-fn with_seed_dir(work: &Path, check: impl FnOnce(&Path) -> Verdict) -> Verdict {
+/// Runs a check that needs an empty directory for a base backup.
+fn with_scratch_dir(work: &Path, check: impl FnOnce(&Path) -> CheckResult) -> CheckResult {
     let dir = work.join("seed");
     fs::create_dir(&dir).map_err(text)?;
     let verdict = check(&dir);
@@ -153,26 +160,27 @@ fn with_seed_dir(work: &Path, check: impl FnOnce(&Path) -> Verdict) -> Verdict {
     verdict
 }
 
-fn restore_snapshot(path: &Path, work: &Path) -> Verdict {
-    with_seed_dir(work, |dir| {
-        let seed = if path.is_file() { Seed::unpack(path, dir) } else { Seed::open(path) };
-        read(&seed.map_err(text)?, work)
+fn restore_snapshot(path: &Path, work: &Path) -> CheckResult {
+    with_scratch_dir(work, |dir| {
+        let backup = if path.is_file() { BaseBackup::unpack(path, dir) } else { BaseBackup::open(path) };
+        read_all_rows(&backup.map_err(text)?, work)
     })
 }
 
-fn restore_moment(archive: &Path, moment: Moment, work: &Path) -> Verdict {
-    with_seed_dir(work, |dir| {
-        rebuild(archive, moment, dir).map_err(text)?;
-        read(&Seed::open(dir).map_err(text)?, work)
+fn restore_point_in_time(archive: &Path, restore_point: RestorePoint, work: &Path) -> CheckResult {
+    with_scratch_dir(work, |dir| {
+        rebuild(archive, restore_point, dir).map_err(text)?;
+        read_all_rows(&BaseBackup::open(dir).map_err(text)?, work)
     })
 }
 
-fn restore_archive(archive: &Path, work: &Path) -> Verdict {
-    let latest = Archive::of(archive).spans().map_err(text)?.into_iter().map(|(_, last)| last).max();
-    restore_moment(archive, latest.ok_or("no point in time can be restored yet")?, work)
+fn restore_archive(archive: &Path, work: &Path) -> CheckResult {
+    let latest =
+        Archive::new(archive).restorable_ranges().map_err(text)?.into_iter().map(|(_, last)| last).max();
+    restore_point_in_time(archive, latest.ok_or("no point in time can be restored yet")?, work)
 }
 
-async fn verify_store(args: &VerifyArgs, work: &Path, report: &mut Report) {
+async fn verify_store(args: &VerifyArgs, work: &Path, report: &mut VerifyReport) {
     let bucket = match args.store.bucket(&args.cluster) {
         Ok(Some(bucket)) => bucket,
         Ok(None) => return,
@@ -191,5 +199,8 @@ async fn verify_store(args: &VerifyArgs, work: &Path, report: &mut Report) {
     }
     let archive = work.join("archive");
     let fetched = fetch(&bucket, &args.cluster, volume, None, &archive).await.map_err(text);
-    report.add(&subject, fetched.and_then(|fetched| restore_moment(&archive, fetched.moment, work)));
+    report.add(
+        &subject,
+        fetched.and_then(|fetched| restore_point_in_time(&archive, fetched.restore_point, work)),
+    );
 }

@@ -1,13 +1,15 @@
-//! `borealis-operator aws`: the API of Amazon RDS (`node_aws`) on the `AuroraCluster` resources of one namespace.
+//! `borealis-operator aws`: serves the Amazon RDS API (`node_aws`) for the `AuroraCluster` resources of one
+//! namespace.
 //!
-//! It runs in a pod of its own, whose rights end with that namespace: who can reach the API reaches nothing of the operator's.
-//! It tells the operator nothing but through the resources ([`clusters`]), and keeps nothing but in Kubernetes ([`shelf`]).
+//! It runs in its own pod with RBAC permissions for that namespace only, so access to the API gives no access
+//! to the operator. It communicates with the operator only through the resources ([`clusters`]) and keeps all
+//! its state in Kubernetes ([`metadata_store`]).
 
 mod clusters;
 mod endpoints;
-mod members;
+mod instance_map;
+mod metadata_store;
 mod parameters;
-mod shelf;
 mod snapshots;
 mod view;
 
@@ -23,43 +25,44 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::core::PartialObjectMeta;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client};
-use node_aws::Service;
+use node_aws::RdsService;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::children::{WATCH_SECONDS, pod_selector};
-use crate::controller::in_one;
-use clusters::Clusters;
-use shelf::Objects;
+use crate::children::{WATCH_TIMEOUT_SECONDS, pod_selector};
+use crate::controller::join_spec_errors;
+use clusters::KubernetesPlatform;
+use metadata_store::KubernetesMetadataStore;
 
 #[derive(clap::Args)]
 pub(crate) struct AwsArguments {
-    /// Address of the API.
+    /// Address on which to serve the RDS API.
     #[arg(long, default_value = "0.0.0.0:4566")]
     pub(crate) http: SocketAddr,
-    /// Where clients find it.
+    /// URL at which clients reach the RDS API. It is stored as AWS_ENDPOINT_URL in the Secret with the access
+    /// key.
     #[arg(long, env = "BOREALIS_AWS_ENDPOINT", default_value = "http://borealis-aws:4566")]
     endpoint: String,
-    /// Namespace of the clusters.
+    /// Namespace in which clusters are created and managed.
     #[arg(long, env = "BOREALIS_AWS_NAMESPACE")]
     namespace: String,
-    /// What new clusters have beside what clients say of them: fields of a specification, as YAML or JSON.
-    #[arg(long, env = "BOREALIS_AWS_TEMPLATE", default_value = "{}", value_parser = template)]
+    /// Default spec for new clusters, as YAML or JSON. Values from API requests override it.
+    #[arg(long, env = "BOREALIS_AWS_TEMPLATE", default_value = "{}", value_parser = parse_template)]
     template: Box<AuroraClusterSpec>,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AwsError {
-    #[error("the Kubernetes API refuses what this needs")]
+    #[error("a Kubernetes API request failed")]
     Kubernetes(#[from] Box<kube::Error>),
-    // This error type is no `std::error::Error` here, so it cannot be a source.
-    #[error("failed to get random bytes for a key: {0}")]
+    // `getrandom::Error` does not implement `std::error::Error` in this build, so it cannot be a source.
+    #[error("failed to generate a random access key: {0}")]
     Random(getrandom::Error),
-    #[error("failed to read what was kept in the ConfigMap {}", shelf::NAME)]
-    Shelf(#[source] io::Error),
-    #[error("failed to serve HTTP at {0}")]
+    #[error("failed to load the RDS metadata from ConfigMap {}", metadata_store::NAME)]
+    LoadMetadata(#[source] io::Error),
+    #[error("failed to serve HTTP on {0}")]
     Http(SocketAddr, #[source] io::Error),
 }
 
@@ -69,17 +72,17 @@ impl From<kube::Error> for AwsError {
     }
 }
 
-/// What a template says, checked as a manifest is.
-fn template(spec: &str) -> Result<Box<AuroraClusterSpec>, String> {
+/// Parses the `--template` option and validates it like a manifest.
+fn parse_template(spec: &str) -> Result<Box<AuroraClusterSpec>, String> {
     let spec = spec.trim_end().replace('\n', "\n  ");
     let text = format!("apiVersion: {API_VERSION}\nkind: {KIND}\nmetadata: {{name: new}}\nspec:\n  {spec}\n");
-    let said = |errors: Vec<SpecError>| in_one(&errors);
-    let manifest = manifest::parse(&text).map_err(said)?;
-    validate(&manifest).map_err(said)?;
+    let to_message = |errors: Vec<SpecError>| join_spec_errors(&errors);
+    let manifest = manifest::parse(&text).map_err(to_message)?;
+    validate(&manifest).map_err(to_message)?;
     Ok(Box::new(manifest.spec))
 }
 
-/// Serves until `stop`.
+/// Serves the RDS API until `stop` is cancelled.
 pub(crate) async fn run(
     arguments: AwsArguments,
     address: SocketAddr,
@@ -88,46 +91,46 @@ pub(crate) async fn run(
 ) -> Result<(), AwsError> {
     let AwsArguments { endpoint, namespace, template, .. } = arguments;
     let runtime = Handle::current();
-    let objects = Objects::new(client.clone(), &namespace, runtime.clone());
-    let keys = objects.keys(&endpoint).await?;
-    let clusters = Clusters::new(client.clone(), &namespace, *template, runtime);
-    // Without a first look everything would seem to be new.
-    clusters.look().await?;
-    let open = move || Service::open(Arc::new(clusters), objects, Some(keys));
-    let service = Arc::new(blocking(open).await.map_err(AwsError::Shelf)?);
+    let objects = KubernetesMetadataStore::new(client.clone(), &namespace, runtime.clone());
+    let keys = objects.load_or_create_keys(&endpoint).await?;
+    let clusters = KubernetesPlatform::new(client.clone(), &namespace, *template, runtime);
+    // List the clusters first; otherwise the service would treat all existing clusters as newly created.
+    clusters.list_clusters().await?;
+    let open = move || RdsService::open(Arc::new(clusters), objects, Some(keys));
+    let service = Arc::new(run_blocking(open).await.map_err(AwsError::LoadMetadata)?);
     let listener = TcpListener::bind(address).map_err(|error| AwsError::Http(address, error))?;
-    info!(%address, namespace, "serves the API of Amazon RDS");
+    info!(%address, namespace, "serving the Amazon RDS API");
     tokio::select! {
         served = node_aws::serve(listener, service.clone()) => served.map_err(|error| AwsError::Http(address, error)),
-        () = follow(client, &namespace, service) => Ok(()),
+        () = watch_changes(client, &namespace, service) => Ok(()),
         () = stop.cancelled() => Ok(()),
     }
 }
 
-/// The API waits for Kubernetes where it must not hold up others.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("it does not panic, and nobody aborts it")
+/// Runs work that blocks on the Kubernetes API on a separate thread, so that it does not stall other tasks.
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("the blocking task neither panics nor is aborted")
 }
 
-/// Has the service look whenever something has changed.
-async fn follow(client: Client, namespace: &str, service: Arc<Service>) {
+/// Watches clusters and pods, and refreshes the service whenever one of them changes.
+async fn watch_changes(client: Client, namespace: &str, service: Arc<RdsService>) {
     let changed = Notify::new();
     let clusters: Api<PartialObjectMeta<AuroraCluster>> = Api::namespaced(client.clone(), namespace);
     let pods: Api<PartialObjectMeta<Pod>> = Api::namespaced(client, namespace);
-    let every = watcher::Config::default().timeout(WATCH_SECONDS);
-    let of_clusters = every.clone().labels(&pod_selector());
-    let mut clusters = watcher(clusters, every).default_backoff().boxed();
-    let mut pods = watcher(pods, of_clusters).default_backoff().boxed();
-    let look = async {
+    let all_objects = watcher::Config::default().timeout(WATCH_TIMEOUT_SECONDS);
+    let cluster_pods = all_objects.clone().labels(&pod_selector());
+    let mut clusters = watcher(clusters, all_objects).default_backoff().boxed();
+    let mut pods = watcher(pods, cluster_pods).default_backoff().boxed();
+    let refresh = async {
         loop {
             changed.notified().await;
             let service = service.clone();
-            blocking(move || service.look()).await;
+            run_blocking(move || service.observe_clusters()).await;
         }
     };
     let watch = async {
         loop {
-            // Broken watches are opened again; what changed meanwhile comes with their first lists.
+            // Failed watches restart automatically, and their initial lists cover any missed changes.
             tokio::select! {
                 Some(_) = clusters.next() => changed.notify_one(),
                 Some(_) = pods.next() => changed.notify_one(),
@@ -136,7 +139,7 @@ async fn follow(client: Client, namespace: &str, service: Arc<Service>) {
         }
     };
     tokio::select! {
-        () = look => {}
+        () = refresh => {}
         () = watch => {}
     }
 }
@@ -146,12 +149,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_template_is_checked_as_a_manifest_is() {
+    fn template_is_validated_like_a_manifest() {
         let spec =
-            template("storage:\n  nodes: 3\nparameters: {max_connections: 50}").expect("it is allowed");
+            parse_template("storage:\n  nodes: 3\nparameters: {max_connections: 50}").expect("it is allowed");
         assert_eq!((spec.storage.nodes, spec.parameters.len()), (3, 1));
-        assert_eq!(template("{}").expect("nothing is said"), Box::default());
-        assert!(template("{storage: {disks: 3}}").expect_err("it is unknown").contains("spec.storage.disks"));
-        assert!(template("{storage: {nodes: 4}}").expect_err("it is wrong").contains("3 or 6"));
+        assert_eq!(parse_template("{}").expect("nothing is said"), Box::default());
+        assert!(
+            parse_template("{storage: {disks: 3}}")
+                .expect_err("it is unknown")
+                .contains("spec.storage.disks")
+        );
+        assert!(parse_template("{storage: {nodes: 4}}").expect_err("it is wrong").contains("3 or 6"));
     }
 }

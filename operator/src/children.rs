@@ -1,7 +1,8 @@
-//! What the API server holds of every cluster's children, kept in memory by watches, so that a pass over a
-//! cluster reads nothing from the API server.
+//! In-memory caches of every cluster's child objects and pods. Watches keep them up to date, so that a
+//! reconciliation does not have to read them from the API server.
 //!
-//! Invariant: a table is what some moment's list and the changes since gave; it may be old, never invented.
+//! Invariant: a cache holds the result of a list request plus the watch events since then. It may be stale,
+//! but it never holds anything that the API server did not report.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
@@ -22,43 +23,45 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tracing::warn;
 
-use crate::controller::build::frames::ANNOTATION_REVISION;
-use crate::controller::build::pod::parameters;
+use crate::controller::build::base_templates::ANNOTATION_REVISION;
+use crate::controller::build::pod::parse_parameters;
 use crate::zones::LABEL_ZONE;
 
-/// The main resource, as it is watched: one that cannot be read does not stall the others.
+/// An `AuroraCluster` as it is watched. The guard keeps one undeserializable resource from stalling the
+/// others.
 pub(crate) type GuardedCluster = DeserializeGuard<AuroraCluster>;
 
-/// How long a watch is held open: a connection that died without a sound hides changes for little longer than this.
-pub(crate) const WATCH_SECONDS: u32 = 20;
+/// Timeout of each watch request. A connection that dies silently hides changes for little longer than this.
+pub(crate) const WATCH_TIMEOUT_SECONDS: u32 = 20;
 
-/// Which cluster.
+/// The namespace and name of an `AuroraCluster`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ClusterRef {
     pub(crate) namespace: String,
     pub(crate) name: String,
 }
 
-/// Tells whoever listens that something about a cluster has changed.
+/// Notifies subscribers that something about a cluster has changed.
 #[derive(Clone, Default)]
-pub(crate) struct Wake(Arc<Mutex<Vec<mpsc::UnboundedSender<ClusterRef>>>>);
+pub(crate) struct ChangeNotifier(Arc<Mutex<Vec<mpsc::UnboundedSender<ClusterRef>>>>);
 
-impl Wake {
-    /// The clusters that change from now on. Listeners merge those that already wait, so the queue stays short.
-    pub(crate) fn listen(&self) -> mpsc::UnboundedReceiver<ClusterRef> {
+impl ChangeNotifier {
+    /// Returns a stream of the clusters that change from now on. Subscribers deduplicate pending entries, so
+    /// the queue stays short.
+    pub(crate) fn subscribe(&self) -> mpsc::UnboundedReceiver<ClusterRef> {
         let (sender, receiver) = mpsc::unbounded();
         self.0.lock().push(sender);
         receiver
     }
 
-    pub(crate) fn wake(&self, cluster: &ClusterRef) {
+    pub(crate) fn notify(&self, cluster: &ClusterRef) {
         self.0.lock().retain(|listener| listener.unbounded_send(cluster.clone()).is_ok());
     }
 }
 
-/// Kinds of objects that a cluster owns, and of those that outlive it.
+/// The kinds of objects that the operator manages for a cluster, including those that outlive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Kind {
+pub(crate) enum ChildKind {
     StatefulSet,
     Service,
     EndpointSlice,
@@ -68,42 +71,42 @@ pub(crate) enum Kind {
     VolumeSnapshot,
 }
 
-impl Kind {
-    /// As the API has it.
+impl ChildKind {
+    /// Returns the Kubernetes name of the kind.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::StatefulSet => "StatefulSet",
-            Kind::Service => "Service",
-            Kind::EndpointSlice => "EndpointSlice",
-            Kind::PodDisruptionBudget => "PodDisruptionBudget",
-            Kind::Secret => "Secret",
-            Kind::PersistentVolumeClaim => "PersistentVolumeClaim",
-            Kind::VolumeSnapshot => "VolumeSnapshot",
+            ChildKind::StatefulSet => "StatefulSet",
+            ChildKind::Service => "Service",
+            ChildKind::EndpointSlice => "EndpointSlice",
+            ChildKind::PodDisruptionBudget => "PodDisruptionBudget",
+            ChildKind::Secret => "Secret",
+            ChildKind::PersistentVolumeClaim => "PersistentVolumeClaim",
+            ChildKind::VolumeSnapshot => "VolumeSnapshot",
         }
     }
 }
 
-/// One object within its cluster's namespace.
+/// The kind and name of an object in its cluster's namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ChildRef {
-    pub(crate) kind: Kind,
+    pub(crate) kind: ChildKind,
     pub(crate) name: String,
 }
 
-/// What is known of an owned object.
+/// The cached metadata of a cluster's child object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ChildSeen {
-    pub(crate) version: Version,
+pub(crate) struct ObservedChild {
+    pub(crate) version: ObjectVersion,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) annotations: BTreeMap<String, String>,
-    /// Uid of the cluster that owns it.
+    /// UID of the `AuroraCluster` that controls the object.
     pub(crate) owner: Option<String>,
-    /// It is about to be gone.
+    /// Whether the object has a deletion timestamp.
     pub(crate) deleting: bool,
 }
 
-/// Uid of the `AuroraCluster` of that name which controls the object. One that was deleted and applied again has
-/// another uid, and for a moment there still are objects of the former, which Kubernetes is about to delete.
+/// Returns the UID of the `AuroraCluster` named `cluster` if it controls the object. A recreated cluster has
+/// a new UID, and the old cluster's objects remain until Kubernetes garbage-collects them.
 pub(crate) fn owner_uid(object: &impl ResourceExt, cluster: &str) -> Option<String> {
     let controls = |owner: &&OwnerReference| {
         owner.controller == Some(true) && owner.kind == crds::cluster::KIND && owner.name == cluster
@@ -111,35 +114,35 @@ pub(crate) fn owner_uid(object: &impl ResourceExt, cluster: &str) -> Option<Stri
     object.owner_references().iter().find(controls).map(|owner| owner.uid.clone())
 }
 
-/// A state of an object: status changes of a kind with generations are not one.
+/// Identifies a version of an object. For kinds that have a generation, status updates do not change it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Version {
+pub(crate) struct ObjectVersion {
     uid: String,
     state: String,
 }
 
-impl Version {
-    /// Of the object, not of its state.
+impl ObjectVersion {
+    /// Returns the object's UID, which is the same for all its versions.
     pub(crate) fn uid(&self) -> &str {
         &self.uid
     }
 
-    pub(crate) fn of(object: &impl ResourceExt) -> Version {
+    pub(crate) fn from_object(object: &impl ResourceExt) -> ObjectVersion {
         let metadata = object.meta();
         let state = match metadata.generation {
             Some(generation) => format!("generation {generation}"),
             None => metadata.resource_version.clone().unwrap_or_default(),
         };
-        Version { uid: metadata.uid.clone().unwrap_or_default(), state }
+        ObjectVersion { uid: metadata.uid.clone().unwrap_or_default(), state }
     }
 }
 
-/// What is known of a pod.
+/// The cached state of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PodSeen {
+pub(crate) struct ObservedPod {
     pub(crate) uid: String,
     pub(crate) created: Option<Timestamp>,
-    /// Uid of the StatefulSet that it belongs to.
+    /// UID of the StatefulSet that controls the pod.
     pub(crate) owner: Option<String>,
     pub(crate) name: String,
     pub(crate) address: Option<IpAddr>,
@@ -147,21 +150,21 @@ pub(crate) struct PodSeen {
     pub(crate) zone: Option<String>,
     pub(crate) deleting: bool,
     pub(crate) ready: bool,
-    /// When it became ready or ceased to be, in whole seconds.
+    /// Last transition time of the pod's `Ready` condition, with one-second precision.
     pub(crate) ready_changed: Option<Timestamp>,
-    /// Neither finished nor failed.
+    /// Whether the pod's phase is neither `Succeeded` nor `Failed`.
     pub(crate) alive: bool,
     pub(crate) labels: BTreeMap<String, String>,
-    /// What it was made as; none if an older operator made it.
+    /// The pod's revision; `None` if an older operator created the pod.
     pub(crate) revision: Option<String>,
-    /// The server's parameters that it was started with.
+    /// The server variables on the pod's command line.
     pub(crate) parameters: BTreeMap<String, String>,
-    /// Why it does not come up, where Kubernetes says so.
-    pub(crate) trouble: Option<String>,
+    /// Why the pod fails to start, if Kubernetes reports a reason.
+    pub(crate) failure: Option<String>,
 }
 
-/// Why a pod does not come up. That its image is fetched or its volumes are attached is no trouble yet.
-fn trouble(status: &PodStatus) -> Option<String> {
+/// Returns why a pod fails to start. Pulling the image and attaching volumes do not count as failures.
+fn startup_failure(status: &PodStatus) -> Option<String> {
     let described = |reason: &str, message: &Option<String>| match message {
         Some(message) => format!("{reason}: {message}"),
         None => reason.to_owned(),
@@ -171,13 +174,14 @@ fn trouble(status: &PodStatus) -> Option<String> {
     if let Some(condition) = unschedulable {
         return Some(described("Unschedulable", &condition.message));
     }
-    let first = status.init_container_statuses.as_deref().unwrap_or_default();
-    let containers = first.iter().chain(status.container_statuses.as_deref().unwrap_or_default());
+    let init_containers = status.init_container_statuses.as_deref().unwrap_or_default();
+    let containers = init_containers.iter().chain(status.container_statuses.as_deref().unwrap_or_default());
     containers.filter(|container| !container.ready).find_map(|container| {
-        let ended = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-        let said = ended.and_then(|ended| ended.message.as_ref()?.trim_end().lines().last());
-        if let Some(said) = said.filter(|said| !said.is_empty()) {
-            return Some(said.to_owned());
+        let terminated = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+        let last_log_line =
+            terminated.and_then(|terminated| terminated.message.as_ref()?.trim_end().lines().last());
+        if let Some(last_log_line) = last_log_line.filter(|last_log_line| !last_log_line.is_empty()) {
+            return Some(last_log_line.to_owned());
         }
         let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
         if let Some((reason, waiting)) =
@@ -186,18 +190,18 @@ fn trouble(status: &PodStatus) -> Option<String> {
         {
             return Some(described(reason, &waiting.message));
         }
-        let ended = ended.filter(|_| container.restart_count > 1)?;
-        Some(format!("it ends again and again, with code {}", ended.exit_code))
+        let terminated = terminated.filter(|_| container.restart_count > 1)?;
+        Some(format!("the container keeps crashing with exit code {}", terminated.exit_code))
     })
 }
 
-impl PodSeen {
-    fn of(pod: &Pod) -> PodSeen {
+impl ObservedPod {
+    fn from_pod(pod: &Pod) -> ObservedPod {
         let status = pod.status.as_ref();
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         let ready = conditions.iter().find(|condition| condition.type_ == "Ready");
         let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or_default();
-        PodSeen {
+        ObservedPod {
             uid: pod.uid().unwrap_or_default(),
             created: pod.creation_timestamp().map(|created| created.0),
             owner: pod
@@ -219,32 +223,32 @@ impl PodSeen {
                 .spec
                 .as_ref()
                 .and_then(|spec| spec.containers.first()?.command.as_deref())
-                .map(parameters)
+                .map(parse_parameters)
                 .unwrap_or_default(),
-            trouble: status.and_then(trouble),
+            failure: status.and_then(startup_failure),
         }
     }
 }
 
-/// One kind's objects, by cluster and name.
+/// A cache of watched objects, by cluster and by kind and name.
 #[derive(Debug)]
-pub(crate) struct Table<V> {
+pub(crate) struct ObjectCache<V> {
     rows: Mutex<HashMap<ClusterRef, BTreeMap<ChildRef, V>>>,
 }
 
-impl<V> Default for Table<V> {
-    fn default() -> Table<V> {
-        Table { rows: Mutex::default() }
+impl<V> Default for ObjectCache<V> {
+    fn default() -> ObjectCache<V> {
+        ObjectCache { rows: Mutex::default() }
     }
 }
 
-impl<V: Clone + PartialEq> Table<V> {
-    /// A cluster's rows.
-    pub(crate) fn of(&self, cluster: &ClusterRef) -> BTreeMap<ChildRef, V> {
+impl<V: Clone + PartialEq> ObjectCache<V> {
+    /// Returns the cached objects of one cluster.
+    pub(crate) fn for_cluster(&self, cluster: &ClusterRef) -> BTreeMap<ChildRef, V> {
         self.rows.lock().get(cluster).cloned().unwrap_or_default()
     }
 
-    /// Sets a row; true if it changed.
+    /// Stores an entry and returns whether it changed.
     fn set(&self, cluster: &ClusterRef, child: ChildRef, value: V) -> bool {
         let mut rows = self.rows.lock();
         let old = rows.entry(cluster.clone()).or_default().insert(child, value.clone());
@@ -261,43 +265,44 @@ impl<V: Clone + PartialEq> Table<V> {
         old
     }
 
-    fn keys(&self, kind: Kind) -> Vec<(ClusterRef, ChildRef)> {
+    fn keys(&self, kind: ChildKind) -> Vec<(ClusterRef, ChildRef)> {
         let rows = self.rows.lock();
         let pairs = rows.iter().flat_map(|(cluster, rows)| rows.keys().map(move |child| (cluster, child)));
         pairs.filter(|(_, child)| child.kind == kind).map(|(a, b)| (a.clone(), b.clone())).collect()
     }
 }
 
-/// The objects that clusters own.
-pub(crate) type Children = Table<ChildSeen>;
-/// The pods of clusters; their [`ChildRef`]s carry the kind of their owner.
-pub(crate) type Pods = Table<PodSeen>;
+/// The cache of the clusters' child objects.
+pub(crate) type ChildCache = ObjectCache<ObservedChild>;
+/// The cache of the clusters' pods. Each pod's [`ChildRef`] has the kind of its owner.
+pub(crate) type PodCache = ObjectCache<ObservedPod>;
 
-/// How a watch turns objects into rows.
-pub(crate) struct Follow<K, V> {
+/// A watch that keeps an [`ObjectCache`] up to date.
+pub(crate) struct CacheWatcher<K, V> {
     pub(crate) api: Api<K>,
-    pub(crate) kind: Kind,
-    /// Only objects with this label are watched.
+    pub(crate) kind: ChildKind,
+    /// Label selector for the watched objects.
     pub(crate) selector: String,
-    pub(crate) table: Arc<Table<V>>,
-    pub(crate) wake: Wake,
+    pub(crate) cache: Arc<ObjectCache<V>>,
+    pub(crate) notifier: ChangeNotifier,
     /// Becomes true once the first list is complete.
     pub(crate) listed: tokio::sync::watch::Sender<bool>,
 }
 
-impl<K, V> Follow<K, V>
+impl<K, V> CacheWatcher<K, V>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
     V: Clone + PartialEq,
 {
-    /// Keeps the table up to date for as long as it is polled. `convert` makes a row of an object and `changed`
-    /// hears of every row that changed; `None`: it is gone.
+    /// Updates the cache for as long as the future is polled. `convert` turns an object into a cache entry.
+    /// `changed` is called with the old and new entry on every change; `None` means that the object does not
+    /// exist.
     pub(crate) async fn run(
         self,
         convert: impl Fn(&K) -> V,
         changed: impl Fn(&ClusterRef, Option<&V>, Option<&V>),
     ) {
-        let config = watcher::Config::default().labels(&self.selector).timeout(WATCH_SECONDS);
+        let config = watcher::Config::default().labels(&self.selector).timeout(WATCH_TIMEOUT_SECONDS);
         let mut events = watcher(self.api.clone(), config).default_backoff().boxed();
         let mut listed: HashSet<(ClusterRef, ChildRef)> = HashSet::new();
         while let Some(event) = events.next().await {
@@ -306,27 +311,27 @@ where
                 Ok(watcher::Event::InitApply(object)) => {
                     if let Some((cluster, child)) = self.key(&object) {
                         listed.insert((cluster.clone(), child.clone()));
-                        self.put(cluster, child, convert(&object), &changed);
+                        self.upsert(cluster, child, convert(&object), &changed);
                     }
                 }
                 Ok(watcher::Event::Apply(object)) => {
                     if let Some((cluster, child)) = self.key(&object) {
-                        self.put(cluster, child, convert(&object), &changed);
+                        self.upsert(cluster, child, convert(&object), &changed);
                     }
                 }
                 Ok(watcher::Event::InitDone) => {
-                    let all = self.table.keys(self.kind);
+                    let all = self.cache.keys(self.kind);
                     for (cluster, child) in all.into_iter().filter(|key| !listed.contains(key)) {
-                        self.drop_row(&cluster, &child, &changed);
+                        self.remove_entry(&cluster, &child, &changed);
                     }
                     self.listed.send_replace(true);
                 }
                 Ok(watcher::Event::Delete(object)) => {
                     if let Some((cluster, child)) = self.key(&object) {
-                        self.drop_row(&cluster, &child, &changed);
+                        self.remove_entry(&cluster, &child, &changed);
                     }
                 }
-                Err(error) => warn!(kind = ?self.kind, %error, "a watch broke; it is opened again"),
+                Err(error) => warn!(kind = ?self.kind, %error, "watch failed; restarting it"),
             }
         }
     }
@@ -337,64 +342,64 @@ where
         Some((cluster, ChildRef { kind: self.kind, name: object.name_any() }))
     }
 
-    fn put(
+    fn upsert(
         &self,
         cluster: ClusterRef,
         child: ChildRef,
         value: V,
         changed: &impl Fn(&ClusterRef, Option<&V>, Option<&V>),
     ) {
-        let old = self.table.of(&cluster).remove(&child);
-        if self.table.set(&cluster, child, value.clone()) {
+        let old = self.cache.for_cluster(&cluster).remove(&child);
+        if self.cache.set(&cluster, child, value.clone()) {
             changed(&cluster, old.as_ref(), Some(&value));
-            self.wake.wake(&cluster);
+            self.notifier.notify(&cluster);
         }
     }
 
-    fn drop_row(
+    fn remove_entry(
         &self,
         cluster: &ClusterRef,
         child: &ChildRef,
         changed: &impl Fn(&ClusterRef, Option<&V>, Option<&V>),
     ) {
-        if let Some(old) = self.table.remove(cluster, child) {
+        if let Some(old) = self.cache.remove(cluster, child) {
             changed(cluster, Some(&old), None);
-            self.wake.wake(cluster);
+            self.notifier.notify(cluster);
         }
     }
 }
 
-/// Selects the objects that the operator made.
+/// Returns the label selector for objects that the operator created.
 pub(crate) fn owned_selector() -> String {
     format!("{LABEL_NAME}={APPLICATION},{LABEL_MANAGED_BY}={OPERATOR}")
 }
 
-/// Selects the EndpointSlices that the operator wrote. Those that Kubernetes writes for its Services carry the
-/// Services' labels, so these do not tell them apart.
+/// Returns the label selector for the EndpointSlices that the operator manages. The usual labels would also
+/// match the slices that Kubernetes generates, which inherit their Service's labels.
 pub(crate) fn slice_selector() -> String {
     format!("{LABEL_SLICE_MANAGER}={OPERATOR}")
 }
 
-/// Label by which EndpointSlices tell who writes them (Kubernetes' own).
+/// Kubernetes' standard label for the controller that manages an EndpointSlice.
 pub(crate) const LABEL_SLICE_MANAGER: &str = "endpointslice.kubernetes.io/managed-by";
 
-/// Selects the pods of all clusters.
+/// Returns the label selector for the pods of all clusters.
 pub(crate) fn pod_selector() -> String {
     format!("{LABEL_NAME}={APPLICATION},{LABEL_INSTANCE}")
 }
 
-/// Selects all that belongs to one.
-pub(crate) fn selector_of(cluster: &str) -> String {
+/// Returns the label selector for all objects of one cluster.
+pub(crate) fn cluster_selector(cluster: &str) -> String {
     format!("{LABEL_NAME}={APPLICATION},{LABEL_INSTANCE}={cluster}")
 }
 
-/// A row of an owned object, of which only the metadata is watched.
-pub(crate) fn child_row<K>(object: &PartialObjectMeta<K>) -> ChildSeen
+/// Converts a child object's metadata into a cache entry.
+pub(crate) fn observe_child<K>(object: &PartialObjectMeta<K>) -> ObservedChild
 where
     PartialObjectMeta<K>: ResourceExt,
 {
-    ChildSeen {
-        version: Version::of(object),
+    ObservedChild {
+        version: ObjectVersion::from_object(object),
         labels: object.labels().clone(),
         annotations: object.annotations().clone(),
         owner: object.labels().get(LABEL_INSTANCE).and_then(|cluster| owner_uid(object, cluster)),
@@ -402,7 +407,7 @@ where
     }
 }
 
-/// A row of a pod.
-pub(crate) fn pod_row(pod: &Pod) -> PodSeen {
-    PodSeen::of(pod)
+/// Converts a pod into a cache entry.
+pub(crate) fn observe_pod(pod: &Pod) -> ObservedPod {
+    ObservedPod::from_pod(pod)
 }

@@ -1,8 +1,8 @@
-//! The console of each cluster (crate `console`), at `/NAMESPACE/CLUSTER/`. Every replica of the operator serves them:
-//! each knows the pods and hears the nodes, and a login is good for all of them.
+//! Serves each cluster's web console (crate `console`) at `/NAMESPACE/CLUSTER/`. Every operator replica can
+//! do so, because each watches the pods and nodes, and a login is valid on all of them.
 //!
-//! A console is opened when somebody first asks for it, with the credentials of the cluster's Secret, and again when
-//! these have changed. What it does to a cluster, Kubernetes mends by itself.
+//! A console is opened on the first request, with the credentials from the cluster's Secret, and is reopened
+//! when they change. It offers only faults from which Kubernetes recovers automatically.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -14,8 +14,8 @@ use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::any;
-use console::view::{Action, Cluster};
-use console::{Console, Login, Outcome};
+use console::view::{ClusterView, ConsoleAction};
+use console::{ActionFuture, ConsoleConfig, ConsoleLogin};
 use crds::cluster::AuroraCluster;
 use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::RealismSpec;
@@ -33,30 +33,30 @@ use tracing::warn;
 
 use crate::children::ClusterRef;
 use crate::context::Context;
-use crate::controller::build::{read, secret_of};
-use crate::requests::fresh_value;
+use crate::controller::build::{credentials_secret_name, read_secret_value};
+use crate::requests::unused_request_value;
 
 mod view;
 
-/// For how long a Secret is believed to be as it was.
-const SECRET_MEMORY: Duration = Duration::from_secs(10);
+/// How long the credentials from a cluster's Secret are cached.
+const SECRET_CACHE_TTL: Duration = Duration::from_secs(10);
 
-/// Every console that has been asked for.
-struct Consoles {
+/// The consoles that have been opened, by cluster.
+struct ConsoleRegistry {
     context: Arc<Context>,
     read_only: bool,
-    open: Mutex<HashMap<ClusterRef, Open>>,
+    open: Mutex<HashMap<ClusterRef, OpenConsole>>,
 }
 
-struct Open {
+struct OpenConsole {
     uid: String,
-    login: Login,
+    login: ConsoleLogin,
     router: Router,
-    looked: Instant,
+    checked_at: Instant,
     task: AbortHandle,
 }
 
-impl Drop for Open {
+impl Drop for OpenConsole {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -64,17 +64,17 @@ impl Drop for Open {
 
 #[derive(Debug, thiserror::Error)]
 enum ConsoleError {
-    #[error("there is no such cluster here, or it has no Secret yet")]
-    Absent,
-    #[error("the API server refuses: {0}")]
-    Refused(Box<kube::Error>),
+    #[error("the cluster does not exist, or its credentials Secret has not been created yet")]
+    NotFound,
+    #[error("a Kubernetes API request failed: {0}")]
+    Kubernetes(Box<kube::Error>),
 }
 
-/// Serves until `stop`.
+/// Serves the consoles until `stop` is cancelled.
 ///
 /// # Errors
 ///
-/// If the address cannot be listened at.
+/// Fails if `address` cannot be bound.
 pub(crate) async fn serve(
     address: SocketAddr,
     context: Arc<Context>,
@@ -82,25 +82,27 @@ pub(crate) async fn serve(
     stop: CancellationToken,
 ) -> std::io::Result<JoinHandle<()>> {
     let listener = TcpListener::bind(address).await?;
-    let consoles = Arc::new(Consoles { context, read_only, open: Mutex::default() });
+    let consoles = Arc::new(ConsoleRegistry { context, read_only, open: Mutex::default() });
     let routes = Router::new()
         .route("/{namespace}/{name}", any(async |uri: Uri| Redirect::to(&format!("{}/", uri.path()))))
-        .route("/{namespace}/{name}/", any(pass_on))
-        .route("/{namespace}/{name}/{*rest}", any(pass_on))
-        .fallback(async || (StatusCode::NOT_FOUND, "A cluster's console is at /NAMESPACE/CLUSTER/\n"))
+        .route("/{namespace}/{name}/", any(proxy_to_console))
+        .route("/{namespace}/{name}/{*rest}", any(proxy_to_console))
+        .fallback(async || {
+            (StatusCode::NOT_FOUND, "Not found. Each cluster's console is at /NAMESPACE/CLUSTER/\n")
+        })
         .with_state(consoles);
     Ok(tokio::spawn(async move {
-        // Streams of events would hold a graceful end up for ever.
+        // No graceful shutdown: open event streams would block it forever.
         tokio::select! {
             () = stop.cancelled() => {}
-            Err(error) = async { axum::serve(listener, routes).await } => warn!(%error, "the consoles ended early"),
+            Err(error) = async { axum::serve(listener, routes).await } => warn!(%error, "the console server failed"),
         }
     }))
 }
 
-/// To the cluster's own console, as if that were at `/`.
-async fn pass_on(
-    State(consoles): State<Arc<Consoles>>,
+/// Forwards a request to the cluster's console, with the `/NAMESPACE/CLUSTER` prefix removed.
+async fn proxy_to_console(
+    State(consoles): State<Arc<ConsoleRegistry>>,
     Path(path): Path<HashMap<String, String>>,
     mut request: Request,
 ) -> Response {
@@ -112,7 +114,7 @@ async fn pass_on(
             *request.uri_mut() = uri;
             router.oneshot(request).await.into_response()
         }
-        (Err(error @ ConsoleError::Absent), _) => {
+        (Err(error @ ConsoleError::NotFound), _) => {
             (StatusCode::NOT_FOUND, format!("{error}\n")).into_response()
         }
         (Err(error), _) => (StatusCode::BAD_GATEWAY, format!("{error}\n")).into_response(),
@@ -120,13 +122,13 @@ async fn pass_on(
     }
 }
 
-impl Consoles {
+impl ConsoleRegistry {
     async fn router(&self, at: &ClusterRef) -> Result<Router, ConsoleError> {
         let mut open = self.open.lock().await;
-        if let Some(known) = open.get(at).filter(|known| known.looked.elapsed() < SECRET_MEMORY) {
-            return Ok(known.router.clone());
+        if let Some(cached) = open.get(at).filter(|cached| cached.checked_at.elapsed() < SECRET_CACHE_TTL) {
+            return Ok(cached.router.clone());
         }
-        let found = find(&self.context, at).await;
+        let found = load_cluster_and_login(&self.context, at).await;
         let (cluster, login) = match found {
             Ok(found) => found,
             Err(error) => {
@@ -135,64 +137,72 @@ impl Consoles {
             }
         };
         let uid = cluster.metadata.uid.clone().unwrap_or_default();
-        if let Some(known) = open.get_mut(at).filter(|known| known.uid == uid && known.login == login) {
-            known.looked = Instant::now();
-            return Ok(known.router.clone());
+        if let Some(cached) = open.get_mut(at).filter(|cached| cached.uid == uid && cached.login == login) {
+            cached.checked_at = Instant::now();
+            return Ok(cached.router.clone());
         }
-        let (router, task) = begin(self.context.clone(), at.clone(), cluster, login.clone(), self.read_only);
-        let now = Open { uid, login, router: router.clone(), looked: Instant::now(), task };
+        let (router, task) =
+            open_console(self.context.clone(), at.clone(), cluster, login.clone(), self.read_only);
+        let now = OpenConsole { uid, login, router: router.clone(), checked_at: Instant::now(), task };
         open.insert(at.clone(), now);
         Ok(router)
     }
 }
 
-/// The resource, and who may log in.
-async fn find(context: &Context, at: &ClusterRef) -> Result<(AuroraCluster, Login), ConsoleError> {
-    let refused = |error| ConsoleError::Refused(Box::new(error));
+/// Reads the cluster resource and its administrator's credentials.
+async fn load_cluster_and_login(
+    context: &Context,
+    at: &ClusterRef,
+) -> Result<(AuroraCluster, ConsoleLogin), ConsoleError> {
+    let refused = |error| ConsoleError::Kubernetes(Box::new(error));
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
-    let cluster = clusters.get_opt(&at.name).await.map_err(refused)?.ok_or(ConsoleError::Absent)?;
+    let cluster = clusters.get_opt(&at.name).await.map_err(refused)?.ok_or(ConsoleError::NotFound)?;
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
-    let secret = secrets.get_opt(&secret_of(&cluster)).await.map_err(refused)?.ok_or(ConsoleError::Absent)?;
-    let value = |key| read(&secret, key);
-    let (user, password) = value("username").zip(value("password")).ok_or(ConsoleError::Absent)?;
-    let login = Login { user, password, database: cluster.spec.database.clone() };
+    let secret = secrets
+        .get_opt(&credentials_secret_name(&cluster))
+        .await
+        .map_err(refused)?
+        .ok_or(ConsoleError::NotFound)?;
+    let value = |key| read_secret_value(&secret, key);
+    let (user, password) = value("username").zip(value("password")).ok_or(ConsoleError::NotFound)?;
+    let login = ConsoleLogin { user, password, database: cluster.spec.database.clone() };
     Ok((cluster, login))
 }
 
-/// Opens a console, and keeps what it shows up to date until the task is aborted.
-fn begin(
+/// Opens a console and spawns a task that keeps its view up to date until the task is aborted.
+fn open_console(
     context: Arc<Context>,
     at: ClusterRef,
     cluster: AuroraCluster,
-    login: Login,
+    login: ConsoleLogin,
     read_only: bool,
 ) -> (Router, AbortHandle) {
-    let mut eye = view::Eye::new(at.clone(), cluster.spec.mode, read_only);
-    let mut woken = context.wake.listen();
-    let (shown, cluster) = watch::channel(Arc::new(eye.look(&context)));
-    let act = {
+    let mut viewer = view::ClusterViewer::new(at.clone(), cluster.spec.mode, read_only);
+    let mut changes = context.notifier.subscribe();
+    let (view_tx, cluster) = watch::channel(Arc::new(viewer.current_view(&context)));
+    let handler = {
         let (context, at, cluster) = (context.clone(), at.clone(), cluster.clone());
-        move |action| -> Outcome {
+        move |action| -> ActionFuture {
             let (context, at, cluster) = (context.clone(), at.clone(), cluster.borrow().clone());
-            Box::pin(async move { act(&context, &at, &cluster, action).await })
+            Box::pin(async move { run_action(&context, &at, &cluster, action).await })
         }
     };
-    let (router, life) = console::open(Console {
+    let (router, background) = console::build_router(ConsoleConfig {
         cluster,
-        act: (!read_only).then(|| Arc::new(act) as _),
-        key: login.key(),
-        past: None,
-        // A changed Secret opens a new console.
+        run_action: (!read_only).then(|| Arc::new(handler) as _),
+        key: login.access_key(),
+        restore_points: None,
+        // The login never changes, because a changed Secret opens a new console.
         login: watch::channel(login).1,
         cookie: format!("borealis-{}-{}", at.namespace, at.name),
         path: format!("/{}/{}/", at.namespace, at.name),
     });
     let task = tokio::spawn(async move {
-        let looks = async {
-            while let Some(changed) = woken.next().await {
+        let refresh_loop = async {
+            while let Some(changed) = changes.next().await {
                 if changed == at {
-                    let now = Arc::new(eye.look(&context));
-                    shown.send_if_modified(|old| {
+                    let now = Arc::new(viewer.current_view(&context));
+                    view_tx.send_if_modified(|old| {
                         let changed = *old != now;
                         *old = now;
                         changed
@@ -200,63 +210,65 @@ fn begin(
                 }
             }
         };
-        tokio::join!(looks, life);
+        tokio::join!(refresh_loop, background);
     });
     (router, task.abort_handle())
 }
 
-/// Does what can be done to a cluster through Kubernetes.
-async fn act(
+/// Runs a console action through the Kubernetes API.
+async fn run_action(
     context: &Context,
     at: &ClusterRef,
-    cluster: &Cluster,
-    action: Action,
+    cluster: &ClusterView,
+    action: ConsoleAction,
 ) -> Result<String, String> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
-    let delete = async |name: String, how: DeleteParams| {
-        if cluster.member(&name).is_none() {
-            return Err(format!("there is no {name}"));
+    let delete = async |name: String, params: DeleteParams| {
+        if cluster.find_node(&name).is_none() {
+            return Err(format!("the cluster has no instance or storage node named {name}"));
         }
-        match pods.delete(&name, &how).await {
-            Ok(_) => Ok(format!("deleted the pod {name}; Kubernetes starts another")),
+        match pods.delete(&name, &params).await {
+            Ok(_) => Ok(format!("deleted pod {name}; Kubernetes will recreate it")),
             Err(error) => Err(error.to_string()),
         }
     };
     match action {
-        Action::Kill { name } => delete(name, DeleteParams::default().grace_period(0)).await,
-        Action::Stop { name } => delete(name, DeleteParams::default()).await,
-        Action::Start { name } => Ok(format!("Kubernetes starts {name} by itself")),
-        Action::FailOver { to } => {
+        ConsoleAction::Kill { name } => delete(name, DeleteParams::default().grace_period(0)).await,
+        ConsoleAction::Stop { name } => delete(name, DeleteParams::default()).await,
+        ConsoleAction::Start { name } => Ok(format!("Kubernetes restarts {name} automatically")),
+        ConsoleAction::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             let resource = clusters.get(&at.name).await.map_err(|error| error.to_string())?;
-            let value = fresh_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
+            let value = unused_request_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
             let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {
-                Ok(_) => Ok("asked the writer to hand over".to_owned()),
+                Ok(_) => Ok("requested a failover".to_owned()),
                 Err(error) => Err(error.to_string()),
             }
         }
-        Action::Realism { to } => {
+        ConsoleAction::Realism { to } => {
             let realism = RealismSpec::of_words(to.split_whitespace())?;
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             match clusters
                 .patch(&at.name, &PatchParams::default(), &Patch::Merge(RealismSpec::patch(realism.as_ref())))
                 .await
             {
-                Ok(_) => Ok("changed spec.realism; the instances are told".to_owned()),
+                Ok(_) => Ok("updated spec.realism; the operator is applying it to the instances".to_owned()),
                 Err(error) => Err(error.to_string()),
             }
         }
-        Action::Pause { .. }
-        | Action::Resume { .. }
-        | Action::Cut { .. }
-        | Action::Heal { .. }
-        | Action::LoseDisk { .. }
-        | Action::Snapshot { .. }
-        | Action::Restore { .. }
-        | Action::Backtrack { .. }
-        | Action::Clone { .. }
-        | Action::KeepMoments { .. } => Err("this cannot be done from within Kubernetes".to_owned()),
+        ConsoleAction::Pause { .. }
+        | ConsoleAction::Resume { .. }
+        | ConsoleAction::Partition { .. }
+        | ConsoleAction::Heal { .. }
+        | ConsoleAction::LoseDisk { .. }
+        | ConsoleAction::Snapshot { .. }
+        | ConsoleAction::Restore { .. }
+        | ConsoleAction::Backtrack { .. }
+        | ConsoleAction::Clone { .. }
+        | ConsoleAction::SetBacktrackWindow { .. } => {
+            Err("this action is not supported by the console on Kubernetes".to_owned())
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! What a pass over a cluster works with.
+//! The clients, caches and settings that all reconciliations share.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -10,106 +10,106 @@ use kube::runtime::events::Reporter;
 use kube::{Api, Client, Resource};
 use parking_lot::Mutex;
 
-use crate::children::{ChildRef, Children, ClusterRef, Pods, Version, Wake};
-use crate::controller::storage_copies::Copies;
-use crate::controller::volumes::Settled;
-use crate::metrics::Metrics;
-use crate::nodes::Nodes;
-use crate::protection::Policies;
-use crate::zones::Zones;
+use crate::children::{ChangeNotifier, ChildCache, ChildRef, ClusterRef, ObjectVersion, PodCache};
+use crate::controller::volume_snapshots::ObservedVolumeSnapshots;
+use crate::controller::volumes::VerifiedSizes;
+use crate::deletion_protection::ProtectionPolicyChecker;
+use crate::metrics::OperatorMetrics;
+use crate::node_status::NodeStatusWatcher;
+use crate::zones::ZoneCache;
 
-/// Field manager of everything that the operator applies.
+/// Field manager for the operator's server-side applies.
 pub(crate) const FIELD_MANAGER: &str = "borealis-operator/cluster";
 
-/// Settings from the command line.
+/// The operator's command-line settings.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct OperatorSettings {
     pub(crate) image: String,
     pub(crate) image_pull_policy: String,
     pub(crate) watch_namespace: Option<String>,
     pub(crate) identity: String,
-    /// Where pods listen: at every address of the family that this Kubernetes gives them.
+    /// The wildcard address that pods listen on, in this Kubernetes cluster's IP family.
     pub(crate) any_address: IpAddr,
 }
 
-/// Shared by everything that this replica does.
+/// State shared by all tasks of this operator replica.
 pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) reporter: Reporter,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) settings: Settings,
-    pub(crate) wake: Wake,
-    pub(crate) nodes: Arc<Nodes>,
-    pub(crate) children: Arc<Children>,
-    pub(crate) pods: Arc<Pods>,
-    pub(crate) zones: Zones,
-    pub(crate) policies: Policies,
-    memories: Mutex<HashMap<ClusterRef, Memory>>,
+    pub(crate) metrics: Arc<OperatorMetrics>,
+    pub(crate) settings: OperatorSettings,
+    pub(crate) notifier: ChangeNotifier,
+    pub(crate) nodes: Arc<NodeStatusWatcher>,
+    pub(crate) children: Arc<ChildCache>,
+    pub(crate) pods: Arc<PodCache>,
+    pub(crate) zones: ZoneCache,
+    pub(crate) policies: ProtectionPolicyChecker,
+    states: Mutex<HashMap<ClusterRef, ReconcileState>>,
 }
 
-/// What was applied last: the hash of what was asked for, and the version that the API server made of it.
-pub(crate) type Applied = BTreeMap<ChildRef, (u64, Version)>;
+/// For each applied object, the hash of its desired state and the version that the API server returned.
+pub(crate) type AppliedObjects = BTreeMap<ChildRef, (u64, ObjectVersion)>;
 
-/// What is remembered of a cluster between passes. Losing it costs a few needless calls, nothing else.
+/// Per-cluster state kept between reconciliations. Losing it only causes a few redundant API calls.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Memory {
-    /// Of whom: a cluster that is deleted and applied again is another one.
+pub(crate) struct ReconcileState {
+    /// UID of the resource, so that a recreated cluster does not inherit this state.
     uid: String,
-    pub(crate) applied: Applied,
-    pub(crate) known: Known,
-    /// Passes that came to their end.
-    pub(crate) passes: u64,
+    pub(crate) applied: AppliedObjects,
+    pub(crate) cache: ReconcileCache,
+    /// Number of completed reconciliations.
+    pub(crate) reconciliations: u64,
     failures: u32,
 }
 
-/// What need not be read again for a while.
+/// Cached results of API reads that need not be repeated in every reconciliation.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
-    pub(crate) secret: Option<SecretKnown>,
-    /// When the nodes' certificates were last found to be good.
-    pub(crate) peers: Option<Instant>,
-    /// The volumes, if they were as specified.
-    pub(crate) volumes: Option<Settled>,
-    /// Its VolumeSnapshots, and when they were looked at.
-    pub(crate) copies: Option<(Copies, Instant)>,
-    /// When the claims were last listed and needed no change.
-    pub(crate) claims: Option<Instant>,
+pub(crate) struct ReconcileCache {
+    pub(crate) secret: Option<CachedSecret>,
+    /// When the node certificates were last found to be valid.
+    pub(crate) certificates_checked_at: Option<Instant>,
+    /// The volume sizes, if they matched the spec when last checked.
+    pub(crate) volumes: Option<VerifiedSizes>,
+    /// The cluster's VolumeSnapshots, and when they were listed.
+    pub(crate) volume_snapshots: Option<(ObservedVolumeSnapshots, Instant)>,
+    /// When the PVCs were last listed and needed no change.
+    pub(crate) claims_listed_at: Option<Instant>,
 }
 
-/// The Secret, when it was last looked at.
+/// The result of the last check of the credentials Secret.
 #[derive(Clone, Debug)]
-pub(crate) struct SecretKnown {
+pub(crate) struct CachedSecret {
     pub(crate) name: String,
-    pub(crate) looked: Instant,
-    /// None until there is one.
-    pub(crate) version: Option<Version>,
-    /// When another version of it was first seen.
-    pub(crate) changed: Option<Instant>,
+    pub(crate) checked_at: Instant,
+    /// The Secret's version; `None` until the Secret exists.
+    pub(crate) version: Option<ObjectVersion>,
+    /// When a new version of the Secret was first observed.
+    pub(crate) changed_at: Option<Instant>,
 }
 
 impl Context {
-    pub(crate) fn new(client: Client, settings: Settings, metrics: Arc<Metrics>) -> Context {
-        let wake = Wake::default();
+    pub(crate) fn new(client: Client, settings: OperatorSettings, metrics: Arc<OperatorMetrics>) -> Context {
+        let notifier = ChangeNotifier::default();
         let reporter = Reporter {
             controller: crds::names::OPERATOR.to_owned(),
             instance: Some(settings.identity.clone()),
         };
         Context {
             reporter,
-            zones: Zones::new(client.clone()),
-            policies: Policies::new(client.clone()),
+            zones: ZoneCache::new(client.clone()),
+            policies: ProtectionPolicyChecker::new(client.clone()),
             client,
-            nodes: Arc::new(Nodes::new(wake.clone(), metrics.clone())),
-            wake,
+            nodes: Arc::new(NodeStatusWatcher::new(notifier.clone(), metrics.clone())),
+            notifier,
             metrics,
             settings,
             children: Arc::default(),
             pods: Arc::default(),
-            memories: Mutex::default(),
+            states: Mutex::default(),
         }
     }
 
-    /// All objects of a kind that this operator serves.
+    /// Returns the API for a kind in the namespaces that this operator watches.
     pub(crate) fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope>,
@@ -121,39 +121,46 @@ impl Context {
         }
     }
 
-    pub(crate) fn memory(&self, cluster: &ClusterRef, uid: &str) -> Memory {
-        self.memories.lock().get(cluster).filter(|memory| memory.uid == uid).cloned().unwrap_or_default()
+    pub(crate) fn reconcile_state(&self, cluster: &ClusterRef, uid: &str) -> ReconcileState {
+        self.states.lock().get(cluster).filter(|state| state.uid == uid).cloned().unwrap_or_default()
     }
 
-    /// A pass came to its end; `whole`: with everything that was planned.
-    pub(crate) fn remember(
+    /// Saves the state after a reconciliation. `succeeded` means that every step was applied, and resets the
+    /// backoff.
+    pub(crate) fn save_state(
         &self,
         cluster: &ClusterRef,
         uid: &str,
-        applied: Applied,
-        known: Known,
-        whole: bool,
+        applied: AppliedObjects,
+        cache: ReconcileCache,
+        succeeded: bool,
     ) {
-        let old = self.memory(cluster, uid);
-        let failures = if whole { 0 } else { old.failures };
-        let memory = Memory { uid: uid.to_owned(), applied, known, passes: old.passes + 1, failures };
-        self.memories.lock().insert(cluster.clone(), memory);
+        let old = self.reconcile_state(cluster, uid);
+        let failures = if succeeded { 0 } else { old.failures };
+        let state = ReconcileState {
+            uid: uid.to_owned(),
+            applied,
+            cache,
+            reconciliations: old.reconciliations + 1,
+            failures,
+        };
+        self.states.lock().insert(cluster.clone(), state);
     }
 
-    /// A pass failed: how long to wait before the next.
+    /// Counts a failed reconciliation and returns the delay before the retry.
     pub(crate) fn back_off(&self, cluster: &ClusterRef) -> Duration {
-        let mut memories = self.memories.lock();
-        let memory = memories.entry(cluster.clone()).or_default();
-        memory.failures = memory.failures.saturating_add(1);
-        let exponent = memory.failures.min(8);
-        BACK_OFF_FIRST.saturating_mul(1 << exponent).min(BACK_OFF_LAST)
+        let mut states = self.states.lock();
+        let state = states.entry(cluster.clone()).or_default();
+        state.failures = state.failures.saturating_add(1);
+        let exponent = state.failures.min(8);
+        BACKOFF_MIN.saturating_mul(1 << exponent).min(BACKOFF_MAX)
     }
 
-    /// The cluster is gone.
-    pub(crate) fn forget(&self, cluster: &ClusterRef) {
-        self.memories.lock().remove(cluster);
+    /// Drops the state of a deleted cluster.
+    pub(crate) fn remove_state(&self, cluster: &ClusterRef) {
+        self.states.lock().remove(cluster);
     }
 }
 
-const BACK_OFF_FIRST: Duration = Duration::from_millis(250);
-const BACK_OFF_LAST: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);

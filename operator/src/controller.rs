@@ -1,16 +1,16 @@
-//! One pass over one cluster, and what starts a pass: a change of the resource, of an object it owns, of a
-//! pod, or of what a node says of itself.
+//! The `AuroraCluster` controller. A reconciliation is triggered by a change to the resource, to one of its
+//! child objects or pods, or to the status that a node reports.
 
 mod apply;
 pub(crate) mod build;
 pub(crate) mod claims;
+mod node_tls;
 pub(crate) mod observe;
-mod origin;
 pub(crate) mod ownership;
-mod peers;
 pub(crate) mod plan;
+mod source_cluster;
 pub(crate) mod status;
-pub(crate) mod storage_copies;
+pub(crate) mod volume_snapshots;
 pub(crate) mod volumes;
 
 use std::sync::Arc;
@@ -29,51 +29,51 @@ use kube::{Api, Resource, ResourceExt};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, instrument};
 
-use crate::children::{ClusterRef, GuardedCluster, WATCH_SECONDS};
+use crate::children::{ClusterRef, GuardedCluster, WATCH_TIMEOUT_SECONDS};
 use crate::context::Context;
-use plan::Step;
-use plan::beginnings::First;
-use storage_copies::Given;
+use plan::PlanStep;
+use plan::bootstrap::BootstrapState;
+use volume_snapshots::SourceVolumeSnapshot;
 
-/// How often a cluster is looked at though nothing seems to have changed.
-const RESYNC: Duration = Duration::from_secs(60);
-/// How soon a pass is repeated that came before every node had been asked for its status, or before what is left
-/// of a former cluster of the same name was gone.
-const UNSETTLED: Duration = Duration::from_millis(200);
-/// How soon a cluster is looked at again while a failover is under way.
-const FAILOVER_POLL: Duration = Duration::from_secs(1);
-/// How soon volumes that grow or are copied are looked at again.
-const GROWTH_POLL: Duration = Duration::from_secs(5);
+/// Interval at which a cluster is reconciled even if nothing has changed.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Requeue delay while some node has not been contacted yet, or while objects of a deleted cluster with the
+/// same name still exist.
+const UNSETTLED_REQUEUE_DELAY: Duration = Duration::from_millis(200);
+/// Requeue delay while a failover, backtrack, bootstrap or rolling update is in progress.
+const FAST_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Requeue delay while volumes are being expanded or snapshotted, or a name conflict persists.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Why a pass failed. The name of the variant is the metric's label.
+/// Why a reconciliation failed. The variant's name is the `error` label of the failure metric.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
-    #[error("the resource has no name, namespace or uid")]
+pub(crate) enum ReconcileError {
+    #[error("the resource has no name, namespace or UID")]
     Incomplete,
-    #[error("the resource cannot be read")]
+    #[error("failed to deserialize the resource")]
     Unreadable(#[source] Box<kube::core::error_boundary::InvalidObject>),
     #[error("failed to observe the cluster")]
     Observe(#[source] observe::ObserveError),
-    #[error("failed to carry out the plan")]
+    #[error("failed to apply the reconciliation plan")]
     Apply(#[source] apply::ApplyError),
     #[error("failed to write the status")]
     Status(#[source] Box<kube::Error>),
 }
 
-impl Error {
+impl ReconcileError {
     fn label(&self) -> &'static str {
         match self {
-            Error::Incomplete => "incomplete",
-            Error::Unreadable(_) => "unreadable",
-            Error::Observe(_) => "observe",
-            Error::Apply(_) => "apply",
-            Error::Status(_) => "status",
+            ReconcileError::Incomplete => "incomplete",
+            ReconcileError::Unreadable(_) => "unreadable",
+            ReconcileError::Observe(_) => "observe",
+            ReconcileError::Apply(_) => "apply",
+            ReconcileError::Status(_) => "status",
         }
     }
 }
 
-/// An error and its sources, in one line.
-pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
+/// Formats an error and its sources on one line.
+pub(crate) fn format_error_chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(source) = next {
@@ -83,167 +83,187 @@ pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
     text
 }
 
-/// Runs until `stop`. The watches have given their first lists.
+/// Runs the controller until `stop` is cancelled. The watches must have completed their initial lists.
 pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
-    let woken = context.wake.listen().map(|cluster| ObjectRef::new(&cluster.name).within(&cluster.namespace));
+    let changes =
+        context.notifier.subscribe().map(|cluster| ObjectRef::new(&cluster.name).within(&cluster.namespace));
     let clusters: Api<GuardedCluster> = context.api();
-    Controller::new(clusters, watcher::Config::default().timeout(WATCH_SECONDS))
-        .reconcile_on(woken)
+    Controller::new(clusters, watcher::Config::default().timeout(WATCH_TIMEOUT_SECONDS))
+        .reconcile_on(changes)
         .graceful_shutdown_on(stop.cancelled_owned())
         .run(reconcile, error_policy, context.clone())
-        .for_each(async |outcome| {
-            // Whatever else goes wrong is told by `error_policy`.
-            if let Err(kube::runtime::controller::Error::ObjectNotFound(gone)) = outcome {
-                let namespace = gone.namespace.unwrap_or_default();
-                context.forget(&ClusterRef { namespace, name: gone.name });
+        .for_each(async |result| {
+            // `error_policy` logs all other errors.
+            if let Err(kube::runtime::controller::Error::ObjectNotFound(deleted)) = result {
+                let namespace = deleted.namespace.unwrap_or_default();
+                context.remove_state(&ClusterRef { namespace, name: deleted.name });
             }
         })
         .await;
 }
 
 #[instrument(skip_all, fields(cluster = cluster.name_any(), namespace = cluster.namespace()))]
-async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Result<Action, Error> {
+async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Result<Action, ReconcileError> {
     let _timer = context.metrics.time_reconcile();
-    let at = cluster_ref(&cluster).ok_or(Error::Incomplete)?;
+    let at = cluster_ref(&cluster).ok_or(ReconcileError::Incomplete)?;
     let cluster = match &cluster.0 {
         Ok(cluster) => cluster,
-        Err(invalid) => return Err(Error::Unreadable(Box::new(invalid.clone()))),
+        Err(invalid) => return Err(ReconcileError::Unreadable(Box::new(invalid.clone()))),
     };
     if cluster.metadata.deletion_timestamp.is_some() {
-        // Everything has an owner reference: Kubernetes deletes it.
+        // Kubernetes garbage-collects the child objects through their owner references.
         return Ok(Action::await_change());
     }
-    let mut want = match validate_spec(&at.name, &cluster.spec) {
-        Ok(want) => want,
-        Err(errors) => return refuse(&context, &at, cluster, &errors).await,
+    let mut desired = match validate_spec(&at.name, &cluster.spec) {
+        Ok(desired) => desired,
+        Err(errors) => return reconcile_invalid_spec(&context, &at, cluster, &errors).await,
     };
-    let mut seen = observe::observe(&context, &at, cluster, &want).await.map_err(Error::Observe)?; // IO
-    if !seen.settled {
-        return Ok(Action::requeue(UNSETTLED));
+    let mut observed =
+        observe::observe(&context, &at, cluster, &desired).await.map_err(ReconcileError::Observe)?; // IO
+    if !observed.settled {
+        return Ok(Action::requeue(UNSETTLED_REQUEUE_DELAY));
     }
-    want.image = Some(plan::image::choose(&want, &seen, &context.settings.image)); // pure
-    want.between_nodes = Some(plan::peers::choose(&want, &seen, &context.settings.image)); // pure
-    if !peers::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)? {
-        return Ok(Action::requeue(UNSETTLED));
+    desired.image = Some(plan::image::choose_image(&desired, &observed, &context.settings.image)); // pure
+    desired.between_nodes = Some(plan::node_tls::choose_mode(&desired, &observed, &context.settings.image)); // pure
+    if !node_tls::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)? {
+        return Ok(Action::requeue(UNSETTLED_REQUEUE_DELAY));
     }
-    origin::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
-    storage_copies::observe_given(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
-    storage_copies::observe(&context, &at, &want, &mut seen).await; // IO
-    claims::observe(&context, &at, &want, &mut seen).await.map_err(Error::Observe)?; // IO
-    let first = plan::beginnings::choose(&want, &seen); // pure
-    seen.kept.recovers = first.recovers(&want);
-    if let Some(Given::Claimed(snapshot)) = &seen.given {
-        seen.kept.snapshot = snapshot.clone();
-    }
-    if let First::From(beginning) = &first {
-        seen.kept.beginning = Some(beginning.clone());
-    }
-    seen.kept.beginning = plan::backtrack::beginning(&want, &seen).or(seen.kept.beginning);
-    seen.kept.storage_fence = plan::backtrack::fence(&want, &seen);
-    if let Some(request) = plan::backtrack::under_way(&seen).cloned() {
-        seen.kept.backtracks = Some(request.stage);
-        // Until it is there, nothing is asked of it that serves clients.
-        want.hibernated = true;
-    }
-    let mut started = want.clone();
-    started.parameters = plan::settings::accepted(&want, &seen); // pure
-    let objects = build::objects(&started, &seen.owner, &context.settings, &seen.kept); // pure, cannot fail
-    let instead = plan::backtrack::resume(&want, &seen).or_else(|| first.instead(&want, &seen));
-    let mut plan = match instead {
-        _ if seen.paused => plan::endpoints(&want, &seen),
-        Some(first) => first,
-        None => plan::plan(&want, &seen, objects),
-    }; // pure, cannot fail
-    let conflicts =
-        ownership::restrict(&context, &at, &want, &seen, &mut plan).await.map_err(Error::Observe)?; // IO
-    let creates_secret =
-        |step: &Step| matches!(step, Step::Create(object) if object.child.name == want.secret_name);
-    if seen.new_credentials.is_some() && !plan.steps.iter().any(creates_secret) {
-        // It is not made in this pass, so the next one has to look for it again.
-        seen.known.secret = None;
-    }
-    let done = apply::apply(&context, &at, plan, &seen).await.map_err(Error::Apply)?; // IO
-    let done = apply::Done { conflicts, ..done };
-    let status = status::next(&want, &seen, &done, &context.settings.image); // pure
-    status::write(&context, &at, cluster, &seen, &done, &status)
+    source_cluster::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)?; // IO
+    volume_snapshots::observe_source(&context, &at, &desired, &mut observed)
         .await
-        .map_err(|e| Error::Status(Box::new(e)))?; // IO
-    // A replaced pod has caught up without anybody hearing of it. What was put off while a new writer was expected must not wait for the next change; nor must the endpoint once
-    // storage has a quorum again.
-    let passing = [Phase::FailingOver, Phase::QuorumLost].map(|phase| phase.to_string());
-    let under_way = status.requested_failover.is_some()
+        .map_err(ReconcileError::Observe)?; // IO
+    volume_snapshots::observe(&context, &at, &desired, &mut observed).await; // IO
+    claims::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)?; // IO
+    let bootstrap_state = plan::bootstrap::bootstrap_state(&desired, &observed); // pure
+    observed.pinned.restoring = bootstrap_state.is_restoring(&desired);
+    if let Some(SourceVolumeSnapshot::Restored(snapshot)) = &observed.source_volume_snapshot {
+        observed.pinned.snapshot = snapshot.clone();
+    }
+    if let BootstrapState::InitializeDisks(beginning) = &bootstrap_state {
+        observed.pinned.bootstrap = Some(beginning.clone());
+    }
+    observed.pinned.bootstrap =
+        plan::backtrack::disk_bootstrap(&desired, &observed).or(observed.pinned.bootstrap);
+    observed.pinned.storage_fence = plan::backtrack::storage_fence_label(&desired, &observed);
+    if let Some(request) = plan::backtrack::active_backtrack(&observed).cloned() {
+        observed.pinned.backtrack_stage = Some(request.stage);
+        // Treat the cluster as hibernated until the backtrack completes, so that no instance runs.
+        desired.hibernated = true;
+    }
+    let mut startup_spec = desired.clone();
+    startup_spec.parameters = plan::settings::accepted_parameters(&desired, &observed); // pure
+    let objects = build::desired_objects(&startup_spec, &observed.owner, &context.settings, &observed.pinned); // pure, cannot fail
+    let override_plan = plan::backtrack::resume(&desired, &observed)
+        .or_else(|| bootstrap_state.override_plan(&desired, &observed));
+    let mut plan = match override_plan {
+        _ if observed.paused => plan::endpoints(&desired, &observed),
+        Some(bootstrap_state) => bootstrap_state,
+        None => plan::plan(&desired, &observed, objects),
+    }; // pure, cannot fail
+    let conflicts = ownership::restrict_to_owned(&context, &at, &desired, &observed, &mut plan)
+        .await
+        .map_err(ReconcileError::Observe)?; // IO
+    let creates_secret = |step: &PlanStep| matches!(step, PlanStep::Create(object) if object.child.name == desired.secret_name);
+    if observed.new_credentials.is_some() && !plan.steps.iter().any(creates_secret) {
+        // The Secret is not created in this reconciliation, so the next one must check for it again.
+        observed.cache.secret = None;
+    }
+    let outcome = apply::apply(&context, &at, plan, &observed).await.map_err(ReconcileError::Apply)?; // IO
+    let outcome = apply::ReconcileOutcome { conflicts, ..outcome };
+    let status = status::next_status(&desired, &observed, &outcome, &context.settings.image); // pure
+    status::write_status(&context, &at, cluster, &observed, &outcome, &status)
+        .await
+        .map_err(|e| ReconcileError::Status(Box::new(e)))?; // IO
+    // Poll while an operation is in progress. No event signals that a replaced pod has caught up. Changes
+    // deferred during a failover, and the endpoints after storage regains its quorum, must not wait for the
+    // next event either.
+    let transient_phases = [Phase::FailingOver, Phase::QuorumLost].map(|phase| phase.to_string());
+    let in_progress = status.requested_failover.is_some()
         || status.requested_backtrack.is_some()
         || status.updating.is_some()
-        || done.told
-        || matches!(first, First::Wait(_) | First::Claim { .. })
-        || passing.contains(&status.phase);
-    let copies = plan::snapshots::is_copying(&want, &seen);
-    let grows = seen.volumes.is_some() && seen.known.volumes.is_none() && done.growth_refused.is_none();
-    // Objects of other owners are not watched.
-    let conflicts = !done.conflicts.is_empty();
-    context.remember(&at, &seen.owner.uid, done.applied, seen.known, done.refused.is_none());
-    if let Some(refused) = done.refused {
-        return Err(Error::Apply(refused));
+        || outcome.awaiting_nodes
+        || matches!(bootstrap_state, BootstrapState::Wait(_) | BootstrapState::CreateClaim { .. })
+        || transient_phases.contains(&status.phase);
+    let snapshots_pending = plan::snapshots::has_pending_volume_snapshot(&desired, &observed);
+    let expanding =
+        observed.volumes.is_some() && observed.cache.volumes.is_none() && outcome.expansion_error.is_none();
+    // Objects of other owners are not watched, so conflicts need polling.
+    let conflicts = !outcome.conflicts.is_empty();
+    context.save_state(
+        &at,
+        &observed.owner.uid,
+        outcome.applied,
+        observed.cache,
+        outcome.deferred_error.is_none(),
+    );
+    if let Some(refused) = outcome.deferred_error {
+        return Err(ReconcileError::Apply(refused));
     }
-    Ok(Action::requeue(match (under_way, grows || copies || conflicts) {
-        (true, _) => FAILOVER_POLL,
-        (false, true) => GROWTH_POLL,
-        (false, false) => RESYNC,
+    Ok(Action::requeue(match (in_progress, expanding || snapshots_pending || conflicts) {
+        (true, _) => FAST_POLL_INTERVAL,
+        (false, true) => SLOW_POLL_INTERVAL,
+        (false, false) => RESYNC_INTERVAL,
     }))
 }
 
-/// All that is wrong with a specification.
-pub(crate) fn in_one(errors: &[SpecError]) -> String {
+/// Joins validation errors into one message.
+pub(crate) fn join_spec_errors(errors: &[SpecError]) -> String {
     errors.iter().map(SpecError::to_string).collect::<Vec<_>>().join("; ")
 }
 
-/// Says what is allowed, and changes nothing but where the endpoints lead: the cluster lives on, and repeating a wrong
-/// specification does not mend it. One that was allowed may be refused after an upgrade.
-async fn refuse(
+/// Reports an invalid spec in the status, and updates only the endpoints so that the cluster keeps serving.
+/// It does not return an error, because a retry cannot fix the spec. A previously valid spec may become
+/// invalid after an operator upgrade.
+async fn reconcile_invalid_spec(
     context: &Context,
     at: &ClusterRef,
     cluster: &AuroraCluster,
     errors: &[SpecError],
-) -> Result<Action, Error> {
-    let message = in_one(errors);
-    let status = status::invalid(cluster, &message, k8s_openapi::jiff::Timestamp::now());
+) -> Result<Action, ReconcileError> {
+    let message = join_spec_errors(errors);
+    let status = status::invalid_spec_status(cluster, &message, k8s_openapi::jiff::Timestamp::now());
     if cluster.status.as_ref() != Some(&status) {
-        status::patch(context, cluster, &status, None)
+        status::patch_status(context, cluster, &status, None)
             .await
-            .map_err(|error| Error::Status(Box::new(error)))?;
-        let note = status::Note { kind: EventType::Warning, reason: EventReason::InvalidSpec, text: message };
-        status::publish(context, &cluster.object_ref(&()), &note).await;
+            .map_err(|error| ReconcileError::Status(Box::new(error)))?;
+        let note =
+            status::ClusterEvent { kind: EventType::Warning, reason: EventReason::InvalidSpec, message };
+        status::publish_event(context, &cluster.object_ref(&()), &note).await;
     }
-    let Some(want) = essentials(&at.name, &cluster.spec) else { return Ok(Action::await_change()) };
-    let seen = observe::observe(context, at, cluster, &want).await.map_err(Error::Observe)?;
-    if seen.settled {
-        let mut plan = plan::endpoints(&want, &seen);
-        ownership::restrict(context, at, &want, &seen, &mut plan).await.map_err(Error::Observe)?;
-        let done = apply::apply(context, at, plan, &seen).await;
-        let done = done.map_err(Error::Apply)?;
-        context.remember(at, &seen.owner.uid, done.applied, seen.known, true);
+    let Some(desired) = minimal_valid_spec(&at.name, &cluster.spec) else {
+        return Ok(Action::await_change());
+    };
+    let observed = observe::observe(context, at, cluster, &desired).await.map_err(ReconcileError::Observe)?;
+    if observed.settled {
+        let mut plan = plan::endpoints(&desired, &observed);
+        ownership::restrict_to_owned(context, at, &desired, &observed, &mut plan)
+            .await
+            .map_err(ReconcileError::Observe)?;
+        let outcome = apply::apply(context, at, plan, &observed).await;
+        let outcome = outcome.map_err(ReconcileError::Apply)?;
+        context.save_state(at, &observed.owner.uid, outcome.applied, observed.cache, true);
     }
-    Ok(Action::requeue(RESYNC))
+    Ok(Action::requeue(RESYNC_INTERVAL))
 }
 
-/// As much of a specification that is not allowed as endpoints need; `None` if not even that can be used.
-fn essentials(name: &str, spec: &AuroraClusterSpec) -> Option<ValidatedCluster> {
+/// Reduces an invalid spec to the fields that the endpoints need. Returns `None` if even those are invalid.
+fn minimal_valid_spec(name: &str, spec: &AuroraClusterSpec) -> Option<ValidatedCluster> {
     let instances = spec.instances.clamp(1, INSTANCES_MAX);
     let essential = AuroraClusterSpec { mode: spec.mode, instances, ..AuroraClusterSpec::default() };
     validate_spec(name, &essential).ok()
 }
 
-fn error_policy(cluster: Arc<GuardedCluster>, failure: &Error, context: Arc<Context>) -> Action {
+fn error_policy(cluster: Arc<GuardedCluster>, failure: &ReconcileError, context: Arc<Context>) -> Action {
     context.metrics.count_failure(failure.label());
     error!(
         cluster = cluster.name_any(),
         namespace = cluster.namespace(),
-        error = chain(failure),
-        "a pass over a cluster failed"
+        error = format_error_chain(failure),
+        "reconciliation failed"
     );
     match (failure, cluster_ref(&cluster)) {
-        (Error::Incomplete | Error::Unreadable(_), _) | (_, None) => Action::await_change(),
-        (Error::Observe(_) | Error::Apply(_) | Error::Status(_), Some(at)) => {
+        (ReconcileError::Incomplete | ReconcileError::Unreadable(_), _) | (_, None) => Action::await_change(),
+        (ReconcileError::Observe(_) | ReconcileError::Apply(_) | ReconcileError::Status(_), Some(at)) => {
             Action::requeue(context.back_off(&at))
         }
     }

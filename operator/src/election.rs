@@ -1,10 +1,10 @@
-//! Which replica of the operator works: a Lease, changed only with the `resourceVersion` that was read, so
-//! that of two candidates one is refused.
+//! Leader election among operator replicas, using a Lease. Each update carries the `resourceVersion` that was
+//! read, so only one of two candidates succeeds.
 //!
-//! A holder is taken for dead when its record has not changed for the lease's duration **as watched from
-//! here**: remote clocks are never compared. A replica that cannot renew for that long leads no more. Two replicas
-//! at work at once would still be harmless: every change of a cluster's objects is a repeatable server-side apply,
-//! and the writer is elected elsewhere.
+//! The lease expires when its record has not changed for the lease duration **as measured by the local
+//! clock**; remote clocks are never compared. A leader that cannot renew for that long steps down. Two
+//! simultaneous leaders would still be harmless: every change to a cluster's objects is an idempotent
+//! server-side apply, and the data plane elects the writer.
 
 use std::time::Duration;
 
@@ -17,122 +17,127 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-/// How long a lease is good for without being renewed.
+/// How long the lease is valid without renewal.
 const LEASE_SECONDS: i32 = 9;
-const LEASE: Duration = Duration::from_secs(LEASE_SECONDS as u64);
-/// How often it is renewed, and looked at by the others.
-const RENEW: Duration = Duration::from_secs(2);
-const _: () = assert!(RENEW.as_secs() * 3 < LEASE.as_secs(), "two renewals may fail");
+const LEASE_DURATION: Duration = Duration::from_secs(LEASE_SECONDS as u64);
+/// Interval at which the leader renews the lease and the other replicas check it.
+const RENEW_INTERVAL: Duration = Duration::from_secs(2);
+const _: () = assert!(
+    RENEW_INTERVAL.as_secs() * 3 < LEASE_DURATION.as_secs(),
+    "the lease must survive two failed renewals"
+);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ElectionError {
-    #[error("{identity} lost the lease: it is held by {holder:?}")]
-    Taken { identity: String, holder: String },
-    #[error("failed to renew the lease for {LEASE:?}")]
+    #[error("{identity} lost the leader lease to {holder:?}")]
+    Lost { identity: String, holder: String },
+    #[error("failed to renew the leader lease within {LEASE_DURATION:?}")]
     Expired(#[source] Box<kube::Error>),
 }
 
-/// What to do about a lease.
+/// What a replica should do with the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
-    /// It is mine: renew it.
+enum LeaseAction {
+    /// This replica holds the lease.
     Renew,
-    /// Nobody holds it, or its holder is dead: take it.
-    Take,
-    /// Somebody else holds it.
-    Stand,
+    /// The lease is free or has expired.
+    Acquire,
+    /// Another replica holds the lease.
+    StandBy,
 }
 
-/// Decides. `unchanged` is how long the record has been seen not to change.
-fn evaluate(holder: &str, me: &str, unchanged: Duration) -> Verdict {
+/// Decides what to do with the lease. `unchanged` is how long its record has been observed without a change.
+fn choose_action(holder: &str, me: &str, unchanged: Duration) -> LeaseAction {
     if holder == me {
-        Verdict::Renew
-    } else if holder.is_empty() || unchanged > LEASE {
-        Verdict::Take
+        LeaseAction::Renew
+    } else if holder.is_empty() || unchanged > LEASE_DURATION {
+        LeaseAction::Acquire
     } else {
-        Verdict::Stand
+        LeaseAction::StandBy
     }
 }
 
-/// One replica's part in the election.
-pub(crate) struct Election {
+/// One replica's state in the leader election.
+pub(crate) struct LeaderElection {
     leases: Api<Lease>,
     name: String,
     identity: String,
-    seen: Option<(String, Instant)>,
+    observed: Option<(String, Instant)>,
 }
 
-impl Election {
-    pub(crate) fn new(client: Client, namespace: &str, name: &str, identity: &str) -> Election {
-        Election {
+impl LeaderElection {
+    pub(crate) fn new(client: Client, namespace: &str, name: &str, identity: &str) -> LeaderElection {
+        LeaderElection {
             leases: Api::namespaced(client, namespace),
             name: name.to_owned(),
             identity: identity.to_owned(),
-            seen: None,
+            observed: None,
         }
     }
 
-    /// Returns true once elected, false when told to stop before.
+    /// Returns true once this replica is elected, or false if `stop` is cancelled first.
     ///
     /// # Errors
     ///
-    /// None at present: the API server's failures are waited out.
+    /// Currently never fails: API server errors are retried.
     pub(crate) async fn wait_until_elected(
         &mut self,
         stop: &CancellationToken,
     ) -> Result<bool, ElectionError> {
-        let mut ticks = tokio::time::interval(RENEW);
-        let mut known = None;
+        let mut ticks = tokio::time::interval(RENEW_INTERVAL);
+        let mut logged_holder = None;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return Ok(false),
                 _ = ticks.tick() => {}
             }
-            match tokio::time::timeout(RENEW, self.attempt()).await {
-                Ok(Ok(Attempt::Held)) => return Ok(true),
-                Ok(Ok(Attempt::HeldBy(holder))) if known.as_ref() != Some(&holder) => {
-                    info!(holder, "standing by");
-                    known = Some(holder);
+            match tokio::time::timeout(RENEW_INTERVAL, self.try_acquire_or_renew()).await {
+                Ok(Ok(LeaseAttempt::Acquired)) => return Ok(true),
+                Ok(Ok(LeaseAttempt::HeldByOther(holder))) if logged_holder.as_ref() != Some(&holder) => {
+                    info!(holder, "another replica is the leader; standing by");
+                    logged_holder = Some(holder);
                 }
-                Ok(Ok(Attempt::HeldBy(_) | Attempt::Raced)) => {}
-                Ok(Err(error)) => warn!(%error, "failed to look at the lease"),
-                Err(_) => warn!("failed to look at the lease in time"),
+                Ok(Ok(LeaseAttempt::HeldByOther(_) | LeaseAttempt::Conflict)) => {}
+                Ok(Err(error)) => warn!(%error, "failed to check the leader lease"),
+                Err(_) => warn!("timed out checking the leader lease"),
             }
         }
     }
 
-    /// Renews until told to stop.
+    /// Renews the lease until `stop` is cancelled.
     ///
     /// # Errors
     ///
-    /// If the lease was lost, or could not be renewed in time.
-    pub(crate) async fn keep(&mut self, stop: &CancellationToken) -> Result<(), ElectionError> {
+    /// Fails if the lease was lost or could not be renewed in time.
+    pub(crate) async fn keep_renewing(&mut self, stop: &CancellationToken) -> Result<(), ElectionError> {
         let mut renewed = Instant::now();
-        let mut ticks = tokio::time::interval(RENEW);
+        let mut ticks = tokio::time::interval(RENEW_INTERVAL);
         loop {
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
                 _ = ticks.tick() => {}
             }
             let started = Instant::now();
-            let attempt = tokio::time::timeout(RENEW, self.attempt()).await;
+            let attempt = tokio::time::timeout(RENEW_INTERVAL, self.try_acquire_or_renew()).await;
             match attempt {
-                Ok(Ok(Attempt::Held)) => renewed = started,
-                Ok(Ok(Attempt::HeldBy(holder))) => {
-                    return Err(ElectionError::Taken { identity: self.identity.clone(), holder });
+                Ok(Ok(LeaseAttempt::Acquired)) => renewed = started,
+                Ok(Ok(LeaseAttempt::HeldByOther(holder))) => {
+                    return Err(ElectionError::Lost { identity: self.identity.clone(), holder });
                 }
-                Ok(Ok(Attempt::Raced)) | Err(_) if renewed.elapsed() < LEASE => {}
-                Ok(Err(error)) if renewed.elapsed() < LEASE => warn!(%error, "failed to renew the lease"),
+                Ok(Ok(LeaseAttempt::Conflict)) | Err(_) if renewed.elapsed() < LEASE_DURATION => {}
+                Ok(Err(error)) if renewed.elapsed() < LEASE_DURATION => {
+                    warn!(%error, "failed to renew the leader lease")
+                }
                 Ok(Err(error)) => return Err(ElectionError::Expired(Box::new(error))),
-                Ok(Ok(Attempt::Raced)) | Err(_) => {
-                    let holder = "somebody whom this replica cannot see".to_owned();
-                    return Err(ElectionError::Taken { identity: self.identity.clone(), holder });
+                Ok(Ok(LeaseAttempt::Conflict)) | Err(_) => {
+                    let holder = "an unknown replica".to_owned();
+                    return Err(ElectionError::Lost { identity: self.identity.clone(), holder });
                 }
             }
         }
     }
 
-    /// Gives the lease up, so that another replica need not wait for its end.
+    /// Releases the lease, so that another replica need not wait for it to expire.
     pub(crate) async fn release(&mut self) {
         let released = async {
             let mut lease = self.leases.get(&self.name).await?;
@@ -142,45 +147,46 @@ impl Election {
             }
             Ok::<(), kube::Error>(())
         };
-        match tokio::time::timeout(RENEW, released).await {
-            Ok(Ok(())) => info!("released the lease"),
-            Ok(Err(error)) => warn!(%error, "failed to release the lease"),
-            Err(_) => warn!("failed to release the lease in time"),
+        match tokio::time::timeout(RENEW_INTERVAL, released).await {
+            Ok(Ok(())) => info!("released the leader lease"),
+            Ok(Err(error)) => warn!(%error, "failed to release the leader lease"),
+            Err(_) => warn!("timed out releasing the leader lease"),
         }
     }
 
-    async fn attempt(&mut self) -> Result<Attempt, kube::Error> {
+    async fn try_acquire_or_renew(&mut self) -> Result<LeaseAttempt, kube::Error> {
         let Some(lease) = self.leases.get_opt(&self.name).await? else {
             let lease = Lease {
                 metadata: ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() },
-                spec: Some(self.renewed(&LeaseSpec::default(), Verdict::Take)),
+                spec: Some(self.renewed_spec(&LeaseSpec::default(), LeaseAction::Acquire)),
             };
-            return taken(self.leases.create(&PostParams::default(), &lease).await);
+            return to_attempt(self.leases.create(&PostParams::default(), &lease).await);
         };
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
-        let unchanged = match &self.seen {
-            Some((seen, since)) if *seen == version => since.elapsed(),
+        let unchanged = match &self.observed {
+            Some((observed, since)) if *observed == version => since.elapsed(),
             Some(_) | None => {
-                self.seen = Some((version, Instant::now()));
+                self.observed = Some((version, Instant::now()));
                 Duration::ZERO
             }
         };
         let holder = holder_of(&lease);
-        let verdict = evaluate(&holder, &self.identity, unchanged);
-        match verdict {
-            Verdict::Stand => Ok(Attempt::HeldBy(holder)),
-            Verdict::Renew | Verdict::Take => {
-                let spec = self.renewed(lease.spec.as_ref().unwrap_or(&LeaseSpec::default()), verdict);
-                // The metadata carries the resourceVersion that was read: a change in between is refused.
+        let action = choose_action(&holder, &self.identity, unchanged);
+        match action {
+            LeaseAction::StandBy => Ok(LeaseAttempt::HeldByOther(holder)),
+            LeaseAction::Renew | LeaseAction::Acquire => {
+                let spec = self.renewed_spec(lease.spec.as_ref().unwrap_or(&LeaseSpec::default()), action);
+                // The metadata carries the `resourceVersion` that was read, so a concurrent update causes a
+                // conflict.
                 let lease = Lease { metadata: lease.metadata, spec: Some(spec) };
-                taken(self.leases.replace(&self.name, &PostParams::default(), &lease).await)
+                to_attempt(self.leases.replace(&self.name, &PostParams::default(), &lease).await)
             }
         }
     }
 
-    fn renewed(&self, old: &LeaseSpec, verdict: Verdict) -> LeaseSpec {
+    fn renewed_spec(&self, old: &LeaseSpec, action: LeaseAction) -> LeaseSpec {
         let now = MicroTime(Timestamp::now());
-        let taking = verdict == Verdict::Take;
+        let taking = action == LeaseAction::Acquire;
         LeaseSpec {
             holder_identity: Some(self.identity.clone()),
             lease_duration_seconds: Some(LEASE_SECONDS),
@@ -192,17 +198,17 @@ impl Election {
     }
 }
 
-enum Attempt {
-    Held,
-    HeldBy(String),
-    /// Somebody changed the lease between reading and writing: look again.
-    Raced,
+enum LeaseAttempt {
+    Acquired,
+    HeldByOther(String),
+    /// The lease changed between the read and the write.
+    Conflict,
 }
 
-fn taken(result: Result<Lease, kube::Error>) -> Result<Attempt, kube::Error> {
+fn to_attempt(result: Result<Lease, kube::Error>) -> Result<LeaseAttempt, kube::Error> {
     match result {
-        Ok(_) => Ok(Attempt::Held),
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(Attempt::Raced),
+        Ok(_) => Ok(LeaseAttempt::Acquired),
+        Err(kube::Error::Api(status)) if status.code == 409 => Ok(LeaseAttempt::Conflict),
         Err(error) => Err(error),
     }
 }
@@ -216,18 +222,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_holder_renews_however_late() {
-        assert_eq!(evaluate("a", "a", LEASE * 3), Verdict::Renew);
+    fn holder_renews_even_after_expiry() {
+        assert_eq!(choose_action("a", "a", LEASE_DURATION * 3), LeaseAction::Renew);
     }
 
     #[test]
-    fn a_released_lease_is_taken_at_once() {
-        assert_eq!(evaluate("", "a", Duration::ZERO), Verdict::Take);
+    fn released_lease_is_acquired_immediately() {
+        assert_eq!(choose_action("", "a", Duration::ZERO), LeaseAction::Acquire);
     }
 
     #[test]
-    fn a_living_holder_is_left_alone_and_a_dead_one_replaced() {
-        assert_eq!(evaluate("b", "a", LEASE), Verdict::Stand);
-        assert_eq!(evaluate("b", "a", LEASE + Duration::from_millis(1)), Verdict::Take);
+    fn lease_of_another_holder_is_acquired_only_after_expiry() {
+        assert_eq!(choose_action("b", "a", LEASE_DURATION), LeaseAction::StandBy);
+        assert_eq!(choose_action("b", "a", LEASE_DURATION + Duration::from_millis(1)), LeaseAction::Acquire);
     }
 }

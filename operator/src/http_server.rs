@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/metrics`.
+//! The operator's HTTP server for `/livez`, `/readyz` and `/metrics`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,28 +12,28 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::metrics::Metrics;
+use crate::metrics::OperatorMetrics;
 
-/// Serves until `stop`. A standby replica is ready too: it has nothing else to become.
+/// Serves probes and metrics until `stop` is cancelled. A standby replica also reports ready.
 ///
 /// # Errors
 ///
-/// If the address cannot be listened at.
+/// Fails if `address` cannot be bound.
 pub(crate) async fn serve(
     address: SocketAddr,
-    metrics: Arc<Metrics>,
+    metrics: Arc<OperatorMetrics>,
     stop: CancellationToken,
 ) -> io::Result<JoinHandle<()>> {
     let listener = TcpListener::bind(address).await?;
     let routes = Router::new()
         .route("/livez", get(async || "ok"))
         .route("/readyz", get(async || "ok"))
-        .route("/metrics", get(async |State(metrics): State<Arc<Metrics>>| metrics.encode()))
+        .route("/metrics", get(async |State(metrics): State<Arc<OperatorMetrics>>| metrics.encode()))
         .with_state(metrics);
     Ok(tokio::spawn(async move {
         let served = axum::serve(listener, routes).with_graceful_shutdown(stop.cancelled_owned()).await;
         if let Err(error) = served {
-            warn!(%error, "the HTTP server ended early");
+            warn!(%error, "the HTTP server failed");
         }
     }))
 }

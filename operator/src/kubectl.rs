@@ -1,20 +1,19 @@
-//! `kubectl aurora`: what people do with a cluster from their own machine. It is this program under the name
-//! `kubectl-aurora`, somewhere on the PATH.
+//! The `kubectl aurora` plugin, which is this binary installed on the PATH as `kubectl-aurora`.
 //!
-//! Everything goes through `kubectl` itself, so that whoever may do a thing there may do it here, with the same
-//! configuration and the same ways to log in.
+//! The plugin runs `kubectl` for every request, so it uses the same kubeconfig, authentication and RBAC
+//! permissions.
 
 mod client;
 mod faults;
-mod past;
+mod port_forward;
 mod realism;
 mod replace;
 mod report;
+mod restore;
 mod snapshots;
 mod status;
 mod upgrade;
 mod verify;
-mod visit;
 
 use std::process::ExitCode;
 
@@ -23,189 +22,204 @@ use clap::{Args, Parser, Subcommand};
 use client::Kubectl;
 use crds::moments::{When, shown};
 
-/// What the program is called when it is the plugin.
-pub(crate) const NAME: &str = "kubectl-aurora";
+/// The executable name under which the binary acts as the plugin.
+pub(crate) const PLUGIN_NAME: &str = "kubectl-aurora";
 
 const EXAMPLES: &str = "\
 Examples:
-  kubectl aurora status                 how every cluster of this namespace is
-  kubectl aurora connect                a MySQL prompt on the writer
-  kubectl aurora console                the page that shows and explains what happens, in a browser
-  kubectl aurora break kill             the writer dies: watch the console, or `kubectl aurora status`
-  kubectl aurora failover shop-2        the writer hands over to shop-2, in order
-  kubectl aurora snapshot shop monday   keeps shop as it is now: clone it later, or go back to it
-  kubectl aurora verify shop            proves that the backups of shop can be restored
-  kubectl aurora upgrade                to the operator's release: one pod after another, the writer last
-  kubectl aurora replace shop-storage-3 its machine or disk is lost: it gets a new one, and a copy
-  kubectl aurora report                 everything that a bug report needs, without secrets
+  kubectl aurora status                 Show the status of all clusters in the namespace
+  kubectl aurora connect                Open a MySQL prompt on the writer
+  kubectl aurora console                Print the URL of the cluster's web console
+  kubectl aurora break kill             Kill the writer to cause a failover
+  kubectl aurora failover shop-2        Make shop-2 the writer in a planned failover
+  kubectl aurora snapshot shop monday   Take a snapshot of shop named monday
+  kubectl aurora verify shop            Check that the backups of shop can be restored
+  kubectl aurora upgrade                Upgrade to the operator's image with a rolling update
+  kubectl aurora replace shop-storage-3 Rebuild a storage node that lost its host or disk
+  kubectl aurora report                 Collect diagnostics for a bug report
 
-The cluster need not be named where a namespace has one only, nor where an instance is named.";
+You can omit --cluster if the namespace has only one cluster, or if you name an instance or storage node.";
 
 #[derive(Parser)]
 #[command(
     name = "kubectl-aurora",
     bin_name = "kubectl aurora",
     version,
-    about = "Looks at AuroraCluster databases, connects to them, breaks and mends them",
+    about = "Inspect, connect to and manage AuroraCluster databases, and inject faults into them",
     after_help = EXAMPLES
 )]
-struct Arguments {
+struct PluginArgs {
     #[command(flatten)]
-    place: Place,
+    place: GlobalOptions,
     #[command(subcommand)]
-    command: Command,
+    command: PluginCommand,
 }
 
 #[derive(Args)]
-struct Place {
-    /// Namespace of the cluster; that of the context where absent.
+struct GlobalOptions {
+    /// Namespace of the cluster. Defaults to the namespace of the kubeconfig context.
     #[arg(short, long, global = true)]
     namespace: Option<String>,
-    /// Context of the kubeconfig.
+    /// Name of the kubeconfig context to use. Defaults to the current context.
     #[arg(long, global = true)]
     context: Option<String>,
-    /// Name of the cluster.
+    /// Name of the cluster. Optional if the namespace has only one cluster.
     #[arg(short, long, global = true)]
     cluster: Option<String>,
 }
 
 #[derive(Subcommand)]
-enum Command {
-    /// Say how a cluster is: who writes, where the endpoints lead, what is missing.
+enum PluginCommand {
+    /// Show the health, writer, endpoints, instances and storage nodes of clusters. Exits with code 2 if a
+    /// cluster is not ready.
     Status,
-    /// Have the writer hand over, to the named instance or to the best one, and say how long it took.
+    /// Promote a replica to writer in a planned failover, and report how long it took.
     Failover {
-        /// The instance that shall write, such as shop-2.
+        /// Instance to promote, such as shop-2. Defaults to the replica with the best promotion tier.
         instance: Option<String>,
     },
-    /// Take a cluster to a moment, in place: connections close, and endpoints and password stay. Forwards again as well.
+    /// Rewind a cluster in place to an earlier time or a snapshot.
+    ///
+    /// Open connections are closed; the endpoints and the password do not change. A backtrack is reversible:
+    /// you can backtrack again to a later time.
     Backtrack {
-        /// Name of the cluster.
+        /// Name of the cluster to backtrack.
         name: String,
-        /// How long ago, such as 5m or 1h30m.
+        /// How far to go back from now, such as 5m or 1h30m.
         #[arg(required_unless_present_any = ["to", "snapshot"], conflicts_with_all = ["to", "snapshot"])]
         ago: Option<When>,
-        /// The moment, such as 2026-12-24T08:30:00Z.
+        /// Time to backtrack to, in UTC, such as 2026-12-24T08:30:00Z.
         #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
         to: Option<When>,
-        /// The snapshot.
+        /// Name of the snapshot to backtrack to.
         #[arg(long, value_name = "NAME")]
         snapshot: Option<String>,
     },
-    /// Make a second cluster with the rows of the first one.
+    /// Create a new cluster with a copy of an existing cluster's data.
     Clone {
-        /// Name of the cluster that there is.
+        /// Name of the cluster to clone.
         source: String,
-        /// Name of the new one.
+        /// Name of the new cluster.
         name: String,
-        /// A moment that its rows are from, such as 5m or 2026-12-24T08:30:00Z; the present where absent.
+        /// Point in time to clone: a duration before now, such as 5m, or a UTC time, such as
+        /// 2026-12-24T08:30:00Z. Defaults to now.
         #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
         at: Option<When>,
-        /// The snapshot that its rows are from.
+        /// Name of the source cluster's snapshot to clone.
         #[arg(long, value_name = "NAME")]
         snapshot: Option<String>,
     },
-    /// Keep a cluster as it is now, under a name, until somebody deletes that.
+    /// Take a named snapshot of a cluster. It is kept until you delete it.
     Snapshot {
-        /// Name of the cluster.
+        /// Name of the cluster to take the snapshot of.
         cluster: String,
-        /// Name of the snapshot.
+        /// Name for the snapshot: up to 63 letters, digits, dots, hyphens and underscores.
         name: String,
     },
     /// List a cluster's snapshots, or delete one.
     Snapshots {
         /// Name of the cluster.
         cluster: String,
-        /// Name of a snapshot.
+        /// Name of the snapshot to delete. Requires --delete.
         #[arg(requires = "delete")]
         name: Option<String>,
-        /// Deletes it.
+        /// Delete the named snapshot.
         #[arg(long, requires = "name")]
         delete: bool,
     },
-    /// Prove that a cluster's snapshots, archive and store can be restored; needs the permission to exec in its pods.
+    /// Check that a cluster's snapshots, archive and object storage backup can be restored. Requires
+    /// permission to exec into its pods.
     Verify(verify::VerifyArgs),
-    /// Replace the cluster's pods by those of another image, one after another, and say how far it is.
+    /// Upgrade a cluster to another image with a rolling update, and show the progress.
     Upgrade {
-        /// The image; the one that the operator offers where absent.
+        /// Container image to upgrade to. Defaults to the operator's own image.
         #[arg(long)]
         image: Option<String>,
     },
-    /// Give a storage node whose machine or disk is lost another volume, if enough others have what it had.
+    /// Rebuild a storage node on a new volume after its Kubernetes node or disk was lost. Requires a quorum
+    /// of other healthy storage nodes.
     Replace {
-        /// Such as shop-storage-3.
+        /// Storage node to replace, such as shop-storage-3.
         node: String,
     },
-    /// Open a MySQL prompt through a forwarded port; needs the program `mysql`.
+    /// Open a MySQL prompt through a port-forward. Requires the `mysql` client.
     Connect {
-        /// The instance to connect to; the writer where absent.
+        /// Instance to connect to, such as shop-1. Defaults to the writer.
         instance: Option<String>,
-        /// Arguments for `mysql`, such as -e 'SELECT 1'.
+        /// Arguments to pass to `mysql`, such as -e 'SELECT 1'.
         #[arg(last = true)]
         arguments: Vec<String>,
     },
-    /// Break something, to see what happens.
+    /// Inject a fault to test how the cluster and your application respond.
     #[command(subcommand)]
-    Break(faults::Fault),
-    /// Have the cluster behave less well than it can, as Aurora does; without words say how it behaves now.
+    Break(faults::FaultCommand),
+    /// Simulate Aurora's DNS delay, replica lag, failover time and connection limit. With no arguments, show
+    /// the current settings.
     Realism {
-        /// `aurora`, `off`, or fields of spec.realism with their values, such as staleEndpointSeconds=10.
+        /// `aurora` for the preset, `off`, or FIELD=VALUE pairs of spec.realism, such as
+        /// staleEndpointSeconds=10.
         words: Vec<String>,
     },
-    /// Forward the cluster's console to this machine, and print its address.
+    /// Port-forward to the cluster's web console and print its URL.
     Console {
-        /// Port on this machine; any free one where absent.
+        /// Local port to listen on. 0 selects a free port.
         #[arg(long, default_value_t = 0)]
         port: u16,
-        /// Namespace of the operator.
+        /// Namespace in which the operator is installed.
         #[arg(long, default_value = "borealis-system")]
         operator: String,
     },
-    /// Collect what a bug report needs: objects, events, logs and what the nodes say. No Secret is read.
+    /// Collect objects, events, logs, node status and metrics for a bug report. Secrets are not read.
     Report {
-        /// File to write; borealis-CLUSTER.tar.gz where absent.
+        /// Path of the archive to write. Defaults to borealis-CLUSTER.tar.gz.
         #[arg(short, long)]
         output: Option<String>,
-        /// Namespace of the operator.
+        /// Namespace in which the operator is installed.
         #[arg(long, default_value = "borealis-system")]
         operator: String,
     },
 }
 
-/// Does what the command line says.
+/// Parses the command line and runs the plugin command.
 pub(crate) fn run() -> ExitCode {
-    let Arguments { place: Place { namespace, context, cluster }, command } = Arguments::parse();
+    let PluginArgs { place: GlobalOptions { namespace, context, cluster }, command } = PluginArgs::parse();
     let kubectl = Kubectl::new(namespace, context);
-    let done = match command {
-        Command::Status => status::status(&kubectl, cluster.as_deref()),
-        Command::Failover { instance } => {
+    let result = match command {
+        PluginCommand::Status => status::status(&kubectl, cluster.as_deref()),
+        PluginCommand::Failover { instance } => {
             status::fail_over(&kubectl, cluster.as_deref(), instance.as_deref())
         }
-        Command::Backtrack { name, ago, to, snapshot } => {
-            let time = || shown(to.or(ago).expect("the command line asks for one").milliseconds());
-            past::backtrack(&kubectl, &name, &snapshot.unwrap_or_else(time))
+        PluginCommand::Backtrack { name, ago, to, snapshot } => {
+            let time = || shown(to.or(ago).expect("clap requires a time or a snapshot").milliseconds());
+            restore::backtrack(&kubectl, &name, &snapshot.unwrap_or_else(time))
         }
-        Command::Clone { source, name, at, snapshot } => past::clone(&kubectl, &source, &name, at, snapshot),
-        Command::Snapshot { cluster, name } => snapshots::make(&kubectl, &cluster, &name),
-        Command::Snapshots { cluster, name: None, .. } => snapshots::list(&kubectl, &cluster),
-        Command::Snapshots { cluster, name: Some(name), .. } => snapshots::delete(&kubectl, &cluster, &name),
-        Command::Verify(args) => verify::verify(&kubectl, cluster.as_deref(), &args),
-        Command::Upgrade { image } => upgrade::upgrade(&kubectl, cluster.as_deref(), image.as_deref()),
-        Command::Replace { node } => replace::replace(&kubectl, cluster.as_deref(), &node),
-        Command::Connect { instance, arguments } => {
-            visit::connect(&kubectl, cluster.as_deref(), instance.as_deref(), &arguments)
+        PluginCommand::Clone { source, name, at, snapshot } => {
+            restore::clone_cluster(&kubectl, &source, &name, at, snapshot)
         }
-        Command::Break(fault) => faults::cause(&kubectl, cluster.as_deref(), &fault),
-        Command::Realism { words } => realism::realism(&kubectl, cluster.as_deref(), &words),
-        Command::Console { port, operator } => visit::console(&kubectl, cluster.as_deref(), port, &operator),
-        Command::Report { output, operator } => {
+        PluginCommand::Snapshot { cluster, name } => snapshots::create(&kubectl, &cluster, &name),
+        PluginCommand::Snapshots { cluster, name: None, .. } => snapshots::list(&kubectl, &cluster),
+        PluginCommand::Snapshots { cluster, name: Some(name), .. } => {
+            snapshots::delete(&kubectl, &cluster, &name)
+        }
+        PluginCommand::Verify(args) => verify::verify(&kubectl, cluster.as_deref(), &args),
+        PluginCommand::Upgrade { image } => upgrade::upgrade(&kubectl, cluster.as_deref(), image.as_deref()),
+        PluginCommand::Replace { node } => replace::replace_storage_node(&kubectl, cluster.as_deref(), &node),
+        PluginCommand::Connect { instance, arguments } => {
+            port_forward::connect(&kubectl, cluster.as_deref(), instance.as_deref(), &arguments)
+        }
+        PluginCommand::Break(fault) => faults::inject_fault(&kubectl, cluster.as_deref(), &fault),
+        PluginCommand::Realism { words } => realism::realism(&kubectl, cluster.as_deref(), &words),
+        PluginCommand::Console { port, operator } => {
+            port_forward::console(&kubectl, cluster.as_deref(), port, &operator)
+        }
+        PluginCommand::Report { output, operator } => {
             report::report(&kubectl, cluster.as_deref(), output.as_deref(), &operator)
         }
     };
-    match done {
+    match result {
         Ok(code) => code,
         Err(error) => {
-            client::complain(&format!("error: {}", crate::controller::chain(&error)));
+            client::print_error(&format!("error: {}", crate::controller::format_error_chain(&error)));
             ExitCode::FAILURE
         }
     }

@@ -1,20 +1,20 @@
-//! The operator: makes `AuroraCluster` resources real and publishes the writer that the data plane elected.
-//! See ARCHITECTURE.md. Nothing in the data path needs it.
+//! The Kubernetes operator: reconciles `AuroraCluster` resources and points the cluster endpoint at the
+//! writer that the data plane has elected. The data path does not depend on it. See ARCHITECTURE.md.
 //!
-//! It is a library for the sake of the image, whose one program is `borealis-node` as well.
+//! It is a library so that the container image can combine it with `borealis-node` in one binary.
 
 mod aws;
 mod children;
 mod consoles;
 mod context;
 mod controller;
+mod deletion_protection;
 mod election;
 mod http_server;
 mod kubectl;
 mod metrics;
 mod node_client;
-mod nodes;
-mod protection;
+mod node_status;
 mod publisher;
 mod requests;
 mod watches;
@@ -32,140 +32,143 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use tracing_subscriber::EnvFilter;
 
-use crate::children::WATCH_SECONDS;
-use crate::context::{Context, Settings};
-use crate::election::Election;
-use crate::watches::Watches;
+use crate::children::WATCH_TIMEOUT_SECONDS;
+use crate::context::{Context, OperatorSettings};
+use crate::election::LeaderElection;
+use crate::watches::ResourceWatches;
 
-/// How long the API server may say nothing while somebody waits for it. Publishing a writer has shorter limits of its own.
-const SILENCE: Duration = Duration::from_secs(30);
-const _: () = assert!(SILENCE.as_secs() > WATCH_SECONDS as u64, "a watch is silent while nothing changes");
+/// Read timeout for requests to the API server. The publisher uses shorter timeouts.
+const API_READ_TIMEOUT: Duration = Duration::from_secs(30);
+const _: () = assert!(
+    API_READ_TIMEOUT.as_secs() > WATCH_TIMEOUT_SECONDS as u64,
+    "an idle watch must not hit the read timeout"
+);
 
 #[derive(Parser)]
-#[command(name = "borealis-operator", version, about = "Operator for AuroraCluster resources")]
-struct Arguments {
+#[command(name = "borealis-operator", version, about = "Kubernetes operator for AuroraCluster resources")]
+struct OperatorArgs {
     #[command(subcommand)]
-    command: Command,
+    command: OperatorCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
-    /// Print the custom resource definition as YAML.
+enum OperatorCommand {
+    /// Print the AuroraCluster CustomResourceDefinition as JSON, which is also valid YAML.
     Crd,
-    /// Watch AuroraCluster resources and make them real.
+    /// Run the operator, which watches and reconciles AuroraCluster resources.
     Run(Box<RunArguments>),
-    /// Serve the API of Amazon RDS on the AuroraCluster resources of one namespace.
+    /// Serve the Amazon RDS API for the AuroraCluster resources of one namespace.
     Aws(aws::AwsArguments),
 }
 
 #[derive(clap::Args)]
 struct RunArguments {
-    /// Image with the node's binary, for the pods of clusters.
+    /// Default container image for the pods of new clusters, and the target of upgrades.
     #[arg(long, env = "BOREALIS_IMAGE")]
     image: String,
-    /// Pull policy of that image.
+    /// Image pull policy for the clusters' pods: Always, IfNotPresent or Never.
     #[arg(long, env = "BOREALIS_IMAGE_PULL_POLICY", default_value = "IfNotPresent")]
     image_pull_policy: String,
-    /// Namespace to watch; all where absent.
+    /// Namespace to watch. Defaults to all namespaces.
     #[arg(long, env = "BOREALIS_WATCH_NAMESPACE")]
     watch_namespace: Option<String>,
-    /// Name of this operator's pod: its identity in the election.
+    /// Identity of this replica in the leader election, normally its pod name.
     #[arg(long, env = "POD_NAME")]
     identity: String,
-    /// Namespace of the Lease by which replicas elect one.
+    /// Namespace of the Lease used for leader election.
     #[arg(long, env = "POD_NAMESPACE")]
     lease_namespace: String,
-    /// Name of that Lease.
+    /// Name of the Lease used for leader election.
     #[arg(long, default_value = "borealis-operator")]
     lease_name: String,
-    /// Address of /livez, /readyz and /metrics.
+    /// Address on which to serve /livez, /readyz and /metrics.
     #[arg(long, default_value = "0.0.0.0:8080")]
     http: SocketAddr,
-    /// Address of the clusters' consoles; none where absent.
+    /// Address on which to serve the clusters' web consoles. Disabled by default.
     #[arg(long, env = "BOREALIS_CONSOLE")]
     console: Option<SocketAddr>,
-    /// Consoles only show: they break nothing, and speak no SQL.
+    /// Make the web consoles read-only: no fault injection and no SQL.
     #[arg(long, env = "BOREALIS_CONSOLE_READ_ONLY", requires = "console")]
     read_only: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
-enum MainError {
-    #[error("failed to print the custom resource definition")]
+enum OperatorError {
+    #[error("failed to print the CRD")]
     Print(#[source] std::io::Error),
-    #[error("failed to find the Kubernetes API server's address and credentials")]
+    #[error("failed to configure the Kubernetes client")]
     Client(#[source] Box<kube::Error>),
-    #[error("failed to listen for signals")]
+    #[error("failed to install signal handlers")]
     Signals(#[source] std::io::Error),
-    #[error("failed to serve HTTP at {address}")]
+    #[error("failed to serve HTTP on {address}")]
     Http {
         address: SocketAddr,
         #[source]
         source: std::io::Error,
     },
-    #[error("the controller ended though nobody stopped it")]
+    #[error("the controller exited unexpectedly")]
     Controller,
-    #[error("failed to serve the API of Amazon RDS")]
+    #[error("failed to serve the Amazon RDS API")]
     Aws(#[source] aws::AwsError),
-    #[error("failed to take part in the election")]
+    #[error("leader election failed")]
     Election(#[source] election::ElectionError),
 }
 
-/// What the program is called: itself, or as the plugin of `kubectl`.
-pub const NAMES: [&str; 2] = ["borealis-operator", kubectl::NAME];
+/// The executable names of the operator and of the kubectl plugin.
+pub const BINARY_NAMES: [&str; 2] = ["borealis-operator", kubectl::PLUGIN_NAME];
 
-/// The whole program: the plugin of `kubectl` if that is what it was called, or else the operator.
+/// Runs the kubectl plugin if the binary was invoked under the plugin's name, and the operator otherwise.
 pub fn main() -> ExitCode {
     let called = std::env::args_os().next().unwrap_or_default();
     let called = std::path::Path::new(&called).file_stem().unwrap_or_default();
-    if called == kubectl::NAME { kubectl::run() } else { operate() }
+    if called == kubectl::PLUGIN_NAME { kubectl::run() } else { run_operator() }
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn operate() -> ExitCode {
+async fn run_operator() -> ExitCode {
     let filter = EnvFilter::try_from_env("BOREALIS_LOG")
         .unwrap_or_else(|_| EnvFilter::new("info,kube_runtime=warn,kube_client=warn"));
     tracing_subscriber::fmt().json().with_env_filter(filter).with_writer(std::io::stderr).init();
-    let result = match Arguments::parse().command {
-        Command::Crd => print_definition().map_err(MainError::Print),
-        Command::Run(arguments) => run(*arguments).await,
-        Command::Aws(arguments) => serve_aws(arguments).await,
+    let result = match OperatorArgs::parse().command {
+        OperatorCommand::Crd => print_crd().map_err(OperatorError::Print),
+        OperatorCommand::Run(arguments) => run(*arguments).await,
+        OperatorCommand::Aws(arguments) => serve_aws(arguments).await,
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            error!(error = controller::chain(&error), "stopped");
+            error!(error = controller::format_error_chain(&error), "stopped");
             ExitCode::FAILURE
         }
     }
 }
 
-fn print_definition() -> std::io::Result<()> {
+fn print_crd() -> std::io::Result<()> {
     use std::io::Write;
     let definition = serde_json::to_string_pretty(&crds::resource::definition())?;
     writeln!(std::io::stdout(), "{definition}")
 }
 
-async fn serve_aws(arguments: aws::AwsArguments) -> Result<(), MainError> {
+async fn serve_aws(arguments: aws::AwsArguments) -> Result<(), OperatorError> {
     let stop = CancellationToken::new();
-    stop_on_signals(stop.clone()).map_err(MainError::Signals)?;
-    let client = connect().await.map_err(|error| MainError::Client(Box::new(error)))?;
-    let address = reachable(arguments.http, any_address());
-    aws::run(arguments, address, client, stop).await.map_err(MainError::Aws)
+    stop_on_signals(stop.clone()).map_err(OperatorError::Signals)?;
+    let client = connect().await.map_err(|error| OperatorError::Client(Box::new(error)))?;
+    let address = listen_address(arguments.http, wildcard_address());
+    aws::run(arguments, address, client, stop).await.map_err(OperatorError::Aws)
 }
 
-async fn run(arguments: RunArguments) -> Result<(), MainError> {
+async fn run(arguments: RunArguments) -> Result<(), OperatorError> {
     let stop = CancellationToken::new();
-    let signals = stop_on_signals(stop.clone()).map_err(MainError::Signals)?;
-    let client = connect().await.map_err(|error| MainError::Client(Box::new(error)))?;
-    let any_address = any_address();
+    let signals = stop_on_signals(stop.clone()).map_err(OperatorError::Signals)?;
+    let client = connect().await.map_err(|error| OperatorError::Client(Box::new(error)))?;
+    let any_address = wildcard_address();
     let [http, console] = [Some(arguments.http), arguments.console]
-        .map(|address| address.map(|address| reachable(address, any_address)));
-    let metrics = Arc::new(metrics::Metrics::new());
+        .map(|address| address.map(|address| listen_address(address, any_address)));
+    let metrics = Arc::new(metrics::OperatorMetrics::new());
     let http = http_server::serve(http.unwrap_or(arguments.http), metrics.clone(), stop.clone());
-    let http = http.await.map_err(|source| MainError::Http { address: arguments.http, source })?;
+    let http = http.await.map_err(|source| OperatorError::Http { address: arguments.http, source })?;
 
-    let settings = Settings {
+    let settings = OperatorSettings {
         image: arguments.image,
         image_pull_policy: arguments.image_pull_policy,
         watch_namespace: arguments.watch_namespace,
@@ -173,80 +176,80 @@ async fn run(arguments: RunArguments) -> Result<(), MainError> {
         any_address,
     };
     let context = Arc::new(Context::new(client.clone(), settings, metrics.clone()));
-    // Before the watches, so that it misses nothing.
+    // Start the publisher before the watches, so that it misses no notification.
     let publisher = tokio::spawn(publisher::run(context.clone(), stop.clone()));
-    let mut watches = Watches::start(context.clone());
+    let mut watches = ResourceWatches::start(context.clone());
     let consoles = match console {
         Some(address) => {
             let serving = consoles::serve(address, context.clone(), arguments.read_only, stop.clone());
-            Some(serving.await.map_err(|source| MainError::Http { address, source })?)
+            Some(serving.await.map_err(|source| OperatorError::Http { address, source })?)
         }
         None => None,
     };
     let mut lease =
-        Election::new(client, &arguments.lease_namespace, &arguments.lease_name, &arguments.identity);
-    let led = lead(&mut lease, &context, &mut watches, &stop).await;
+        LeaderElection::new(client, &arguments.lease_namespace, &arguments.lease_name, &arguments.identity);
+    let result = run_leader_loop(&mut lease, &context, &mut watches, &stop).await;
     stop.cancel();
     watches.stop().await;
-    // All end once `stop` is cancelled.
+    // All these tasks exit once `stop` is cancelled.
     let _ = tokio::join!(publisher, http, signals, OptionFuture::from(consoles));
-    led
+    result
 }
 
-/// The API server's client. Without a limit on its silence, whoever waits for an answer when its machine vanishes would do
-/// so for a quarter of an hour.
+/// Creates the Kubernetes client. Without a read timeout, a request would hang for about 15 minutes if the
+/// API server's host disappeared.
 async fn connect() -> Result<Client, kube::Error> {
     let mut config = Config::infer().await.map_err(kube::Error::InferConfig)?;
-    config.read_timeout = Some(SILENCE);
+    config.read_timeout = Some(API_READ_TIMEOUT);
     config.reset_reader_on_write = true;
     Client::try_from(config)
 }
 
-/// Every address of the family that pods have here, which is that of the API server's Service.
-fn any_address() -> IpAddr {
-    let six = std::env::var("KUBERNETES_SERVICE_HOST").is_ok_and(|host| host.contains(':'));
-    if six { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
+/// Returns the wildcard address of the pods' IP family, which is that of the API server's Service.
+fn wildcard_address() -> IpAddr {
+    let ipv6 = std::env::var("KUBERNETES_SERVICE_HOST").is_ok_and(|host| host.contains(':'));
+    if ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 
-/// Where to listen, so that probes get there: an address that stands for all means those that pods have.
-fn reachable(address: SocketAddr, any: IpAddr) -> SocketAddr {
+/// Replaces a wildcard address with that of the pods' IP family, so that probes can reach it.
+fn listen_address(address: SocketAddr, any: IpAddr) -> SocketAddr {
     if address.ip().is_unspecified() { SocketAddr::new(any, address.port()) } else { address }
 }
 
-/// Does what only one replica may do, whenever this one is elected. One that loses its place goes on without it: it still
-/// moves endpoints, and may be elected again.
-async fn lead(
-    lease: &mut Election,
+/// Runs the controller whenever this replica is the leader. After losing the lease, the replica keeps
+/// updating cluster endpoints and may be elected again.
+async fn run_leader_loop(
+    lease: &mut LeaderElection,
     context: &Arc<Context>,
-    watches: &mut Watches,
+    watches: &mut ResourceWatches,
     stop: &CancellationToken,
-) -> Result<(), MainError> {
-    while lease.wait_until_elected(stop).await.map_err(MainError::Election)? {
-        info!(identity = context.settings.identity, "elected");
+) -> Result<(), OperatorError> {
+    while lease.wait_until_elected(stop).await.map_err(OperatorError::Election)? {
+        info!(identity = context.settings.identity, "elected leader");
         context.metrics.leader.set(1);
         let term = stop.child_token();
-        let controls = async {
+        let controller_task = async {
             tokio::select! {
                 () = term.cancelled() => {}
-                () = watches.listed() => controller::run(context.clone(), term.clone()).await,
+                () = watches.wait_for_initial_sync() => controller::run(context.clone(), term.clone()).await,
             }
         };
-        let mut controls = std::pin::pin!(controls);
-        let kept = tokio::select! {
-            // Told to stop, both end.
+        let mut controller_task = std::pin::pin!(controller_task);
+        let renewal = tokio::select! {
+            // On shutdown both futures finish, so poll the lease first.
             biased;
-            kept = lease.keep(stop) => kept,
-            () = &mut controls => return Err(MainError::Controller),
+            renewal = lease.keep_renewing(stop) => renewal,
+            () = &mut controller_task => return Err(OperatorError::Controller),
         };
         term.cancel();
-        controls.await;
+        controller_task.await;
         context.metrics.leader.set(0);
-        match kept {
+        match renewal {
             Ok(()) => {
                 lease.release().await;
                 return Ok(());
             }
-            Err(error) => warn!(error = controller::chain(&error), "leads no more"),
+            Err(error) => warn!(error = controller::format_error_chain(&error), "lost leadership"),
         }
     }
     Ok(())
@@ -258,8 +261,8 @@ fn stop_on_signals(stop: CancellationToken) -> std::io::Result<tokio::task::Join
     let mut interrupt = signal(SignalKind::interrupt())?;
     Ok(tokio::spawn(async move {
         tokio::select! {
-            _ = terminate.recv() => info!("told to stop"),
-            _ = interrupt.recv() => info!("interrupted"),
+            _ = terminate.recv() => info!("received SIGTERM; shutting down"),
+            _ = interrupt.recv() => info!("received SIGINT; shutting down"),
             () = stop.cancelled() => {}
         }
         stop.cancel();

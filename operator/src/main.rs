@@ -1,4 +1,4 @@
-//! The program `borealis-operator`, and `kubectl-aurora` under that name.
+//! Entry point of `borealis-operator`, which is also installed as `kubectl-aurora`.
 
 fn main() -> std::process::ExitCode {
     borealis_operator::main()

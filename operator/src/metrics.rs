@@ -1,4 +1,4 @@
-//! The operator's metrics.
+//! The operator's Prometheus metrics.
 
 use std::time::Instant;
 
@@ -14,21 +14,21 @@ pub(crate) struct ErrorLabel {
     error: &'static str,
 }
 
-/// Everything measured.
-pub(crate) struct Metrics {
+/// The operator's metrics and their registry.
+pub(crate) struct OperatorMetrics {
     registry: Registry,
     reconcile: Histogram,
     failures: Family<ErrorLabel, Counter>,
-    /// Whether this replica is the one that works: 1 or 0.
+    /// 1 if this replica is the leader, otherwise 0.
     pub(crate) leader: Gauge,
-    /// New writers published at a cluster endpoint.
+    /// Number of times this replica has pointed a cluster endpoint at a new writer.
     pub(crate) published_writers: Counter,
-    /// Streams of node status held open.
+    /// Number of nodes whose status is being watched.
     pub(crate) watched_nodes: Gauge,
 }
 
-impl Metrics {
-    pub(crate) fn new() -> Metrics {
+impl OperatorMetrics {
+    pub(crate) fn new() -> OperatorMetrics {
         let mut registry = Registry::with_prefix("borealis_operator");
         let buckets = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0];
         let reconcile = Histogram::new(buckets);
@@ -38,40 +38,52 @@ impl Metrics {
         let watched_nodes = Gauge::default();
         registry.register_with_unit(
             "reconcile_duration",
-            "Time of one pass over one cluster",
+            "Duration of one reconciliation of an AuroraCluster",
             Unit::Seconds,
             reconcile.clone(),
         );
-        registry.register("reconcile_failures", "Passes that failed, by kind of error", failures.clone());
-        registry.register("leader", "Whether this replica is the one that works", leader.clone());
+        registry.register(
+            "reconcile_failures",
+            "Number of failed reconciliations, by error type",
+            failures.clone(),
+        );
+        registry.register(
+            "leader",
+            "Whether this operator replica is the leader (1) or a standby (0)",
+            leader.clone(),
+        );
         registry.register(
             "published_writers",
-            "New writers published at a cluster endpoint",
+            "Number of times this replica has pointed a cluster endpoint at a new writer",
             published_writers.clone(),
         );
-        registry.register("watched_nodes", "Streams of node status held open", watched_nodes.clone());
-        Metrics { registry, reconcile, failures, leader, published_writers, watched_nodes }
+        registry.register(
+            "watched_nodes",
+            "Number of database pods whose status this replica is watching",
+            watched_nodes.clone(),
+        );
+        OperatorMetrics { registry, reconcile, failures, leader, published_writers, watched_nodes }
     }
 
-    /// The text that Prometheus reads.
+    /// Encodes the metrics in the Prometheus text format.
     pub(crate) fn encode(&self) -> String {
         let mut text = String::new();
-        encode(&mut text, &self.registry).expect("a String takes any text");
+        encode(&mut text, &self.registry).expect("writing to a String cannot fail");
         text
     }
 
-    /// Counts the time until the guard is dropped as one pass.
+    /// Returns a guard that records the duration of a reconciliation when it is dropped.
     pub(crate) fn time_reconcile(&self) -> ReconcileTimer<'_> {
         ReconcileTimer { started: Instant::now(), histogram: &self.reconcile }
     }
 
-    /// Counts a pass that failed.
+    /// Counts a failed reconciliation.
     pub(crate) fn count_failure(&self, error: &'static str) {
         self.failures.get_or_create(&ErrorLabel { error }).inc();
     }
 }
 
-/// See [`Metrics::time_reconcile`].
+/// See [`OperatorMetrics::time_reconcile`].
 pub(crate) struct ReconcileTimer<'a> {
     started: Instant,
     histogram: &'a Histogram,

@@ -1,12 +1,13 @@
-//! Leads the cluster endpoint to the writer that the data plane has elected. Every replica of the operator does this,
-//! whoever leads: a failover must not wait for an election among operators (docs/rfcs/0011-endpoint.md).
+//! Points the cluster endpoint at the writer that the data plane has elected. Every operator replica does
+//! this, not only the leader, so that a failover never waits for a leader election
+//! (docs/rfcs/0011-endpoint.md).
 //!
 //! Invariants:
-//! - The endpoint moves to a writer only if its epoch is newer than the published one: the EndpointSlice is changed only
-//!   in the version in which its epoch was read, so a replica that knows less can never win.
-//! - Each failover is one write of one EndpointSlice, however many replicas see it.
-//! - No specification is read, and nothing else is written before: neither a resource that is no longer allowed nor a
-//!   refused label keeps the endpoint where it is.
+//! - The endpoint moves only to a writer with a newer epoch than the published one. The update requires the
+//!   `resourceVersion` from which the epoch was read, so a replica with stale information can never win.
+//! - Each failover causes one write of one EndpointSlice, however many replicas observe it.
+//! - The spec is not read and nothing else is written first, so neither an invalid spec nor a rejected label
+//!   can delay the switch.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -27,56 +28,58 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, owner_uid};
+use crate::children::{
+    ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
+};
 use crate::context::{Context, FIELD_MANAGER};
-use crate::controller::build::{Backend, Object, Owner, slice};
-use crate::controller::observe::{InstanceSeen, newest_writer};
+use crate::controller::build::{DesiredObject, EndpointBackend, OwnerCluster, endpoint_slice};
+use crate::controller::observe::{ObservedInstance, newest_writer};
 use crate::controller::ownership::is_owned;
-use crate::controller::status::{Note, publish};
+use crate::controller::status::{ClusterEvent, publish_event};
 
-/// How long the API server may take for one answer: a connection that died without a sound is not waited for. Each time
-/// it is silent it gets twice as long, since it may only be busy.
-const ANSWER_FIRST: Duration = Duration::from_secs(2);
-const ANSWER_LAST: Duration = Duration::from_secs(30);
-/// First and longest pause after a failure.
-const RETRY_FIRST: Duration = Duration::from_millis(50);
-const RETRY_LAST: Duration = Duration::from_secs(5);
+/// Initial timeout for an API request, so that a dead connection is abandoned quickly. It doubles after each
+/// timeout, because the API server may only be busy.
+const API_TIMEOUT_MIN: Duration = Duration::from_secs(2);
+const API_TIMEOUT_MAX: Duration = Duration::from_secs(30);
+/// Initial delay before retrying after a failure.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// Where a cluster endpoint shall lead, as far as this replica knows.
+/// The writer that a cluster endpoint should point to, as far as this replica knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Wanted {
+struct DesiredEndpoint {
     cluster: ClusterName,
-    owner: Owner,
-    writer: Backend,
+    owner: OwnerCluster,
+    writer: EndpointBackend,
     epoch: u64,
 }
 
-/// What was last found to be right, and the slice's version then.
-type Settled = (Wanted, Option<Version>);
+/// The last endpoint verified as published, and the EndpointSlice's cached version at that time.
+type VerifiedEndpoint = (DesiredEndpoint, Option<ObjectVersion>);
 
 #[derive(Debug, thiserror::Error)]
 enum PublishError {
-    #[error("the API server does not answer")]
-    Silent,
-    #[error("the API server refuses")]
-    Refused(#[source] Box<kube::Error>),
+    #[error("the request to the API server timed out")]
+    Timeout,
+    #[error("the request to the API server failed")]
+    Kubernetes(#[source] Box<kube::Error>),
 }
 
-/// Publishes until `stop`.
+/// Keeps all cluster endpoints up to date until `stop` is cancelled.
 pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
-    let mut woken = context.wake.listen();
-    let mut settled: HashMap<ClusterRef, Settled> = HashMap::new();
-    // Clusters that are being looked at, and whether something has changed meanwhile.
+    let mut changes = context.notifier.subscribe();
+    let mut verified: HashMap<ClusterRef, VerifiedEndpoint> = HashMap::new();
+    // The clusters with a running publish task, and whether each has changed again since its task started.
     let mut busy: HashMap<ClusterRef, bool> = HashMap::new();
-    let mut looks: JoinSet<(ClusterRef, Option<Settled>)> = JoinSet::new();
+    let mut tasks: JoinSet<(ClusterRef, Option<VerifiedEndpoint>)> = JoinSet::new();
     loop {
         let next = tokio::select! {
             () = stop.cancelled() => break,
-            Some(cluster) = woken.next() => cluster,
-            Some(Ok((cluster, found))) = looks.join_next() => {
+            Some(cluster) = changes.next() => cluster,
+            Some(Ok((cluster, found))) = tasks.join_next() => {
                 match found {
-                    Some(found) => settled.insert(cluster.clone(), found),
-                    None => settled.remove(&cluster),
+                    Some(found) => verified.insert(cluster.clone(), found),
+                    None => verified.remove(&cluster),
                 };
                 if busy.remove(&cluster) != Some(true) {
                     continue;
@@ -84,101 +87,108 @@ pub(crate) async fn run(context: Arc<Context>, stop: CancellationToken) {
                 cluster
             }
         };
-        if let Some(again) = busy.get_mut(&next) {
-            *again = true;
+        if let Some(changed_again) = busy.get_mut(&next) {
+            *changed_again = true;
             continue;
         }
-        let Some(now) = wanted(&context, &next) else {
-            settled.remove(&next);
+        let Some(now) = desired_endpoint(&context, &next) else {
+            verified.remove(&next);
             continue;
         };
-        if settled.get(&next) != Some(&(now, version(&context, &next))) {
+        if verified.get(&next) != Some(&(now, cached_slice_version(&context, &next))) {
             busy.insert(next.clone(), false);
             let context = context.clone();
-            looks.spawn(async move { (next.clone(), settle(&context, &next).await) });
+            tasks.spawn(async move { (next.clone(), publish_with_retry(&context, &next).await) });
         }
     }
-    looks.shutdown().await;
+    tasks.shutdown().await;
 }
 
-/// Tries until the endpoint leads to the newest writer that is known here, or further.
-async fn settle(context: &Context, at: &ClusterRef) -> Option<Settled> {
-    let (mut retry, mut patience) = (RETRY_FIRST, ANSWER_FIRST);
+/// Retries until the endpoint points to the newest writer that this replica knows, or to a newer one.
+async fn publish_with_retry(context: &Context, at: &ClusterRef) -> Option<VerifiedEndpoint> {
+    let (mut retry, mut api_timeout) = (RETRY_DELAY_MIN, API_TIMEOUT_MIN);
     loop {
-        // Looked at anew each time: meanwhile there may be another writer.
-        let (wanted, version) = (wanted(context, at)?, version(context, at));
-        match look(context, at, &wanted, patience).await {
-            Ok(true) => return Some((wanted, version)),
-            // Somebody else has changed it.
+        // Recompute on every attempt, because the writer may have changed.
+        let (desired, version) = (desired_endpoint(context, at)?, cached_slice_version(context, at));
+        match try_publish(context, at, &desired, api_timeout).await {
+            Ok(true) => return Some((desired, version)),
+            // The EndpointSlice was modified concurrently, so retry immediately.
             Ok(false) => {}
             Err(error) => {
-                if matches!(error, PublishError::Silent) {
-                    patience = (patience * 2).min(ANSWER_LAST);
+                if matches!(error, PublishError::Timeout) {
+                    api_timeout = (api_timeout * 2).min(API_TIMEOUT_MAX);
                 }
-                let error = crate::controller::chain(&error);
-                warn!(cluster = at.name, namespace = at.namespace, error, "failed to publish the writer");
+                let error = crate::controller::format_error_chain(&error);
+                warn!(
+                    cluster = at.name,
+                    namespace = at.namespace,
+                    error,
+                    "failed to point the cluster endpoint at the writer"
+                );
                 sleep(retry).await;
-                retry = (retry * 2).min(RETRY_LAST);
+                retry = (retry * 2).min(RETRY_DELAY_MAX);
             }
         }
     }
 }
 
-/// Reads the EndpointSlice, and changes that very version of it if it is behind. False: somebody was faster.
-async fn look(
+/// Reads the EndpointSlice and updates that version if it is outdated. Returns false on a write conflict.
+async fn try_publish(
     context: &Context,
     at: &ClusterRef,
-    wanted: &Wanted,
-    patience: Duration,
+    desired: &DesiredEndpoint,
+    api_timeout: Duration,
 ) -> Result<bool, PublishError> {
     let slices: Api<EndpointSlice> = Api::namespaced(context.client.clone(), &at.namespace);
-    let name = wanted.cluster.cluster_endpoint();
-    let there = answer(patience, slices.get_opt(&name)).await?;
-    if !is_behind(there.as_ref(), wanted) {
+    let name = desired.cluster.cluster_endpoint();
+    let existing = with_timeout(api_timeout, slices.get_opt(&name)).await?;
+    if !is_outdated(existing.as_ref(), desired) {
         return Ok(true);
     }
-    let mut object = wanted.slice();
-    let written = match there {
-        Some(there) => {
-            object.body["metadata"]["resourceVersion"] = json!(there.resource_version());
+    let mut object = desired.to_slice();
+    let written = match existing {
+        Some(existing) => {
+            object.body["metadata"]["resourceVersion"] = json!(existing.resource_version());
             let parameters = PatchParams::apply(FIELD_MANAGER).force();
-            answer(patience, slices.patch(&name, &parameters, &Patch::Apply(&object.body))).await
+            with_timeout(api_timeout, slices.patch(&name, &parameters, &Patch::Apply(&object.body))).await
         }
         None => {
             let parameters =
                 PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-            let slice = serde_json::from_value(object.body).expect("a test reads it through this type");
-            answer(patience, slices.create(&parameters, &slice)).await
+            let slice =
+                serde_json::from_value(object.body).expect("the generated object is a valid EndpointSlice");
+            with_timeout(api_timeout, slices.create(&parameters, &slice)).await
         }
     };
     match written {
         Ok(_) => {
-            tell(context, wanted).await;
+            report_switch(context, desired).await;
             Ok(true)
         }
-        Err(PublishError::Refused(error)) if matches!(&*error, kube::Error::Api(status) if status.code == 409) => {
+        Err(PublishError::Kubernetes(error)) if matches!(&*error, kube::Error::Api(status) if status.code == 409) => {
             Ok(false)
         }
         Err(error) => Err(error),
     }
 }
 
-async fn answer<T>(
-    patience: Duration,
-    asked: impl Future<Output = Result<T, kube::Error>>,
+async fn with_timeout<T>(
+    api_timeout: Duration,
+    request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, PublishError> {
-    let answered = timeout(patience, asked).await.map_err(|_| PublishError::Silent)?;
-    answered.map_err(|error| PublishError::Refused(Box::new(error)))
+    let answered = timeout(api_timeout, request).await.map_err(|_| PublishError::Timeout)?;
+    answered.map_err(|error| PublishError::Kubernetes(Box::new(error)))
 }
 
-async fn tell(context: &Context, wanted: &Wanted) {
-    let Wanted { owner, writer, epoch, .. } = wanted;
+async fn report_switch(context: &Context, desired: &DesiredEndpoint) {
+    let DesiredEndpoint { owner, writer, epoch, .. } = desired;
     context.metrics.published_writers.inc();
     let (cluster, namespace, writer) = (&owner.name, &owner.namespace, &writer.pod.name);
-    info!(cluster, namespace, writer, epoch, "the cluster endpoint leads to a new writer");
-    let text = format!("the cluster endpoint leads to {writer}, epoch {epoch}");
-    let note = Note { kind: EventType::Normal, reason: EventReason::EndpointSwitched, text };
-    let about = ObjectReference {
+    info!(cluster, namespace, writer, epoch, "switched the cluster endpoint to a new writer");
+    let text = format!("the cluster endpoint now points to {writer} (epoch {epoch})");
+    let event =
+        ClusterEvent { kind: EventType::Normal, reason: EventReason::EndpointSwitched, message: text };
+    let object_ref = ObjectReference {
         api_version: Some(API_VERSION.to_owned()),
         kind: Some(KIND.to_owned()),
         name: Some(owner.name.clone()),
@@ -186,76 +196,91 @@ async fn tell(context: &Context, wanted: &Wanted) {
         uid: Some(owner.uid.clone()),
         ..ObjectReference::default()
     };
-    publish(context, &about, &note).await;
+    publish_event(context, &object_ref, &event).await;
 }
 
-/// Whether the endpoint leads to an older writer than the wanted one, or not where this epoch's writer is.
-fn is_behind(there: Option<&EndpointSlice>, wanted: &Wanted) -> bool {
-    let Some(there) = there else { return true };
-    if owner_uid(there, &wanted.owner.name).is_some_and(|owner| owner != wanted.owner.uid) {
-        // Of a former cluster of the same name: Kubernetes is about to delete it, and that wakes us.
+/// Returns whether the EndpointSlice is missing, has an older epoch, or has the right epoch but the wrong
+/// address.
+fn is_outdated(existing: Option<&EndpointSlice>, desired: &DesiredEndpoint) -> bool {
+    let Some(existing) = existing else { return true };
+    if owner_uid(existing, &desired.owner.name).is_some_and(|owner| owner != desired.owner.uid) {
+        // The slice belongs to a deleted cluster with the same name. Its garbage collection triggers another
+        // attempt.
         return false;
     }
-    if !is_owned(there, &wanted.owner.name) {
+    if !is_owned(existing, &desired.owner.name) {
         // The controller reports the conflict.
         return false;
     }
-    let epoch = there.labels().get(LABEL_EPOCH).and_then(|epoch| epoch.parse::<u64>().ok()).unwrap_or(0);
-    let leads = there.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses).next();
-    let astray = leads.is_none_or(|address| *address != wanted.writer.address.to_string());
-    epoch < wanted.epoch || (epoch == wanted.epoch && astray)
+    let epoch = existing.labels().get(LABEL_EPOCH).and_then(|epoch| epoch.parse::<u64>().ok()).unwrap_or(0);
+    let current_address = existing.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses).next();
+    let points_elsewhere =
+        current_address.is_none_or(|address| *address != desired.writer.address.to_string());
+    epoch < desired.epoch || (epoch == desired.epoch && points_elsewhere)
 }
 
-impl Wanted {
-    fn slice(&self) -> Object {
-        let (backends, six) = (std::slice::from_ref(&self.writer), self.writer.address.is_ipv6());
-        slice(&self.cluster, &self.owner, &self.cluster.cluster_endpoint(), backends, Some(self.epoch), six)
+impl DesiredEndpoint {
+    fn to_slice(&self) -> DesiredObject {
+        let (backends, ipv6) = (std::slice::from_ref(&self.writer), self.writer.address.is_ipv6());
+        endpoint_slice(
+            &self.cluster,
+            &self.owner,
+            &self.cluster.cluster_endpoint(),
+            backends,
+            Some(self.epoch),
+            ipv6,
+        )
     }
 }
 
-fn version(context: &Context, at: &ClusterRef) -> Option<Version> {
+fn cached_slice_version(context: &Context, at: &ClusterRef) -> Option<ObjectVersion> {
     let name = ClusterName::new(&at.name)?.cluster_endpoint();
-    let slice = context.children.of(at).remove(&ChildRef { kind: Kind::EndpointSlice, name })?;
+    let slice =
+        context.children.for_cluster(at).remove(&ChildRef { kind: ChildKind::EndpointSlice, name })?;
     Some(slice.version)
 }
 
-fn wanted(context: &Context, at: &ClusterRef) -> Option<Wanted> {
-    let instance = |pod: PodSeen| InstanceSeen {
+fn desired_endpoint(context: &Context, at: &ClusterRef) -> Option<DesiredEndpoint> {
+    let instance = |pod: ObservedPod| ObservedInstance {
         name: pod.name.clone(),
         ordinal: 0,
         node: context.nodes.get(&pod.uid),
         pod: Some(pod),
     };
-    let instances: Vec<_> = context.pods.of(at).into_values().map(instance).collect();
-    newest(at, &context.children.of(at), &instances)
+    let instances: Vec<_> = context.pods.for_cluster(at).into_values().map(instance).collect();
+    compute_desired_endpoint(at, &context.children.for_cluster(at), &instances)
 }
 
-/// The newest writer of a single-master cluster whose endpoint is there.
-fn newest(
+/// Returns the newest writer of a single-master cluster whose cluster endpoint Service exists.
+fn compute_desired_endpoint(
     at: &ClusterRef,
-    children: &BTreeMap<ChildRef, ChildSeen>,
-    instances: &[InstanceSeen],
-) -> Option<Wanted> {
+    children: &BTreeMap<ChildRef, ObservedChild>,
+    instances: &[ObservedInstance],
+) -> Option<DesiredEndpoint> {
     let cluster = ClusterName::new(&at.name)?;
     let child = |kind, name| children.get(&ChildRef { kind, name });
-    let uid = child(Kind::Service, cluster.cluster_endpoint())?.owner.clone()?;
-    // Pods of a former cluster of the same name may still be there, and had epochs of their own.
-    let owner = child(Kind::StatefulSet, cluster.as_str().to_owned())?.version.uid();
+    let uid = child(ChildKind::Service, cluster.cluster_endpoint())?.owner.clone()?;
+    // Ignore leftover pods of a deleted cluster with the same name, whose epochs are unrelated.
+    let owner = child(ChildKind::StatefulSet, cluster.as_str().to_owned())?.version.uid();
     let own = instances.iter().filter(|instance| {
         let pod = instance.pod.as_ref();
         pod.is_some_and(|pod| {
             pod.owner.as_deref() == Some(owner)
-                && pod.labels.get(LABEL_COMPONENT).is_some_and(|part| part == Component::Instance.label())
-        }) && instance.says().is_some_and(|status| status.mode == Mode::SingleMaster)
+                && pod
+                    .labels
+                    .get(LABEL_COMPONENT)
+                    .is_some_and(|component| component == Component::Instance.label())
+        }) && instance.live_status().is_some_and(|status| status.mode == Mode::SingleMaster)
     });
     let (writer, epoch) = newest_writer(own)?;
-    // Where somebody wants an endpoint as slow as names are (`spec.realism`), it stays where it is until the writer has waited.
-    if writer.says().is_some_and(|status| status.endpoint_waits) {
+    // To simulate stale DNS (`spec.realism`), leave the endpoint unchanged until the writer's delay has
+    // passed.
+    if writer.live_status().is_some_and(|status| status.endpoint_waits) {
         return None;
     }
-    let writer = Backend::of(writer.pod.as_ref()?)?;
-    let owner = Owner { namespace: at.namespace.clone(), name: at.name.clone(), uid };
-    Some(Wanted { cluster, owner, writer, epoch })
+    let writer = EndpointBackend::from_pod(writer.pod.as_ref()?)?;
+    let owner = OwnerCluster { namespace: at.namespace.clone(), name: at.name.clone(), uid };
+    Some(DesiredEndpoint { cluster, owner, writer, epoch })
 }
 
 #[cfg(test)]

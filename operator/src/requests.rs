@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::ResourceExt;
 use serde_json::Value;
 
-const ONE_SHOT: [&str; 4] =
+const ONE_SHOT_ANNOTATIONS: [&str; 4] =
     [ANNOTATION_BACKTRACK_TO, ANNOTATION_FAILOVER_TO, ANNOTATION_SNAPSHOT, ANNOTATION_DELETE_SNAPSHOT];
 /// Starts a suffix that distinguishes two requests with the same target, as in `before-v2#2`.
 const SUFFIX: char = '#';
@@ -35,16 +35,16 @@ const COMMAND_MANAGERS: [&str; 3] = ["kubectl-annotate", "kubectl-patch", "kubec
 /// The one-shot annotations that a resource's manifest contains, with their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ManifestAnnotations {
-    /// Those that are on the resource.
+    /// The annotations that are currently on the resource.
     pub(crate) present: BTreeMap<&'static str, String>,
-    /// Those that the last client-side apply contained and that have been removed since.
+    /// The annotations that the last client-side apply contained and that have been removed since.
     pub(crate) removed: BTreeMap<&'static str, String>,
 }
 
 impl ManifestAnnotations {
-    pub(crate) fn of(cluster: &AuroraCluster) -> ManifestAnnotations {
+    pub(crate) fn from_cluster(cluster: &AuroraCluster) -> ManifestAnnotations {
         let mut all = ManifestAnnotations::default();
-        for annotation in ONE_SHOT {
+        for annotation in ONE_SHOT_ANNOTATIONS {
             match cluster.annotations().get(annotation) {
                 Some(value) if is_from_manifest(cluster, annotation, value) => {
                     all.present.insert(annotation, recorded_form(value));
@@ -60,16 +60,16 @@ impl ManifestAnnotations {
     }
 }
 
-/// The target of the annotation's request, unless there is none or it has been handled.
-pub(crate) fn pending<'a>(cluster: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
+/// Returns the target of the annotation's request, unless there is none or it has been handled.
+pub(crate) fn pending_request<'a>(cluster: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
     let value = cluster.annotations().get(annotation)?;
     let done = is_recorded(cluster, annotation, value) && is_from_manifest(cluster, annotation, value);
     (!done).then(|| value.split_once(SUFFIX).map_or(value.as_str(), |(target, _)| target))
 }
 
-/// The value with which a command requests `target`. It has a suffix only if a manifest has used the plain value, which
-/// would be ignored.
-pub(crate) fn fresh_value(cluster: &AuroraCluster, annotation: &str, target: &str) -> String {
+/// Returns the annotation value with which a command requests `target`. It has a suffix only if a manifest
+/// has used the plain value, which would be ignored.
+pub(crate) fn unused_request_value(cluster: &AuroraCluster, annotation: &str, target: &str) -> String {
     let is_used = |value: &String| {
         is_recorded(cluster, annotation, value) || last_applied(cluster, annotation).as_ref() == Some(value)
     };
@@ -78,8 +78,8 @@ pub(crate) fn fresh_value(cluster: &AuroraCluster, annotation: &str, target: &st
     values.find(|value| !is_used(value)).unwrap_or_else(|| target.to_owned())
 }
 
-/// The values from manifests that have been handled, oldest first.
-pub(crate) fn handled<'a>(status: &'a AuroraClusterStatus, annotation: &str) -> &'a [String] {
+/// Returns the values from manifests that have been handled, oldest first.
+pub(crate) fn handled_values<'a>(status: &'a AuroraClusterStatus, annotation: &str) -> &'a [String] {
     status.handled_annotations.get(annotation).map_or(&[], Vec::as_slice)
 }
 
@@ -88,7 +88,10 @@ fn recorded_form(value: &str) -> String {
 }
 
 fn is_recorded(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
-    cluster.status.as_ref().is_some_and(|status| handled(status, annotation).contains(&recorded_form(value)))
+    cluster
+        .status
+        .as_ref()
+        .is_some_and(|status| handled_values(status, annotation).contains(&recorded_form(value)))
 }
 
 fn last_applied(cluster: &AuroraCluster, annotation: &str) -> Option<String> {
@@ -96,7 +99,7 @@ fn last_applied(cluster: &AuroraCluster, annotation: &str) -> Option<String> {
     manifest["metadata"]["annotations"][annotation].as_str().map(str::to_owned)
 }
 
-fn manages(entry: &ManagedFieldsEntry, annotation: &str) -> bool {
+fn manages_annotation(entry: &ManagedFieldsEntry, annotation: &str) -> bool {
     let field = format!("f:{annotation}");
     entry
         .fields_v1
@@ -105,14 +108,15 @@ fn manages(entry: &ManagedFieldsEntry, annotation: &str) -> bool {
 }
 
 fn is_from_manifest(cluster: &AuroraCluster, annotation: &str, value: &str) -> bool {
-    let owners: Vec<_> = cluster.managed_fields().iter().filter(|entry| manages(entry, annotation)).collect();
+    let owners: Vec<_> =
+        cluster.managed_fields().iter().filter(|entry| manages_annotation(entry, annotation)).collect();
     let is_among = |entry: &ManagedFieldsEntry, names: &[&str]| {
         entry.manager.as_deref().is_some_and(|manager| names.contains(&manager))
     };
     let writes_manifests = |entry: &&ManagedFieldsEntry| {
         entry.operation.as_deref() == Some("Apply")
             || is_among(entry, &MANIFEST_MANAGERS)
-            || (manages(entry, HELM_RELEASE) && !is_among(entry, &COMMAND_MANAGERS))
+            || (manages_annotation(entry, HELM_RELEASE) && !is_among(entry, &COMMAND_MANAGERS))
     };
     if owners.iter().any(writes_manifests) {
         return true;
@@ -143,7 +147,7 @@ pub(crate) mod tests {
     pub(crate) const ANNOTATE: (&str, &str, Option<&str>) = ("kubectl-annotate", "Update", None);
 
     /// Sets an annotation as the API server does: writing an unchanged value does not change its field manager.
-    pub(crate) fn write(
+    pub(crate) fn set_annotation(
         cluster: &mut AuroraCluster,
         (manager, operation, also): (&str, &str, Option<&str>),
         annotation: &str,
@@ -177,10 +181,10 @@ pub(crate) mod tests {
         for (writers, expected) in [(&MANIFESTS[..], None), (&commands[..], Some("monday"))] {
             for writer in writers {
                 let mut cluster = after_backtracks(&["monday"]);
-                write(&mut cluster, *writer, ANNOTATION_BACKTRACK_TO, "monday");
-                assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), expected, "{writer:?}");
+                set_annotation(&mut cluster, *writer, ANNOTATION_BACKTRACK_TO, "monday");
+                assert_eq!(pending_request(&cluster, ANNOTATION_BACKTRACK_TO), expected, "{writer:?}");
                 cluster.managed_fields_mut().clear();
-                assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), None, "{writer:?}");
+                assert_eq!(pending_request(&cluster, ANNOTATION_BACKTRACK_TO), None, "{writer:?}");
             }
         }
     }
@@ -188,10 +192,10 @@ pub(crate) mod tests {
     #[test]
     fn a_command_gets_a_suffix_only_for_a_value_that_a_manifest_has_used() {
         let mut cluster = after_backtracks(&["monday", "monday#2"]);
-        assert_eq!(fresh_value(&cluster, ANNOTATION_BACKTRACK_TO, "tuesday"), "tuesday");
-        let value = fresh_value(&cluster, ANNOTATION_BACKTRACK_TO, "monday");
+        assert_eq!(unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, "tuesday"), "tuesday");
+        let value = unused_request_value(&cluster, ANNOTATION_BACKTRACK_TO, "monday");
         assert_eq!(value, "monday#3");
-        write(&mut cluster, ANNOTATE, ANNOTATION_BACKTRACK_TO, &value);
-        assert_eq!(pending(&cluster, ANNOTATION_BACKTRACK_TO), Some("monday"));
+        set_annotation(&mut cluster, ANNOTATE, ANNOTATION_BACKTRACK_TO, &value);
+        assert_eq!(pending_request(&cluster, ANNOTATION_BACKTRACK_TO), Some("monday"));
     }
 }

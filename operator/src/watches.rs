@@ -1,5 +1,5 @@
-//! The watches by which every replica of the operator knows all clusters' objects, their pods, and what the nodes in
-//! these say.
+//! Starts the watches through which every operator replica tracks the clusters' child objects, pods and node
+//! status.
 
 use std::sync::Arc;
 
@@ -14,48 +14,50 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::children::{
-    ChildSeen, Follow, Kind, PodSeen, child_row, owned_selector, pod_row, pod_selector, slice_selector,
+    CacheWatcher, ChildKind, ObservedChild, ObservedPod, observe_child, observe_pod, owned_selector,
+    pod_selector, slice_selector,
 };
 use crate::context::Context;
-use crate::nodes::Target;
+use crate::node_status::WatchTarget;
 
-/// Watches that run.
-pub(crate) struct Watches {
+/// The running watches of an operator replica.
+pub(crate) struct ResourceWatches {
     context: Arc<Context>,
     tasks: JoinSet<()>,
-    first_lists: Vec<watch::Receiver<bool>>,
+    initial_syncs: Vec<watch::Receiver<bool>>,
 }
 
-impl Watches {
-    /// Begins to watch.
-    pub(crate) fn start(context: Arc<Context>) -> Watches {
-        let mut watches = Watches { context, tasks: JoinSet::new(), first_lists: Vec::new() };
-        let [sets, services, slices, budgets] = std::array::from_fn(|_| watches.first_list());
-        watches.follow::<StatefulSet>(Kind::StatefulSet, sets);
-        watches.follow::<Service>(Kind::Service, services);
-        watches.follow::<EndpointSlice>(Kind::EndpointSlice, slices);
-        watches.follow::<PodDisruptionBudget>(Kind::PodDisruptionBudget, budgets);
-        // Not waited for: rights that somebody has written for a former release do not allow it.
-        watches.follow::<Secret>(Kind::Secret, watch::Sender::new(false));
-        watches.follow_pods();
+impl ResourceWatches {
+    /// Starts all watches.
+    pub(crate) fn start(context: Arc<Context>) -> ResourceWatches {
+        let mut watches = ResourceWatches { context, tasks: JoinSet::new(), initial_syncs: Vec::new() };
+        let [sets, services, slices, budgets] = std::array::from_fn(|_| watches.register_initial_sync());
+        watches.watch_children::<StatefulSet>(ChildKind::StatefulSet, sets);
+        watches.watch_children::<Service>(ChildKind::Service, services);
+        watches.watch_children::<EndpointSlice>(ChildKind::EndpointSlice, slices);
+        watches.watch_children::<PodDisruptionBudget>(ChildKind::PodDisruptionBudget, budgets);
+        // Do not wait for the Secret watch, because an RBAC role written for an earlier release does not
+        // allow it.
+        watches.watch_children::<Secret>(ChildKind::Secret, watch::Sender::new(false));
+        watches.watch_pods();
         watches
     }
 
-    /// Waits until everything that there is has been seen once.
-    pub(crate) async fn listed(&mut self) {
-        for first_list in &mut self.first_lists {
-            // It fails only when the watch has ended, and these do not end by themselves.
-            let _ = first_list.wait_for(|listed| *listed).await;
+    /// Waits until every required watch has completed its initial list.
+    pub(crate) async fn wait_for_initial_sync(&mut self) {
+        for synced in &mut self.initial_syncs {
+            // This fails only if the watch has stopped, which happens only on shutdown.
+            let _ = synced.wait_for(|listed| *listed).await;
         }
     }
 
-    /// Ends them.
+    /// Stops all watches and node status streams.
     pub(crate) async fn stop(mut self) {
         self.tasks.shutdown().await;
         self.context.nodes.stop().await;
     }
 
-    fn follow<K>(&mut self, kind: Kind, listed: watch::Sender<bool>)
+    fn watch_children<K>(&mut self, kind: ChildKind, listed: watch::Sender<bool>)
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
@@ -65,49 +67,49 @@ impl Watches {
             + Sync
             + 'static,
     {
-        let follow: Follow<PartialObjectMeta<K>, ChildSeen> = Follow {
+        let watcher: CacheWatcher<PartialObjectMeta<K>, ObservedChild> = CacheWatcher {
             api: self.context.api(),
             kind,
-            selector: if kind == Kind::EndpointSlice { slice_selector() } else { owned_selector() },
-            table: self.context.children.clone(),
-            wake: self.context.wake.clone(),
+            selector: if kind == ChildKind::EndpointSlice { slice_selector() } else { owned_selector() },
+            cache: self.context.children.clone(),
+            notifier: self.context.notifier.clone(),
             listed,
         };
-        self.tasks.spawn(async move { follow.run(child_row, |_, _, _| {}).await });
+        self.tasks.spawn(async move { watcher.run(observe_child, |_, _, _| {}).await });
     }
 
-    fn follow_pods(&mut self) {
-        let follow: Follow<Pod, PodSeen> = Follow {
+    fn watch_pods(&mut self) {
+        let watcher: CacheWatcher<Pod, ObservedPod> = CacheWatcher {
             api: self.context.api(),
-            kind: Kind::StatefulSet,
+            kind: ChildKind::StatefulSet,
             selector: pod_selector(),
-            table: self.context.pods.clone(),
-            wake: self.context.wake.clone(),
-            listed: self.first_list(),
+            cache: self.context.pods.clone(),
+            notifier: self.context.notifier.clone(),
+            listed: self.register_initial_sync(),
         };
         let nodes = self.context.nodes.clone();
         self.tasks.spawn(async move {
-            follow
-                .run(pod_row, |cluster, old, new| {
+            watcher
+                .run(observe_pod, |cluster, old, new| {
                     if let Some(old) =
                         old.filter(|old| new.is_none_or(|new| new.uid != old.uid || !new.alive))
                     {
-                        nodes.forget(&old.uid);
+                        nodes.unwatch(&old.uid);
                     }
                     if let Some((pod, address)) =
                         new.filter(|pod| pod.alive).and_then(|p| Some((p, p.address?)))
                     {
                         let (uid, name) = (pod.uid.clone(), pod.name.clone());
-                        nodes.watch(Target { uid, name, address, cluster: cluster.clone() });
+                        nodes.watch(WatchTarget { uid, name, address, cluster: cluster.clone() });
                     }
                 })
                 .await;
         });
     }
 
-    fn first_list(&mut self) -> watch::Sender<bool> {
-        let (listed, first_list) = watch::channel(false);
-        self.first_lists.push(first_list);
+    fn register_initial_sync(&mut self) -> watch::Sender<bool> {
+        let (listed, synced) = watch::channel(false);
+        self.initial_syncs.push(synced);
         listed
     }
 }

@@ -1,4 +1,5 @@
-//! Which zone a machine is in. Kubernetes tells a pod from 1.35 on; before, only the machine's own label does.
+//! Looks up the availability zone of Kubernetes nodes. From version 1.35, Kubernetes copies the zone label to
+//! pods; before that, only the node has it.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,40 +9,44 @@ use kube::{Api, Client, ResourceExt};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-/// Label of a machine, and of a pod in it.
+/// The zone label of a Kubernetes node and of its pods.
 pub(crate) const LABEL_ZONE: &str = "topology.kubernetes.io/zone";
-/// How long an answer is believed.
-const MEMORY: Duration = Duration::from_secs(600);
+/// How long a node's zone is cached.
+const CACHE_TTL: Duration = Duration::from_secs(600);
 
-/// The machines' zones, as far as they had to be asked for.
-pub(crate) struct Zones {
-    machines: Api<Node>,
-    known: Mutex<HashMap<String, (Option<String>, Instant)>>,
+/// The zones of the Kubernetes nodes that have been looked up.
+pub(crate) struct ZoneCache {
+    nodes: Api<Node>,
+    cached: Mutex<HashMap<String, (Option<String>, Instant)>>,
 }
 
-impl Zones {
-    pub(crate) fn new(client: Client) -> Zones {
-        Zones { machines: Api::all(client), known: Mutex::default() }
+impl ZoneCache {
+    pub(crate) fn new(client: Client) -> ZoneCache {
+        ZoneCache { nodes: Api::all(client), cached: Mutex::default() }
     }
 
-    /// The zone of a machine, if it has one and this operator may know it. An operator of one namespace may not.
-    pub(crate) async fn of(&self, machine: &str) -> Option<String> {
-        let known = self.known.lock().get(machine).cloned();
-        if let Some((zone, _)) = known.filter(|(_, when)| when.elapsed() < MEMORY) {
+    /// Returns a node's zone, or `None` if it has none or the operator may not read nodes, as when it is
+    /// limited to one namespace.
+    pub(crate) async fn zone_of_node(&self, node_name: &str) -> Option<String> {
+        let cached = self.cached.lock().get(node_name).cloned();
+        if let Some((zone, _)) = cached.filter(|(_, when)| when.elapsed() < CACHE_TTL) {
             return zone;
         }
-        let zone = match self.machines.get_metadata_opt(machine).await {
-            Ok(found) => found.and_then(|machine| machine.labels().get(LABEL_ZONE).cloned()),
+        let zone = match self.nodes.get_metadata_opt(node_name).await {
+            Ok(found) => found.and_then(|node_name| node_name.labels().get(LABEL_ZONE).cloned()),
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                info!(machine, "may not read machines: pods are shown without their zones");
+                info!(
+                    machine = node_name,
+                    "no permission to read Kubernetes nodes; pod zones will not be shown"
+                );
                 None
             }
             Err(error) => {
-                warn!(machine, %error, "failed to read a machine's zone");
+                warn!(machine = node_name, %error, "failed to read a Kubernetes node's zone");
                 return None;
             }
         };
-        self.known.lock().insert(machine.to_owned(), (zone.clone(), Instant::now()));
+        self.cached.lock().insert(node_name.to_owned(), (zone.clone(), Instant::now()));
         zone
     }
 }

@@ -1,13 +1,14 @@
-//! `borealis-node`, `borealis-operator` and `kubectl-aurora` in one program, for the image: a third of the operator is in
-//! `borealis-node` as well. It acts by the name that it is called by, as `borealis-node` under every other.
+//! A multi-call binary for the image that combines `borealis-node`, `borealis-operator` and `kubectl-aurora`,
+//! because a third of the operator's code is also in `borealis-node`. The name that it is invoked by selects
+//! the command, and the default is `borealis-node`.
 
 use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let called = std::env::args_os().next().unwrap_or_default();
-    let called = Path::new(&called).file_stem().unwrap_or_default();
-    if borealis_operator::NAMES.iter().any(|name| called == *name) {
+    let invoked_as = std::env::args_os().next().unwrap_or_default();
+    let invoked_as = Path::new(&invoked_as).file_stem().unwrap_or_default();
+    if borealis_operator::BINARY_NAMES.iter().any(|name| invoked_as == *name) {
         borealis_operator::main()
     } else {
         borealis_node::main()

@@ -1,4 +1,4 @@
-//! Prints the custom resource definition as YAML, in the form that `crds/yaml` holds.
+//! Prints the CRD as YAML, in the format that is checked in under `crds/yaml`.
 
 use std::io::Write;
 

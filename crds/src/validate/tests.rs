@@ -8,64 +8,70 @@ fn shop(spec: &str) -> Result<ValidatedCluster, Vec<SpecError>> {
     validate(&parse(&text)?)
 }
 
-fn refused(spec: &str) -> String {
+fn validation_errors(spec: &str) -> String {
     let errors = shop(spec).expect_err("the specification is wrong");
     errors.iter().map(SpecError::to_string).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
-fn an_empty_specification_is_a_single_master_cluster_of_three() {
+fn empty_spec_defaults_to_single_master_with_three_instances() {
     let cluster = shop("{}").expect("everything has a default");
     assert_eq!((cluster.mode, cluster.instances, cluster.storage_nodes), (Mode::SingleMaster, 3, 6));
     assert_eq!((cluster.secret_name.as_str(), cluster.database.as_str()), ("shop-admin", "app"));
 }
 
 #[test]
-fn promotion_tiers_are_found_by_ordinal_and_default_to_one() {
+fn promotion_tiers_map_to_ordinals_and_default_to_one() {
     let cluster = shop("{promotionTiers: {shop-2: 0, shop-10: 15}}").expect("it is allowed");
     assert_eq!((cluster.tier(0), cluster.tier(2), cluster.tier(10)), (1, 0, 15));
 }
 
 #[test]
-fn numbers_may_stand_with_or_without_quotes_in_parameters() {
+fn parameters_accept_quoted_and_unquoted_numbers() {
     let cluster = shop(r#"{parameters: {max_connections: 200, sql_mode: "ANSI"}}"#).expect("it is allowed");
     assert_eq!(cluster.parameters["max_connections"], "200");
     assert_eq!(cluster.parameters["sql_mode"], "ANSI");
 }
 
 #[test]
-fn no_instances_are_refused() {
-    assert_eq!(refused("{instances: 0}"), "spec.instances: instances must be 1 to 16");
+fn zero_instances_are_rejected() {
+    assert_eq!(validation_errors("{instances: 0}"), "spec.instances: instances must be between 1 and 16");
 }
 
 #[test]
-fn four_storage_nodes_are_refused() {
-    assert_eq!(refused("{storage: {nodes: 4}}"), "spec.storage.nodes: storage.nodes must be 3 or 6");
+fn four_storage_nodes_are_rejected() {
+    assert_eq!(
+        validation_errors("{storage: {nodes: 4}}"),
+        "spec.storage.nodes: storage.nodes must be 3 or 6"
+    );
 }
 
 #[test]
-fn tier_sixteen_is_refused() {
-    let said = refused("{promotionTiers: {shop-1: 16}}");
-    assert_eq!(said, "spec.promotionTiers: promotion tiers must be 0 (first) to 15");
+fn tier_sixteen_is_rejected() {
+    let message = validation_errors("{promotionTiers: {shop-1: 16}}");
+    assert_eq!(message, "spec.promotionTiers: promotion tiers must be between 0 (promoted first) and 15");
 }
 
 #[test]
-fn tiers_of_strangers_are_refused() {
+fn tiers_for_unknown_instances_are_rejected() {
     for name in ["other-1", "shop-16", "shop-01", "shop", "shop-", "shop-x"] {
         assert!(
-            refused(&format!("{{promotionTiers: {{{name}: 1}}}}")).contains("must name instances"),
+            validation_errors(&format!("{{promotionTiers: {{{name}: 1}}}}"))
+                .contains("must be instance names"),
             "{name}"
         );
     }
 }
 
 #[test]
-fn tiers_are_refused_in_multi_master_mode() {
-    assert!(refused("{mode: MultiMaster, promotionTiers: {shop-1: 1}}").contains("none is promoted"));
+fn tiers_are_rejected_in_multi_master_mode() {
+    assert!(
+        validation_errors("{mode: MultiMaster, promotionTiers: {shop-1: 1}}").contains("already a writer")
+    );
 }
 
 #[test]
-fn a_backup_has_a_bucket_and_is_kept_for_a_week_unless_somebody_says_otherwise() {
+fn backup_requires_bucket_and_defaults_to_seven_days() {
     let of = |backup: &str| shop(&format!("{{backup: {backup}}}"));
     let days = |backup: &str| {
         of(backup).expect("it is allowed").backup.expect("there is one").retention.as_secs() / 86_400
@@ -75,25 +81,25 @@ fn a_backup_has_a_bucket_and_is_kept_for_a_week_unless_somebody_says_otherwise()
         days("{store: {s3: {bucket: b.1, endpoint: 'http://store:80', prefix: eu/prod}}, retention: 365d}"),
         365
     );
-    for (wrong, says) in [
-        ("{}", "spec.backup: backup must have a store, snapshots or volumeSnapshots"),
+    for (wrong, expected) in [
+        ("{}", "spec.backup: backup must set at least one of store, snapshots and volumeSnapshots"),
         ("{volumeSnapshots: {className: Fast}}", "volumeSnapshots.className must be"),
         ("{snapshots: {schedule: daily}}", "such as 0 3 * * *"),
-        ("{snapshots: {schedule: 0 3 * * *, keep: 0}}", "keep must be 1 to 100"),
+        ("{snapshots: {schedule: 0 3 * * *, keep: 0}}", "keep must be between 1 and 100"),
         ("{store: {s3: {bucket: Shop}}}", "s3.bucket must be"),
-        ("{store: {s3: {bucket: shop, endpoint: store:80}}}", "must begin with https://"),
-        ("{store: {s3: {bucket: shop, prefix: 'a b'}}}", "s3.prefix must be"),
+        ("{store: {s3: {bucket: shop, endpoint: store:80}}}", "must start with https://"),
+        ("{store: {s3: {bucket: shop, prefix: 'a b'}}}", "s3.prefix must contain"),
         ("{store: {s3: {bucket: shop}}, retention: 366d}", "1d to 365d"),
         ("{store: {s3: {bucket: shop}}, retention: 7}", "1d to 365d"),
         ("{store: {s3: {bucket: shop, secret: x}}}", "secret"),
     ] {
         let text = of(wrong).expect_err("it is wrong").iter().map(SpecError::to_string).collect::<String>();
-        assert!(text.contains(says), "{wrong}: {text}");
+        assert!(text.contains(expected), "{wrong}: {text}");
     }
 }
 
 #[test]
-fn a_cluster_that_comes_from_a_store_is_looked_for_where_its_own_goes() {
+fn bootstrap_store_defaults_to_backup_bucket() {
     let recovers = |spec: &str| match shop(spec).expect("it is allowed").recovers {
         Some(Source::Store(recovery)) => recovery,
         other => panic!("{other:?}"),
@@ -115,7 +121,7 @@ fn a_cluster_that_comes_from_a_store_is_looked_for_where_its_own_goes() {
 }
 
 #[test]
-fn a_cluster_begins_with_the_volume_snapshot_that_it_names_and_keeps_history_for_its_own() {
+fn volume_snapshot_bootstrap_and_backup_are_validated() {
     let cluster = shop("{bootstrap: {volumeSnapshot: shop-monday}, backup: {volumeSnapshots: {}}}")
         .expect("it is allowed");
     assert_eq!(cluster.recovers, Some(Source::Volume("shop-monday".to_owned())));
@@ -126,7 +132,7 @@ fn a_cluster_begins_with_the_volume_snapshot_that_it_names_and_keeps_history_for
 }
 
 #[test]
-fn realism_becomes_parameters_and_those_that_are_given_count_before_it() {
+fn explicit_parameters_override_realism() {
     let cluster =
         shop("{realism: {preset: Aurora}, parameters: {max_connections: 7}}").expect("it is allowed");
     assert_eq!(cluster.parameters["max_connections"], "7");
@@ -134,41 +140,44 @@ fn realism_becomes_parameters_and_those_that_are_given_count_before_it() {
 }
 
 #[test]
-fn realism_that_cannot_be_is_refused() {
-    for (wrong, says) in [
-        ("{realism: {staleEndpointSeconds: 601}}", "0 to 600"),
-        ("{realism: {replicaLagMilliseconds: 10001}}", "0 to 10000"),
-        ("{realism: {maxFailoverSeconds: -1}}", "0 to 600"),
+fn invalid_realism_is_rejected() {
+    for (wrong, expected) in [
+        ("{realism: {staleEndpointSeconds: 601}}", "0 and 600"),
+        ("{realism: {replicaLagMilliseconds: 10001}}", "0 and 10000"),
+        ("{realism: {maxFailoverSeconds: -1}}", "0 and 600"),
         ("{realism: {instanceClass: db.m5.large}}", "such as db.t4g.medium"),
-        ("{mode: MultiMaster, realism: {preset: Aurora}}", "instanceClass alone"),
-        ("{mode: MultiMaster, parameters: {borealis_min_failover_seconds: 3}}", "instanceClass alone"),
+        ("{mode: MultiMaster, realism: {preset: Aurora}}", "only instanceClass"),
+        ("{mode: MultiMaster, parameters: {borealis_min_failover_seconds: 3}}", "only instanceClass"),
     ] {
-        assert!(refused(wrong).contains(says), "{wrong}");
+        assert!(validation_errors(wrong).contains(expected), "{wrong}");
     }
     assert!(shop("{mode: MultiMaster, realism: {instanceClass: db.r6g.large}}").is_ok());
 }
 
 #[test]
-fn every_mistake_is_named_at_once() {
-    let said = refused("{instances: 17, storage: {nodes: 5, size: 10Mib}, database: sys}");
-    assert_eq!(said.lines().count(), 4, "{said}");
+fn all_errors_are_reported_together() {
+    let message = validation_errors("{instances: 17, storage: {nodes: 5, size: 10Mib}, database: sys}");
+    assert_eq!(message.lines().count(), 4, "{message}");
 }
 
 #[test]
 fn sizes_need_a_unit() {
     for size in ["10", "0Gi", "010Gi", "1.5Gi", "-1Gi", "Gi", "1000000000Gi"] {
-        assert!(refused(&format!("{{storage: {{size: '{size}'}}}}")).contains("such as 10Gi"), "{size}");
+        assert!(
+            validation_errors(&format!("{{storage: {{size: '{size}'}}}}")).contains("such as 10Gi"),
+            "{size}"
+        );
     }
 }
 
 #[test]
-fn a_wrong_mode_is_answered_with_the_right_ones() {
-    let said = refused("{mode: Multi}");
-    assert!(said.contains("SingleMaster") && said.contains("MultiMaster"), "{said}");
+fn invalid_mode_error_lists_valid_modes() {
+    let message = validation_errors("{mode: Multi}");
+    assert!(message.contains("SingleMaster") && message.contains("MultiMaster"), "{message}");
 }
 
 #[test]
-fn a_change_of_mode_and_a_smaller_volume_are_refused() {
+fn mode_change_and_volume_shrink_are_rejected() {
     let old = AuroraClusterSpec::default();
     let mut new = AuroraClusterSpec { mode: Mode::MultiMaster, ..old.clone() };
     new.storage.size = "10G".to_owned();
@@ -183,7 +192,7 @@ fn a_change_of_mode_and_a_smaller_volume_are_refused() {
 }
 
 #[test]
-fn endpoints_lead_to_those_that_they_name_or_to_all_others() {
+fn custom_endpoints_include_or_exclude_listed_instances() {
     let spec = "{endpoints: {some: {instances: [shop-1, shop-15]}, others: {except: [shop-1], onlyReaders: true}, all: {}, none: {instances: []}}}";
     let all = shop(spec).expect("it is allowed").endpoints;
     let leads = |name: &str| {
@@ -194,15 +203,18 @@ fn endpoints_lead_to_those_that_they_name_or_to_all_others() {
         ["some", "others", "all", "none"].map(leads),
         [[false, true, false], [false, false, true], [true; 3], [false; 3]]
     );
-    for (wrong, says) in [
-        ("{a: {instances: [shop-16]}}", "must name instances"),
-        ("{a: {except: [other-1]}}", "must name instances"),
+    for (wrong, expected) in [
+        ("{a: {instances: [shop-16]}}", "must be instance names"),
+        ("{a: {except: [other-1]}}", "must be instance names"),
         ("{a: {except: [], instances: []}}", "not both"),
-        ("{A: {}}", "lower-case letters"),
+        ("{A: {}}", "lowercase letters"),
         ("{a: {readers: true}}", "spec.endpoints.a.readers: unknown field"),
         (&format!("{{{}: {{}}}}", "a".repeat(52)), "55 characters"),
     ] {
-        assert!(refused(&format!("{{endpoints: {wrong}}}")).contains(says), "{wrong}");
+        assert!(validation_errors(&format!("{{endpoints: {wrong}}}")).contains(expected), "{wrong}");
     }
-    assert!(refused("{mode: MultiMaster, endpoints: {a: {onlyReaders: true}}}").contains("every instance"));
+    assert!(
+        validation_errors("{mode: MultiMaster, endpoints: {a: {onlyReaders: true}}}")
+            .contains("every instance")
+    );
 }

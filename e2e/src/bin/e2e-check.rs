@@ -1,9 +1,10 @@
-//! Breaks a cluster at random while clients use it, and judges whether what they saw is possible: see `--help`.
+//! Injects random faults into a cluster under load and checks the clients' history for consistency. See
+//! `--help`.
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
 fn main() -> ExitCode {
-    e2e::check::main(&e2e::check::Arguments::parse())
+    e2e::check::main(&e2e::check::CheckArgs::parse())
 }

@@ -1,20 +1,21 @@
-//! A client for the tests against a real Kubernetes.
+//! A MySQL client for the end-to-end tests on Kubernetes.
 //!
 //! ```text
-//! e2e-client ping  HOST:PORT                 connects and reads; tells how long until it could
-//! e2e-client setup HOST:PORT                 makes the table anew
-//! e2e-client load  HOST:PORT SECONDS FIRST   inserts FIRST, FIRST+1, …, one at a time, as fast as it can
-//! e2e-client check HOST:PORT COUNT           says how many rows there are, and fails where that is not COUNT
-//! e2e-client watch HOST:PORT FIRST           inserts FIRST, FIRST+1, …, one every few milliseconds, until its input
-//!                                            ends; says `break MS ENDED_UNIX_MS` of each time in which none got through
+//! e2e-client ping  HOST:PORT                 connects and reads; prints how long that took
+//! e2e-client setup HOST:PORT                 recreates the table
+//! e2e-client load  HOST:PORT SECONDS FIRST   inserts FIRST, FIRST+1, …, one at a time, as fast as possible
+//! e2e-client check HOST:PORT COUNT           prints the number of rows, and fails unless it is COUNT
+//! e2e-client watch HOST:PORT FIRST           inserts FIRST, FIRST+1, …, one every few milliseconds, until stdin
+//!                                            is closed; prints `break MS ENDED_UNIX_MS` for each write outage
 //! ```
 //!
-//! User, password and database come from `BOREALIS_USER`, `BOREALIS_PASSWORD` and `BOREALIS_DATABASE`.
-//! `load` says `warm` after some hundred writes. After an error it connects again and goes on with the **next**
-//! number, so that the outcome of each is known or unknown, never both. At the end it reads everything back and prints
-//! `acknowledged N lost N refused N unknown N longest_gap_ms N break_ms N break_ended_unix_ms N`: the longest time
-//! between two acknowledged writes, and the longest one with a failed write in it, with the time of the write that
-//! ended it (0 where none failed). A row that was acknowledged and is not there makes it fail.
+//! The user, password and database come from `BOREALIS_USER`, `BOREALIS_PASSWORD` and `BOREALIS_DATABASE`.
+//!
+//! `load` prints `warm` after 200 writes. After an error it reconnects and continues with the **next** ID, so
+//! each ID has exactly one outcome. At the end it reads all rows back and prints `acknowledged N lost N
+//! refused N unknown N longest_gap_ms N break_ms N break_ended_unix_ms N`. The last three values are the
+//! longest gap between two acknowledged writes, the longest gap that contains a failed write, and the time of
+//! the write that ended that gap (0 if no write failed). It fails if an acknowledged row is missing.
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -24,25 +25,26 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 
-/// How long a first connection may take.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+/// How long to keep retrying the first connection.
+const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Delay between connection attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// An old address may swallow packets: give up early and ask for the new one.
-const CONNECT: Duration = Duration::from_millis(250);
-/// Longest wait for an answer to one statement.
-const ANSWER: Duration = Duration::from_secs(3);
-/// The same for `watch`: an application that notices a silent server sooner than the cluster does.
-const ANSWER_WATCHED: Duration = Duration::from_secs(1);
-/// A longer time without an acknowledged write is told, even if none failed.
-const STALL: Duration = Duration::from_millis(100);
-/// Between two writes of `watch`.
-const PACE: Duration = Duration::from_millis(5);
-/// After so many writes `load` says that it is warm: something may break now.
-const WARM: usize = 200;
+/// Short, because a stale address may drop packets silently and the name should be resolved again soon.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(250);
+/// How long to wait for the response to a statement.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Statement timeout of `watch`, which models an application that detects an unresponsive server before the
+/// cluster does.
+const WATCH_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A longer gap between acknowledged writes is reported even if no write failed.
+const STALL_THRESHOLD: Duration = Duration::from_millis(100);
+/// Interval between the writes of `watch`.
+const WATCH_WRITE_INTERVAL: Duration = Duration::from_millis(5);
+/// After this many writes, `load` prints `warm` to signal that faults may be injected.
+const WARM_UP_WRITES: usize = 200;
 const TABLE: &str = "borealis_e2e";
 
 fn main() -> ExitCode {
@@ -67,18 +69,18 @@ fn main() -> ExitCode {
     }
 }
 
-/// The output of this program is read by a script, line by line.
+/// Prints one line of output, which the test scripts parse.
 fn report(line: &str) {
     use std::io::Write;
-    // Nobody reads any more: then nobody misses it.
+    // A write error means that the reader has exited, so it can be ignored.
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
 fn connect(address: &str) -> Result<Conn> {
-    connect_with(address, ANSWER)
+    connect_with_timeout(address, STATEMENT_TIMEOUT)
 }
 
-fn connect_with(address: &str, answer: Duration) -> Result<Conn> {
+fn connect_with_timeout(address: &str, timeout: Duration) -> Result<Conn> {
     let (host, port) = address.rsplit_once(':').ok_or("the address must be HOST:PORT")?;
     let variable = |name: &str| std::env::var(name).ok();
     let options = OptsBuilder::new()
@@ -88,18 +90,18 @@ fn connect_with(address: &str, answer: Duration) -> Result<Conn> {
         .pass(variable("BOREALIS_PASSWORD"))
         .db_name(variable("BOREALIS_DATABASE"))
         .prefer_socket(false)
-        .tcp_connect_timeout(Some(CONNECT))
-        .read_timeout(Some(answer))
-        .write_timeout(Some(answer));
+        .tcp_connect_timeout(Some(CONNECT_TIMEOUT))
+        .read_timeout(Some(timeout))
+        .write_timeout(Some(timeout));
     Ok(Conn::new(options)?)
 }
 
-/// Connects, trying again for a while: a Service leads to a pod only some moments after the pod is ready.
-fn connect_patiently(address: &str) -> Result<Conn> {
-    let end = Instant::now() + PATIENCE;
+/// Connects with retries, because a Service starts routing to a pod only shortly after the pod is ready.
+fn connect_with_retry(address: &str) -> Result<Conn> {
+    let end = Instant::now() + FIRST_CONNECTION_TIMEOUT;
     loop {
         match connect(address) {
-            Err(_) if Instant::now() < end => std::thread::park_timeout(PAUSE),
+            Err(_) if Instant::now() < end => std::thread::park_timeout(RETRY_INTERVAL),
             result => return result,
         }
     }
@@ -107,9 +109,9 @@ fn connect_patiently(address: &str) -> Result<Conn> {
 
 fn ping(address: &str) -> Result<()> {
     let began = Instant::now();
-    let mut connection = connect_patiently(address)?;
+    let mut connection = connect_with_retry(address)?;
     let row: Option<(i64, String)> = connection.query_first("SELECT 1, @@aurora_server_id")?;
-    let (_, server) = row.ok_or("SELECT gave no row")?;
+    let (_, server) = row.ok_or("SELECT returned no row")?;
     let read_only: Option<i64> = connection.query_first("SELECT @@innodb_read_only")?;
     let (read_only, milliseconds) = (read_only.unwrap_or(-1), began.elapsed().as_millis());
     report(&format!("connected to {server} read_only {read_only} after {milliseconds} ms"));
@@ -117,125 +119,136 @@ fn ping(address: &str) -> Result<()> {
 }
 
 fn setup(address: &str) -> Result<()> {
-    let mut connection = connect_patiently(address)?;
+    let mut connection = connect_with_retry(address)?;
     connection.query_drop(format!("DROP TABLE IF EXISTS {TABLE}"))?;
     connection.query_drop(format!("CREATE TABLE {TABLE} (id BIGINT PRIMARY KEY, worker VARCHAR(64))"))?;
     Ok(())
 }
 
 fn check(address: &str, count: &str) -> Result<()> {
-    let wanted: i64 = count.parse()?;
+    let expected: i64 = count.parse()?;
     let rows: Option<i64> = connect(address)?.query_first(format!("SELECT COUNT(*) FROM {TABLE}"))?;
-    let rows = rows.ok_or("COUNT gave no row")?;
+    let rows = rows.ok_or("COUNT returned no row")?;
     report(&format!("rows {rows}"));
-    if rows == wanted { Ok(()) } else { Err(format!("{wanted} rows were expected").into()) }
+    if rows == expected { Ok(()) } else { Err(format!("expected {expected} rows").into()) }
 }
 
 #[derive(Default)]
-struct Tally {
+struct WriteStats {
     acknowledged: Vec<i64>,
     refused: u64,
     unknown: u64,
     longest: Duration,
-    /// The longest time between two acknowledged writes with a failed one between them.
+    /// The longest gap between two acknowledged writes that contains a failed write.
     longest_break: Duration,
     break_ended_unix_ms: u128,
 }
 
-/// How writes are made.
-struct Manner {
-    /// From the beginning of one to that of the next, at least.
-    pace: Duration,
-    answer: Duration,
-    /// Whether each break is told.
-    tells: bool,
+/// Settings of the write loop.
+struct WriteOptions {
+    /// Minimum time from the start of one write to the start of the next.
+    interval: Duration,
+    timeout: Duration,
+    /// Whether to print a line for each write outage.
+    reports_outages: bool,
 }
 
 fn load(address: &str, seconds: &str, first: &str) -> Result<()> {
     let end = Instant::now() + Duration::from_secs(seconds.parse()?);
-    let manner = Manner { pace: Duration::ZERO, answer: ANSWER, tells: false };
-    write(address, first, &manner, || Instant::now() < end)
+    let options =
+        WriteOptions { interval: Duration::ZERO, timeout: STATEMENT_TIMEOUT, reports_outages: false };
+    write(address, first, &options, || Instant::now() < end)
 }
 
 fn watch(address: &str, first: &str) -> Result<()> {
     let (open, closed) = std::sync::mpsc::channel::<()>();
     std::thread::spawn(move || {
-        // Until it ends, whatever it says.
+        // Discard the input until end of file.
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
         drop(open);
     });
-    let manner = Manner { pace: PACE, answer: ANSWER_WATCHED, tells: true };
-    write(address, first, &manner, || closed.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty))
+    let options = WriteOptions {
+        interval: WATCH_WRITE_INTERVAL,
+        timeout: WATCH_STATEMENT_TIMEOUT,
+        reports_outages: true,
+    };
+    write(address, first, &options, || closed.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty))
 }
 
-fn write(address: &str, first: &str, manner: &Manner, goes_on: impl Fn() -> bool) -> Result<()> {
+fn write(
+    address: &str,
+    first: &str,
+    options: &WriteOptions,
+    should_continue: impl Fn() -> bool,
+) -> Result<()> {
     let mut id: i64 = first.parse()?;
-    let mut tally = Tally::default();
+    let mut stats = WriteStats::default();
     let mut connection = None;
     let mut last = Instant::now();
     let mut broken = false;
-    while goes_on() {
-        let turn = Instant::now();
+    while should_continue() {
+        let iteration_start = Instant::now();
         let Some(open) = connection.as_mut() else {
-            // The connect timeout bounds this; a refusal comes at once, so wait for what is left of a turn.
-            connection = connect_with(address, manner.answer).ok();
+            // The connect timeout bounds this call. A refused connection fails at once, so wait before
+            // retrying.
+            connection = connect_with_timeout(address, options.timeout).ok();
             if connection.is_none() {
-                wait_out(turn, Duration::from_millis(5));
+                sleep_remainder(iteration_start, Duration::from_millis(5));
             }
             continue;
         };
         let statement = format!("INSERT INTO {TABLE} VALUES ({id}, 'load')");
         match open.query_drop(statement) {
             Ok(()) => {
-                let gap = if tally.acknowledged.is_empty() { Duration::ZERO } else { last.elapsed() };
-                tally.longest = tally.longest.max(gap);
-                if broken && gap > tally.longest_break {
-                    (tally.longest_break, tally.break_ended_unix_ms) = (gap, unix_ms());
+                let gap = if stats.acknowledged.is_empty() { Duration::ZERO } else { last.elapsed() };
+                stats.longest = stats.longest.max(gap);
+                if broken && gap > stats.longest_break {
+                    (stats.longest_break, stats.break_ended_unix_ms) = (gap, unix_ms());
                 }
-                if manner.tells && (broken || gap >= STALL) {
+                if options.reports_outages && (broken || gap >= STALL_THRESHOLD) {
                     report(&format!("break {} {}", gap.as_millis(), unix_ms()));
                 }
                 (last, broken) = (Instant::now(), false);
-                tally.acknowledged.push(id);
-                if tally.acknowledged.len() == WARM {
+                stats.acknowledged.push(id);
+                if stats.acknowledged.len() == WARM_UP_WRITES {
                     report("warm");
                 }
-                wait_out(turn, manner.pace);
+                sleep_remainder(iteration_start, options.interval);
             }
             Err(mysql::Error::MySqlError(error)) => {
-                tally.refused += 1;
+                stats.refused += 1;
                 report(&format!("refused {} {} {}", unix_ms(), error.code, error.message));
                 (connection, broken) = (None, true);
             }
             Err(error) => {
-                tally.unknown += 1;
+                stats.unknown += 1;
                 report(&format!("broken {} {error}", unix_ms()));
                 (connection, broken) = (None, true);
             }
         }
         id += 1;
     }
-    finish(address, &tally)
+    verify_and_report(address, &stats)
 }
 
-/// Waits until `turn` is over, on a channel that nobody sends on.
-fn wait_out(turn: Instant, length: Duration) {
+/// Sleeps until `length` has passed since `iteration_start`, by waiting on a channel that is never written.
+fn sleep_remainder(iteration_start: Instant, length: Duration) {
     let (_sender, receiver) = std::sync::mpsc::channel::<()>();
-    let _ = receiver.recv_timeout(length.saturating_sub(turn.elapsed()));
+    let _ = receiver.recv_timeout(length.saturating_sub(iteration_start.elapsed()));
 }
 
-fn finish(address: &str, tally: &Tally) -> Result<()> {
-    let there: HashSet<i64> =
+fn verify_and_report(address: &str, stats: &WriteStats) -> Result<()> {
+    let stored: HashSet<i64> =
         connect(address)?.query(format!("SELECT id FROM {TABLE}"))?.into_iter().collect();
-    let lost = tally.acknowledged.iter().filter(|id| !there.contains(id)).count();
+    let lost = stats.acknowledged.iter().filter(|id| !stored.contains(id)).count();
     report(&format!(
         "acknowledged {} lost {lost} refused {} unknown {} longest_gap_ms {} break_ms {} break_ended_unix_ms {}",
-        tally.acknowledged.len(),
-        tally.refused,
-        tally.unknown,
-        tally.longest.as_millis(),
-        tally.longest_break.as_millis(),
-        tally.break_ended_unix_ms,
+        stats.acknowledged.len(),
+        stats.refused,
+        stats.unknown,
+        stats.longest.as_millis(),
+        stats.longest_break.as_millis(),
+        stats.break_ended_unix_ms,
     ));
     if lost == 0 { Ok(()) } else { Err(format!("{lost} acknowledged rows are lost").into()) }
 }

@@ -1,4 +1,4 @@
-//! The clients: each a thread that does one kind of transactions, one after the other, until the run is over.
+//! The workload clients. Each is a thread that runs one type of transaction in a loop until the run ends.
 
 pub(crate) mod bank;
 pub(crate) mod ledger;

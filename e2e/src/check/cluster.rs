@@ -1,4 +1,4 @@
-//! The cluster that is broken: where to connect to, how a fault is begun and ended, and how everything is mended.
+//! The cluster under test: its endpoints, how faults are injected and reverted, and how it is repaired.
 
 pub(crate) mod kubernetes;
 pub(crate) mod playground;
@@ -7,141 +7,141 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use super::faults::{Deed, FaultKind, Members, Strike};
+use super::faults::{ClusterTopology, FaultAction, FaultKind, InjectedFault};
 
-/// Pause between two looks at something that nobody announces.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+/// Interval for polling a condition that has no notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What cannot be done to a cluster, or with it.
+/// An operation on the cluster under test failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A program does not start.
-    #[error("cannot run {program}: is it there?")]
-    Program {
-        /// Which.
+    /// A binary could not be started.
+    #[error("cannot run {program}; check that it is installed")]
+    Spawn {
+        /// Name or path of the binary.
         program: String,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
     /// A command failed.
-    #[error("`{command}` failed: {said}")]
+    #[error("`{command}` failed: {stderr}")]
     Command {
-        /// The command.
+        /// The command line that was run.
         command: String,
-        /// What it said.
-        said: String,
+        /// The command's standard error output.
+        stderr: String,
     },
-    /// A state is not what was expected.
-    #[error("the cluster's state lacks {what}")]
-    State {
-        /// What was looked for.
+    /// The cluster's state is not as expected.
+    #[error("unexpected cluster state: expected {what}")]
+    UnexpectedState {
+        /// Description of what was expected.
         what: String,
     },
-    /// It does not recover.
-    #[error("not everything serves {seconds} s after the last fault was ended: {state}")]
-    NotMended {
-        /// How long was waited.
+    /// The cluster did not recover in time.
+    #[error("the cluster has not recovered {seconds} s after the last fault ended: {state}")]
+    NotRecovered {
+        /// How long the check waited, in seconds.
         seconds: u64,
-        /// What does not serve.
+        /// Description of what is still not ready.
         state: String,
     },
     /// The manifest or a directory cannot be written.
     #[error("cannot write {path:?}")]
     Write {
-        /// Where.
+        /// Path that could not be written.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
 }
 
-/// An address.
+/// Host and port of a MySQL server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Door {
+pub(crate) struct Endpoint {
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
-/// Where to connect to.
+/// Credentials and addresses of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Doors {
+pub(crate) struct ClusterEndpoints {
     pub(crate) user: String,
     pub(crate) password: String,
     pub(crate) database: String,
-    /// The cluster endpoint, or every instance where all write.
-    pub(crate) writers: Vec<Door>,
-    /// The reader endpoint, where there is one.
-    pub(crate) readers: Vec<Door>,
+    /// The cluster endpoint, or every instance in multi-master mode.
+    pub(crate) writers: Vec<Endpoint>,
+    /// The reader endpoint, if the cluster has one.
+    pub(crate) readers: Vec<Endpoint>,
     /// Every instance, by name.
-    pub(crate) instances: Vec<(String, Door)>,
+    pub(crate) instances: Vec<(String, Endpoint)>,
 }
 
 /// A cluster under test.
-pub(crate) trait Cluster: Sync {
-    /// What there is to break.
-    fn members(&self) -> &Members;
+pub(crate) trait TestCluster: Sync {
+    /// Returns the instances and storage nodes that faults can target.
+    fn topology(&self) -> &ClusterTopology;
 
-    /// Where to connect to.
-    fn doors(&self) -> Result<Doors, ClusterError>;
+    /// Returns the cluster's credentials and addresses.
+    fn endpoints(&self) -> Result<ClusterEndpoints, ClusterError>;
 
-    /// Begins a fault; the names that it met, for its end.
-    fn begin(&self, strike: &Strike) -> Result<Vec<String>, ClusterError>;
+    /// Injects a fault. Returns the names of the affected processes, which are needed to revert it.
+    fn inject_fault(&self, strike: &InjectedFault) -> Result<Vec<String>, ClusterError>;
 
-    /// Ends a fault.
-    fn end(&self, strike: &Strike, met: &[String]) -> Result<(), ClusterError>;
+    /// Reverts a fault on the processes that it affected.
+    fn revert_fault(&self, strike: &InjectedFault, affected: &[String]) -> Result<(), ClusterError>;
 
-    /// Ends whatever is broken and waits until everything serves.
-    fn mend(&self, patience: Duration) -> Result<(), ClusterError>;
+    /// Reverts all remaining faults and waits until every process is ready.
+    fn recover(&self, timeout: Duration) -> Result<(), ClusterError>;
 }
 
-/// A cluster whose history is kept.
-pub(crate) trait Past: Cluster + Sized {
-    /// The worst that can happen to one of its storage nodes.
-    const STORAGE_FAULT: (FaultKind, Deed);
+/// A cluster with an archive, which supports point-in-time recovery.
+pub(crate) trait RestorableCluster: TestCluster + Sized {
+    /// The most severe fault that can be injected into one of the cluster's storage nodes.
+    const STORAGE_FAULT: (FaultKind, FaultAction);
 
-    /// Another cluster with the rows that this one had at a time, once it serves.
-    fn copy(&self, number: u32, time: &str) -> Result<Self, ClusterError>;
+    /// Creates another cluster from this one's data at `time`, and waits until it is ready.
+    fn restore_to_new_cluster(&self, number: u32, time: &str) -> Result<Self, ClusterError>;
 
-    /// Ends a copy.
+    /// Deletes a restored cluster.
     fn remove(self) -> Result<(), ClusterError>;
 
-    /// Takes it to a time, in place, and returns once it serves.
-    fn go_back(&self, time: &str) -> Result<(), ClusterError>;
+    /// Backtracks the cluster in place to `time`, and waits until it is ready.
+    fn backtrack(&self, time: &str) -> Result<(), ClusterError>;
 
-    /// Has the archive away for as long as `meanwhile` takes.
-    fn without_archive(&self, meanwhile: impl FnOnce()) -> Result<(), ClusterError>;
+    /// Keeps the archiver unavailable while `action` runs.
+    fn with_archive_down(&self, action: impl FnOnce()) -> Result<(), ClusterError>;
 }
 
-/// Runs a program to its end; its output, which must be a success.
+/// Runs a command to completion and returns its standard output. A non-zero exit status is an error.
 pub(crate) fn run(command: &mut Command) -> Result<String, ClusterError> {
     let output = output(command)?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Err(ClusterError::Command { command: line(command), said })
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(ClusterError::Command { command: format_command(command), stderr })
 }
 
-/// A program in the directory of this one.
-pub(crate) fn beside(program: &str) -> Result<PathBuf, ClusterError> {
+/// Returns the path of a binary in the same directory as the current executable.
+pub(crate) fn sibling_binary(program: &str) -> Result<PathBuf, ClusterError> {
     let own = std::env::current_exe();
-    let own = own.map_err(|source| ClusterError::Program { program: program.to_owned(), source })?;
+    let own = own.map_err(|source| ClusterError::Spawn { program: program.to_owned(), source })?;
     Ok(own.with_file_name(program))
 }
 
 fn output(command: &mut Command) -> Result<Output, ClusterError> {
     let program = command.get_program().to_string_lossy().into_owned();
-    command.output().map_err(|source| ClusterError::Program { program, source })
+    command.output().map_err(|source| ClusterError::Spawn { program, source })
 }
 
-fn line(command: &Command) -> String {
+fn format_command(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")
 }
 
-/// Runs a program for each of the names at the same time.
+/// Runs the commands concurrently.
 fn run_all(commands: Vec<Command>) -> Result<(), ClusterError> {
     std::thread::scope(|scope| {
         let running: Vec<_> =
@@ -153,15 +153,15 @@ fn run_all(commands: Vec<Command>) -> Result<(), ClusterError> {
     })
 }
 
-/// Tries again until it works or the time is over; then the last error.
-fn persist<T>(
-    patience: Duration,
+/// Retries until an attempt succeeds. Returns the last error when the timeout expires.
+fn retry_until_timeout<T>(
+    timeout: Duration,
     mut attempt: impl FnMut() -> Result<T, ClusterError>,
 ) -> Result<T, ClusterError> {
-    let end = Instant::now() + patience;
+    let end = Instant::now() + timeout;
     loop {
         match attempt() {
-            Err(_) if Instant::now() < end => std::thread::park_timeout(LOOK_AGAIN),
+            Err(_) if Instant::now() < end => std::thread::park_timeout(POLL_INTERVAL),
             done => return done,
         }
     }

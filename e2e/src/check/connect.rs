@@ -1,99 +1,99 @@
-//! Connections as applications make them: again after a failure, to the next instance where there are several.
+//! Client connections that behave like an application's: they reconnect after a failure, to the next instance
+//! if there are several.
 
 use std::time::Duration;
 
-use consistency_checker::Outcome;
+use consistency_checker::ClientOutcome;
 use mysql::prelude::{FromRow, Queryable};
 use mysql::{Conn, OptsBuilder};
 
-use super::cluster::{Door, Doors};
-use super::shared::Shared;
+use super::cluster::{ClusterEndpoints, Endpoint};
+use super::context::RunContext;
 
-const CONNECT: Duration = Duration::from_secs(2);
-/// Longest wait for an answer to one statement.
-const ANSWER: Duration = Duration::from_secs(6);
-/// A row lock that is not had by then is 1205, in seconds.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for the response to a statement.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long a statement waits for a row lock before it fails with error 1205.
 const LOCK_WAIT_SECONDS: u32 = 3;
-/// Pause after a connection could not be made.
-const AGAIN: Duration = Duration::from_millis(50);
+/// Delay after a failed connection attempt.
+const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 
-/// Errors after which a transaction is certainly not applied: conflict or deadlock, lock wait, read-only, duplicate key,
-/// and no quorum before anything was proposed.
-const CERTAIN: [u16; 5] = [1213, 1205, 1290, 1062, 1030];
+/// Errors which guarantee that the transaction was not applied: conflict or deadlock, lock wait timeout,
+/// read-only instance, duplicate key, and no quorum before the proposal.
+const NOT_APPLIED_ERRORS: [u16; 5] = [1213, 1205, 1290, 1062, 1030];
 /// The server does not know whether a COMMIT took effect.
-const UNKNOWN: u16 = 3024;
+const OUTCOME_UNKNOWN_ERROR: u16 = 3024;
 
 /// Why a statement failed.
 #[derive(Debug)]
-pub(crate) enum Failed {
-    /// The server said no.
+pub(crate) enum StatementError {
+    /// The server returned this error code.
     Refused(u16),
-    /// There was no answer.
-    Broken,
+    /// The connection failed or timed out without a response.
+    ConnectionLost,
 }
 
-impl Failed {
-    /// What that means for a transaction whose COMMIT, or whose only statement, it was.
-    pub(crate) fn at_commit(&self) -> Outcome {
+impl StatementError {
+    /// Returns the outcome of a transaction whose COMMIT, or only statement, failed with this error.
+    pub(crate) fn commit_outcome(&self) -> ClientOutcome {
         match self {
-            Failed::Refused(code) if CERTAIN.contains(code) => Outcome::Refused,
-            Failed::Refused(_) | Failed::Broken => Outcome::Unknown,
+            StatementError::Refused(code) if NOT_APPLIED_ERRORS.contains(code) => ClientOutcome::Refused,
+            StatementError::Refused(_) | StatementError::ConnectionLost => ClientOutcome::Unknown,
         }
     }
 }
 
 /// An open connection.
-pub(crate) struct Link<'a> {
+pub(crate) struct ClientConnection<'a> {
     conn: Conn,
-    shared: &'a Shared,
+    context: &'a RunContext,
     pub(crate) number: u64,
-    /// Index of the instance.
-    pub(crate) place: usize,
-    /// What `innodb_snapshot_isolation` is in the session.
-    atomic: bool,
-    /// It is of no more use.
+    /// Index of the connected instance.
+    pub(crate) instance: usize,
+    /// The session's current value of `innodb_snapshot_isolation`.
+    snapshot_isolation: bool,
+    /// The connection has failed and must be replaced.
     broken: bool,
 }
 
-impl Link<'_> {
-    fn heard<T>(&mut self, result: mysql::Result<T>) -> Result<T, Failed> {
+impl ClientConnection<'_> {
+    fn classify_result<T>(&mut self, result: mysql::Result<T>) -> Result<T, StatementError> {
         result.map_err(|error| match error {
             mysql::Error::MySqlError(error) => {
-                if !CERTAIN.contains(&error.code) && error.code != UNKNOWN {
-                    self.shared.other_error(error.code, &error.message);
+                if !NOT_APPLIED_ERRORS.contains(&error.code) && error.code != OUTCOME_UNKNOWN_ERROR {
+                    self.context.record_unexpected_error(error.code, &error.message);
                 }
-                Failed::Refused(error.code)
+                StatementError::Refused(error.code)
             }
             _ => {
                 self.broken = true;
-                Failed::Broken
+                StatementError::ConnectionLost
             }
         })
     }
 
-    /// Runs a statement; how many rows it has changed.
-    pub(crate) fn run(&mut self, statement: &str) -> Result<u64, Failed> {
+    /// Runs a statement and returns the number of affected rows.
+    pub(crate) fn run(&mut self, statement: &str) -> Result<u64, StatementError> {
         let result = self.conn.query_drop(statement);
-        self.heard(result).map(|()| self.conn.affected_rows())
+        self.classify_result(result).map(|()| self.conn.affected_rows())
     }
 
-    /// Runs a query.
-    pub(crate) fn query<T: FromRow>(&mut self, query: &str) -> Result<Vec<T>, Failed> {
+    pub(crate) fn query<T: FromRow>(&mut self, query: &str) -> Result<Vec<T>, StatementError> {
         let result = self.conn.query::<T, _>(query);
-        self.heard(result)
+        self.classify_result(result)
     }
 
-    /// Sets whether the next transactions are atomic.
-    pub(crate) fn set_atomic(&mut self, atomic: bool) -> Result<(), Failed> {
-        if self.atomic != atomic {
+    /// Sets `innodb_snapshot_isolation` for the following transactions.
+    pub(crate) fn set_snapshot_isolation(&mut self, atomic: bool) -> Result<(), StatementError> {
+        if self.snapshot_isolation != atomic {
             let value = if atomic { "ON" } else { "OFF" };
             self.run(&format!("SET SESSION innodb_snapshot_isolation = {value}"))?;
-            self.atomic = atomic;
+            self.snapshot_isolation = atomic;
         }
         Ok(())
     }
 
-    /// Rolls back what is open; whoever cannot do that gives the connection up.
+    /// Rolls back the open transaction. Marks the connection as broken if that fails.
     pub(crate) fn roll_back(&mut self) {
         if !self.broken && self.run("ROLLBACK").is_err() {
             self.broken = true;
@@ -101,53 +101,60 @@ impl Link<'_> {
     }
 }
 
-/// One client's way to the database.
-pub(crate) struct Way<'a> {
-    doors: &'a [Door],
-    all: &'a Doors,
-    shared: &'a Shared,
+/// Maintains one client's connection, and reconnects when necessary.
+pub(crate) struct Connector<'a> {
+    endpoints: &'a [Endpoint],
+    cluster_endpoints: &'a ClusterEndpoints,
+    context: &'a RunContext,
     next: usize,
-    link: Option<Link<'a>>,
-    /// Statements for every new connection.
+    connection: Option<ClientConnection<'a>>,
+    /// Statements that are run on every new connection.
     settings: Vec<String>,
 }
 
-impl<'a> Way<'a> {
-    pub(crate) fn new(doors: &'a [Door], all: &'a Doors, shared: &'a Shared, first: usize) -> Way<'a> {
+impl<'a> Connector<'a> {
+    pub(crate) fn new(
+        endpoints: &'a [Endpoint],
+        all: &'a ClusterEndpoints,
+        context: &'a RunContext,
+        first: usize,
+    ) -> Connector<'a> {
         let settings = vec![format!("SET SESSION innodb_lock_wait_timeout = {LOCK_WAIT_SECONDS}")];
-        Way { doors, all, shared, next: first, link: None, settings }
+        Connector { endpoints, cluster_endpoints: all, context, next: first, connection: None, settings }
     }
 
-    pub(crate) fn with(mut self, setting: &str) -> Way<'a> {
+    pub(crate) fn with_setting(mut self, setting: &str) -> Connector<'a> {
         self.settings.push(setting.to_owned());
         self
     }
 
-    /// The open connection, or a new one; none if none can be had now, after a pause.
-    pub(crate) fn link(&mut self) -> Option<&mut Link<'a>> {
-        if self.link.as_ref().is_none_or(|link| link.broken) {
-            self.link = None;
-            self.link = self.connect();
-            if self.link.is_none() {
+    /// Returns the open connection or opens a new one. If that fails, it waits briefly and returns `None`.
+    pub(crate) fn connection(&mut self) -> Option<&mut ClientConnection<'a>> {
+        if self.connection.as_ref().is_none_or(|link| link.broken) {
+            self.connection = None;
+            self.connection = self.connect();
+            if self.connection.is_none() {
                 self.next += 1;
-                self.shared.wait(AGAIN);
+                self.context.wait(RECONNECT_DELAY);
             }
         }
-        self.link.as_mut()
+        self.connection.as_mut()
     }
 
-    /// The next transaction uses a new connection, to the next instance where there are several.
-    pub(crate) fn move_on(&mut self) {
-        self.link = None;
+    /// Closes the connection. The next one goes to the next instance if there are several.
+    pub(crate) fn switch_endpoint(&mut self) {
+        self.connection = None;
         self.next += 1;
     }
 
-    fn connect(&self) -> Option<Link<'a>> {
-        let conn = open(self.all, &self.doors[self.next % self.doors.len()]).ok()?;
-        let (number, shared) = (self.shared.next_connection(), self.shared);
-        let mut link = Link { conn, shared, number, place: 0, atomic: false, broken: false };
+    fn connect(&self) -> Option<ClientConnection<'a>> {
+        let conn = open(self.cluster_endpoints, &self.endpoints[self.next % self.endpoints.len()]).ok()?;
+        let (number, context) = (self.context.next_connection(), self.context);
+        let mut link =
+            ClientConnection { conn, context, number, instance: 0, snapshot_isolation: false, broken: false };
         let name: String = link.query("SELECT @@aurora_server_id").ok()?.pop()?;
-        link.place = self.all.instances.iter().position(|(instance, _)| *instance == name)?;
+        link.instance =
+            self.cluster_endpoints.instances.iter().position(|(instance, _)| *instance == name)?;
         for setting in &self.settings {
             link.run(setting).ok()?;
         }
@@ -155,17 +162,17 @@ impl<'a> Way<'a> {
     }
 }
 
-/// Opens a connection.
-pub(crate) fn open(doors: &Doors, door: &Door) -> mysql::Result<Conn> {
+/// Opens a connection with the cluster's credentials.
+pub(crate) fn open(endpoints: &ClusterEndpoints, endpoint: &Endpoint) -> mysql::Result<Conn> {
     let options = OptsBuilder::new()
-        .ip_or_hostname(Some(door.host.clone()))
-        .tcp_port(door.port)
+        .ip_or_hostname(Some(endpoint.host.clone()))
+        .tcp_port(endpoint.port)
         .prefer_socket(false)
-        .user(Some(doors.user.clone()))
-        .pass(Some(doors.password.clone()))
-        .db_name(Some(doors.database.clone()))
-        .tcp_connect_timeout(Some(CONNECT))
-        .read_timeout(Some(ANSWER))
-        .write_timeout(Some(ANSWER));
+        .user(Some(endpoints.user.clone()))
+        .pass(Some(endpoints.password.clone()))
+        .db_name(Some(endpoints.database.clone()))
+        .tcp_connect_timeout(Some(CONNECT_TIMEOUT))
+        .read_timeout(Some(STATEMENT_TIMEOUT))
+        .write_timeout(Some(STATEMENT_TIMEOUT));
     Conn::new(options)
 }

@@ -1,46 +1,48 @@
-//! Which faults a seed means: kinds, victims and times. Pure; [`super::cluster`] carries it out.
+//! Derives a fault schedule from a random seed: fault types, targets and times. This module does no I/O;
+//! [`super::cluster`] injects the faults.
 //!
-//! One round follows another: a strike or two, for some time, then their end and a pause. At most one storage round is
-//! under way at a time, and it leaves a write quorum, but for [`FaultKind::Quorum`] and [`FaultKind::All`], which are
-//! short.
+//! Rounds run one after another. Each injects one or two faults, reverts them after some time, and is
+//! followed by a pause. At most one storage fault is active at a time, and it leaves a write quorum. The
+//! exceptions are [`FaultKind::Quorum`] and [`FaultKind::All`], which are short.
 
 use clap::ValueEnum;
 
 use super::random::Random;
 
-/// The kinds of faults.
+/// The types of faults that can be injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
 pub(crate) enum FaultKind {
-    /// SIGKILL of an instance; on Kubernetes deletion of its pod by force.
+    /// Send SIGKILL to an instance. On Kubernetes, force-delete its pod.
     KillInstance,
-    /// SIGTERM of an instance; on Kubernetes deletion of its pod.
+    /// Send SIGTERM to an instance. On Kubernetes, delete its pod.
     StopInstance,
-    /// SIGSTOP of an instance.
+    /// Send SIGSTOP to an instance.
     PauseInstance,
-    /// An instance loses its network to all storage nodes: in silence, refusing, or one way.
+    /// Partition an instance from all storage nodes, by dropping traffic, refusing connections, or in one
+    /// direction only.
     CutInstance,
-    /// An instance loses some storage nodes.
+    /// Partition an instance from some of the storage nodes.
     CutPartly,
-    /// SIGKILL of a storage node.
+    /// Send SIGKILL to a storage node.
     KillStorage,
-    /// SIGTERM of a storage node.
+    /// Send SIGTERM to a storage node.
     StopStorage,
-    /// SIGSTOP of a storage node.
+    /// Send SIGSTOP to a storage node.
     PauseStorage,
-    /// A storage node loses its network to everybody.
+    /// Partition a storage node from all other nodes.
     CutStorage,
-    /// A storage node is killed and its disk lost for good; if another has not got over a fault yet, only killed.
+    /// Kill a storage node and delete its data. The data is kept if another storage node is still recovering.
     LoseDisk,
-    /// All storage nodes of a zone are killed, paused or cut off.
+    /// Kill, pause or partition all storage nodes of one zone.
     Zone,
-    /// So many storage nodes are killed or paused that no quorum is left, for a few seconds.
+    /// Kill or pause enough storage nodes to lose the quorum for a few seconds.
     Quorum,
-    /// Every process is killed at once.
+    /// Kill all processes at once.
     All,
 }
 
 impl FaultKind {
-    /// As it is named in output.
+    /// Returns the name that is used in the output.
     pub(crate) fn name(self) -> &'static str {
         match self {
             FaultKind::KillInstance => "kill-instance",
@@ -59,7 +61,7 @@ impl FaultKind {
         }
     }
 
-    fn strikes_instances(self) -> bool {
+    fn targets_instances(self) -> bool {
         matches!(
             self,
             FaultKind::KillInstance
@@ -70,155 +72,162 @@ impl FaultKind {
         )
     }
 
-    /// Whether it may come together with a fault of the other side.
-    fn is_small(self) -> bool {
+    /// Returns whether this fault may be combined with another: one on an instance and one on storage.
+    fn is_combinable(self) -> bool {
         !matches!(self, FaultKind::Quorum | FaultKind::All)
     }
 }
 
-/// What is done to each victim, and undone at the end.
+/// What is done to each target of a fault, and how it is reverted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Deed {
-    /// Killed, then started.
+pub(crate) enum FaultAction {
+    /// Kill the process, then restart it.
     Kill,
-    /// Stopped in order, then started.
+    /// Stop the process gracefully, then restart it.
     Stop,
-    /// Killed, its disk removed, then started.
+    /// Kill the process, delete its data, then restart it.
     LoseDisk,
-    /// Frozen, then let go.
+    /// Suspend the process, then resume it.
     Pause,
-    /// Cut off in silence, then healed.
-    Cut,
-    /// Cut off with a refusal, then healed.
-    CutRefusing,
-    /// What it sends is lost, then healed.
-    CutOneWay,
+    /// Drop the process's traffic silently, then heal the partition.
+    Partition,
+    /// Refuse the process's connections, then heal the partition.
+    PartitionRefusing,
+    /// Drop the process's outgoing traffic, then heal the partition.
+    PartitionOneWay,
 }
 
-/// Whom it meets.
+/// The processes that a fault affects.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Victims {
-    /// These.
+pub(crate) enum FaultTargets {
+    /// The processes with these names.
     Named(Vec<String>),
-    /// Whoever writes when it begins.
+    /// The instance that is the writer when the fault is injected.
     Writer,
-    /// One instance, cut off from these storage nodes; `None` is the writer.
-    Partly(Option<String>, Vec<String>),
+    /// One instance (`None` for the writer), partitioned from these storage nodes.
+    PartialPartition(Option<String>, Vec<String>),
 }
 
-/// One fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Strike {
+pub(crate) struct InjectedFault {
     pub(crate) kind: FaultKind,
-    pub(crate) deed: Deed,
-    pub(crate) victims: Victims,
+    pub(crate) action: FaultAction,
+    pub(crate) targets: FaultTargets,
 }
 
 /// Faults that begin and end together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Round {
-    /// Pause before it, in milliseconds.
-    pub(crate) after_ms: u64,
-    /// How long it lasts, in milliseconds.
-    pub(crate) lasts_ms: u64,
-    pub(crate) strikes: Vec<Strike>,
+pub(crate) struct FaultRound {
+    /// Delay before the round starts.
+    pub(crate) delay_ms: u64,
+    /// How long the faults stay active.
+    pub(crate) duration_ms: u64,
+    pub(crate) faults: Vec<InjectedFault>,
 }
 
-/// What there is to break.
+/// The instances and storage nodes of the cluster under test.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Members {
+pub(crate) struct ClusterTopology {
     pub(crate) instances: Vec<String>,
-    /// Names and zones.
+    /// Name and zone of each storage node.
     pub(crate) storage: Vec<(String, String)>,
     pub(crate) single_master: bool,
 }
 
-/// Rounds without end, from a seed.
-pub(crate) struct Plan {
+/// An endless sequence of fault rounds, derived from a seed.
+pub(crate) struct FaultSchedule {
     random: Random,
     kinds: Vec<FaultKind>,
-    members: Members,
+    members: ClusterTopology,
 }
 
-impl Plan {
-    /// A plan of these kinds, of which there must be some.
-    pub(crate) fn new(seed: u64, kinds: &[FaultKind], members: Members) -> Plan {
-        Plan { random: Random::new(seed, u64::MAX), kinds: kinds.to_vec(), members }
+impl FaultSchedule {
+    /// Creates a schedule with these fault types. `kinds` must not be empty.
+    pub(crate) fn new(seed: u64, kinds: &[FaultKind], members: ClusterTopology) -> FaultSchedule {
+        FaultSchedule { random: Random::new(seed, u64::MAX), kinds: kinds.to_vec(), members }
     }
 
-    /// The next round.
-    pub(crate) fn round(&mut self) -> Round {
-        let after_ms = self.random.between(500, 4_000);
+    pub(crate) fn next_round(&mut self) -> FaultRound {
+        let delay_ms = self.random.between(500, 4_000);
         let first = *self.random.pick(&self.kinds);
         let mut kinds = vec![first];
         let fits =
-            |kind: &&FaultKind| kind.is_small() && kind.strikes_instances() != first.strikes_instances();
+            |kind: &&FaultKind| kind.is_combinable() && kind.targets_instances() != first.targets_instances();
         let others: Vec<FaultKind> = self.kinds.iter().filter(fits).copied().collect();
-        if first.is_small() && !others.is_empty() && self.random.percent(30) {
+        if first.is_combinable() && !others.is_empty() && self.random.percent(30) {
             kinds.push(*self.random.pick(&others));
         }
-        let longest = if first.is_small() { 7_000 } else { 3_000 };
-        let lasts_ms = self.random.between(300, longest);
-        let strikes = kinds.into_iter().map(|kind| self.strike(kind)).collect();
-        Round { after_ms, lasts_ms, strikes }
+        let longest = if first.is_combinable() { 7_000 } else { 3_000 };
+        let duration_ms = self.random.between(300, longest);
+        let strikes = kinds.into_iter().map(|kind| self.choose_fault(kind)).collect();
+        FaultRound { delay_ms, duration_ms, faults: strikes }
     }
 
-    fn strike(&mut self, kind: FaultKind) -> Strike {
-        let cut = *self.random.pick(&[Deed::Cut, Deed::Cut, Deed::CutRefusing, Deed::CutOneWay]);
-        let deed = match kind {
-            FaultKind::KillInstance | FaultKind::KillStorage | FaultKind::All => Deed::Kill,
-            FaultKind::StopInstance | FaultKind::StopStorage => Deed::Stop,
-            FaultKind::PauseInstance | FaultKind::PauseStorage => Deed::Pause,
-            FaultKind::LoseDisk => Deed::LoseDisk,
+    fn choose_fault(&mut self, kind: FaultKind) -> InjectedFault {
+        let cut = *self.random.pick(&[
+            FaultAction::Partition,
+            FaultAction::Partition,
+            FaultAction::PartitionRefusing,
+            FaultAction::PartitionOneWay,
+        ]);
+        let action = match kind {
+            FaultKind::KillInstance | FaultKind::KillStorage | FaultKind::All => FaultAction::Kill,
+            FaultKind::StopInstance | FaultKind::StopStorage => FaultAction::Stop,
+            FaultKind::PauseInstance | FaultKind::PauseStorage => FaultAction::Pause,
+            FaultKind::LoseDisk => FaultAction::LoseDisk,
             FaultKind::CutInstance | FaultKind::CutPartly | FaultKind::CutStorage => cut,
-            // Where nothing else may pause or cut, neither may these.
-            FaultKind::Zone | FaultKind::Quorum if !self.kinds.iter().any(|kind| kind.cuts_or_pauses()) => {
-                Deed::Kill
+            // If no selected fault type pauses or partitions, these must not do so either.
+            FaultKind::Zone | FaultKind::Quorum
+                if !self.kinds.iter().any(|kind| kind.is_partition_or_pause()) =>
+            {
+                FaultAction::Kill
             }
-            FaultKind::Zone => *self.random.pick(&[Deed::Kill, Deed::Pause, cut]),
-            FaultKind::Quorum => *self.random.pick(&[Deed::Kill, Deed::Pause]),
+            FaultKind::Zone => *self.random.pick(&[FaultAction::Kill, FaultAction::Pause, cut]),
+            FaultKind::Quorum => *self.random.pick(&[FaultAction::Kill, FaultAction::Pause]),
         };
-        let victims = match kind {
+        let targets = match kind {
             FaultKind::All => {
                 let storage = self.members.storage.iter().map(|(name, _)| name);
-                Victims::Named(self.members.instances.iter().chain(storage).cloned().collect())
+                FaultTargets::Named(self.members.instances.iter().chain(storage).cloned().collect())
             }
             FaultKind::Zone => {
                 let zone = self.random.pick(&self.members.storage).1.clone();
                 let inside = self.members.storage.iter().filter(|(_, other)| *other == zone);
-                Victims::Named(inside.map(|(name, _)| name.clone()).collect())
+                FaultTargets::Named(inside.map(|(name, _)| name.clone()).collect())
             }
-            FaultKind::Quorum => Victims::Named(self.storage(self.members.storage.len() / 2)),
+            FaultKind::Quorum => {
+                FaultTargets::Named(self.choose_storage_nodes(self.members.storage.len() / 2))
+            }
             FaultKind::CutPartly => {
                 let count = self.random.index(self.members.storage.len() - 1) + 1;
-                let instance = match self.instance() {
-                    Victims::Named(names) => names.into_iter().next(),
-                    Victims::Writer | Victims::Partly(..) => None,
+                let instance = match self.choose_instance() {
+                    FaultTargets::Named(names) => names.into_iter().next(),
+                    FaultTargets::Writer | FaultTargets::PartialPartition(..) => None,
                 };
-                Victims::Partly(instance, self.storage(count))
+                FaultTargets::PartialPartition(instance, self.choose_storage_nodes(count))
             }
             FaultKind::KillInstance
             | FaultKind::StopInstance
             | FaultKind::PauseInstance
-            | FaultKind::CutInstance => self.instance(),
+            | FaultKind::CutInstance => self.choose_instance(),
             FaultKind::KillStorage
             | FaultKind::StopStorage
             | FaultKind::PauseStorage
             | FaultKind::CutStorage
-            | FaultKind::LoseDisk => Victims::Named(self.storage(1)),
+            | FaultKind::LoseDisk => FaultTargets::Named(self.choose_storage_nodes(1)),
         };
-        Strike { kind, deed, victims }
+        InjectedFault { kind, action, targets }
     }
 
-    fn instance(&mut self) -> Victims {
+    fn choose_instance(&mut self) -> FaultTargets {
         if self.members.single_master && self.random.percent(60) {
-            return Victims::Writer;
+            return FaultTargets::Writer;
         }
-        Victims::Named(vec![self.random.pick(&self.members.instances).clone()])
+        FaultTargets::Named(vec![self.random.pick(&self.members.instances).clone()])
     }
 
-    /// So many storage nodes, each once.
-    fn storage(&mut self, count: usize) -> Vec<String> {
+    /// Picks `count` distinct storage nodes.
+    fn choose_storage_nodes(&mut self, count: usize) -> Vec<String> {
         let mut names: Vec<String> = self.members.storage.iter().map(|(name, _)| name.clone()).collect();
         while names.len() > count {
             let gone = self.random.index(names.len());
@@ -229,8 +238,8 @@ impl Plan {
 }
 
 impl FaultKind {
-    /// Whether whoever allows it can also pause and cut.
-    fn cuts_or_pauses(self) -> bool {
+    /// Returns whether selecting this fault type implies that the target supports pauses and partitions.
+    fn is_partition_or_pause(self) -> bool {
         matches!(
             self,
             FaultKind::PauseInstance
@@ -242,29 +251,30 @@ impl FaultKind {
     }
 }
 
-/// Whether something must be able to cut the network.
-pub(crate) fn needs_cuts(kinds: &[FaultKind]) -> bool {
+/// Returns whether any of the fault types needs support for network partitions.
+pub(crate) fn needs_partitions(kinds: &[FaultKind]) -> bool {
     let cuts = |kind: &FaultKind| {
         matches!(kind, FaultKind::CutInstance | FaultKind::CutPartly | FaultKind::CutStorage)
     };
-    kinds.iter().any(cuts) || (kinds.contains(&FaultKind::Zone) && kinds.iter().any(|k| k.cuts_or_pauses()))
+    kinds.iter().any(cuts)
+        || (kinds.contains(&FaultKind::Zone) && kinds.iter().any(|k| k.is_partition_or_pause()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn plan(seed: u64, kinds: &[FaultKind]) -> Plan {
+    fn plan(seed: u64, kinds: &[FaultKind]) -> FaultSchedule {
         let storage = (0..6).map(|id| (format!("s-{id}"), format!("zone-{}", id % 3 + 1))).collect();
         let instances = (0..3).map(|id| format!("i-{id}")).collect();
-        Plan::new(seed, kinds, Members { instances, storage, single_master: true })
+        FaultSchedule::new(seed, kinds, ClusterTopology { instances, storage, single_master: true })
     }
 
     #[test]
-    fn one_seed_always_means_the_same_faults() {
+    fn same_seed_gives_same_faults() {
         let rounds = |seed| {
             let mut plan = plan(seed, FaultKind::value_variants());
-            (0..50).map(|_| plan.round()).collect::<Vec<_>>()
+            (0..50).map(|_| plan.next_round()).collect::<Vec<_>>()
         };
         assert_eq!(rounds(7), rounds(7));
         assert_ne!(rounds(7), rounds(8));
@@ -274,40 +284,40 @@ mod tests {
     fn only_short_rounds_leave_no_quorum() {
         let mut plan = plan(3, FaultKind::value_variants());
         for _ in 0..2_000 {
-            let round = plan.round();
+            let round = plan.next_round();
             let mut storage = Vec::new();
-            for strike in &round.strikes {
-                if let Victims::Named(names) = &strike.victims {
+            for strike in &round.faults {
+                if let FaultTargets::Named(names) = &strike.targets {
                     storage.extend(names.iter().filter(|name| name.starts_with("s-")).cloned());
                 }
             }
-            assert!(storage.len() <= 2 || round.lasts_ms <= 3_000, "{round:?}");
+            assert!(storage.len() <= 2 || round.duration_ms <= 3_000, "{round:?}");
         }
     }
 
     #[test]
-    fn only_the_kinds_asked_for_occur() {
+    fn only_requested_fault_kinds_occur() {
         let kinds = [FaultKind::KillInstance, FaultKind::Zone, FaultKind::Quorum, FaultKind::All];
         let mut plan = plan(3, &kinds);
         for _ in 0..200 {
-            for strike in plan.round().strikes {
+            for strike in plan.next_round().faults {
                 assert!(kinds.contains(&strike.kind));
-                assert_eq!(strike.deed, Deed::Kill, "nothing of what was asked for pauses or cuts");
+                assert_eq!(strike.action, FaultAction::Kill, "nothing of what was asked for pauses or cuts");
             }
         }
     }
 
     #[test]
-    fn kinds_together_reach_every_member() {
+    fn faults_eventually_target_every_node() {
         let mut plan = plan(1, FaultKind::value_variants());
-        let mut met = std::collections::BTreeSet::new();
+        let mut affected = std::collections::BTreeSet::new();
         for _ in 0..300 {
-            for strike in plan.round().strikes {
-                if let Victims::Named(names) = strike.victims {
-                    met.extend(names);
+            for strike in plan.next_round().faults {
+                if let FaultTargets::Named(names) = strike.targets {
+                    affected.extend(names);
                 }
             }
         }
-        assert_eq!(met.len(), 9);
+        assert_eq!(affected.len(), 9);
     }
 }

@@ -1,20 +1,21 @@
-//! `e2e-check`: clients and faults on a real cluster, and the verdict about what the clients saw.
+//! `e2e-check` runs clients against a real cluster, injects faults, and checks the clients' history.
 //!
-//! One seed decides what is broken, when and for how long ([`faults`]), and what each client does. Time decides the
-//! rest: a seed gives the same faults again, not the same history. A run makes its tables, lets clients work while
-//! faults come ([`run`]), mends everything, reads what is there, and judges ([`verdict`], [`history`]).
+//! One seed determines the faults, their timing ([`faults`]) and each client's operations. The rest depends
+//! on real timing, so a seed reproduces the faults but not the history. A run creates its tables, runs the
+//! workload under faults ([`run`]), repairs the cluster, reads the final state, and checks it ([`report`],
+//! [`consistency_checker`]).
 
 mod args;
 mod clients;
 mod cluster;
 mod connect;
-mod end;
+mod context;
 mod faults;
-mod moments;
+mod point_in_time;
 mod random;
+mod report;
 mod run;
-mod shared;
-mod verdict;
+mod tables;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -23,71 +24,71 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use consistency_checker::lists::{self, History};
 
-pub use args::Arguments;
+pub use args::CheckArgs;
 pub use cluster::ClusterError;
 
-use args::{KubernetesArgs, Mode, MomentsArgs, PlaygroundArgs, RunArgs, Target};
-use cluster::beside;
-use cluster::kubernetes::Kubernetes;
-use cluster::playground::{Form, Playground};
+use args::{CheckTarget, ClusterMode, KubernetesArgs, PlaygroundArgs, RecoveryArgs, RunArgs};
+use cluster::kubernetes::KubernetesCluster;
+use cluster::playground::{PlaygroundCluster, PlaygroundOptions};
+use cluster::sibling_binary;
 use faults::FaultKind;
 
-/// A check that could not be made.
+/// An error that prevented the check from running.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
-    /// The cluster.
-    #[error("the cluster")]
+    /// An operation on the cluster failed.
+    #[error("cluster operation failed")]
     Cluster(#[source] ClusterError),
-    /// The database, before anything was broken or after all was mended.
+    /// A SQL statement failed while no fault was active.
     #[error("cannot {what}")]
     Database {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
-        /// Why not.
+        /// The MySQL client's error.
         #[source]
         source: mysql::Error,
     },
-    /// What is there at the end differs each time it is read.
-    #[error("what instances show at the end does not settle: {what}")]
-    Unsettled {
-        /// What differs.
+    /// The instances still return different rows at the end of the run.
+    #[error("the instances did not converge at the end of the run: {what}")]
+    NotConverged {
+        /// Description of the difference.
         what: String,
     },
-    /// A fault that the target does not allow.
-    #[error("{fault} is not possible here: {why}")]
-    Fault {
-        /// Which.
+    /// The target does not support a requested fault.
+    #[error("cannot inject {fault}: {reason}")]
+    UnsupportedFault {
+        /// Name of the fault.
         fault: &'static str,
-        /// What would have to be different.
-        why: &'static str,
+        /// Why the target does not support the fault.
+        reason: &'static str,
     },
-    /// A file.
-    #[error("cannot use {path:?}")]
+    /// A file could not be read or written.
+    #[error("cannot access {path:?}")]
     File {
-        /// Which.
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         #[source]
         source: std::io::Error,
     },
-    /// A history that is none.
-    #[error("{path:?} is not a history that this program has written")]
-    History {
-        /// The file.
+    /// A history file could not be parsed.
+    #[error("{path:?} is not a history file written by e2e-check")]
+    InvalidHistory {
+        /// Path of the file.
         path: PathBuf,
-        /// Why not.
+        /// The JSON parser's error.
         #[source]
         source: serde_json::Error,
     },
 }
 
-/// Does what the command line says.
-pub fn main(arguments: &Arguments) -> ExitCode {
+/// Runs the selected check and returns the exit code.
+pub fn main(arguments: &CheckArgs) -> ExitCode {
     let clean = match &arguments.target {
-        Target::Playground(args) => playground(args),
-        Target::Kubernetes(args) => kubernetes(args),
-        Target::Moments(args) => moments(args),
-        Target::History { file } => history(file),
+        CheckTarget::Playground(args) => playground(args),
+        CheckTarget::Kubernetes(args) => kubernetes(args),
+        CheckTarget::Moments(args) => point_in_time(args),
+        CheckTarget::History { file } => history(file),
     };
     match clean {
         Ok(true) => ExitCode::SUCCESS,
@@ -99,14 +100,14 @@ pub fn main(arguments: &Arguments) -> ExitCode {
                 text += &format!(": {cause}");
                 source = cause.source();
             }
-            say(&text);
+            print_line(&text);
             ExitCode::from(2)
         }
     }
 }
 
-/// Prints a line. Whoever closed the pipe does not want to read it.
-fn say(text: &str) {
+/// Prints a line. Write errors are ignored, because the reader may have closed the pipe.
+fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{text}").and_then(|()| out.flush());
 }
@@ -114,35 +115,38 @@ fn say(text: &str) {
 fn playground(args: &PlaygroundArgs) -> Result<bool, CheckError> {
     let node = match &args.node {
         Some(node) => node.clone(),
-        None => beside("borealis-node").map_err(CheckError::Cluster)?,
+        None => sibling_binary("borealis-node").map_err(CheckError::Cluster)?,
     };
-    // Nobody loses a disk of a playground of their own without asking for it.
+    // Delete disks of a user's existing playground only if that was requested explicitly.
     let possible = FaultKind::value_variants().iter().copied();
     let possible: Vec<FaultKind> =
         possible.filter(|kind| args.data_dir.is_none() || *kind != FaultKind::LoseDisk).collect();
-    let kinds = chosen(&args.run, &possible);
+    let kinds = selected_faults(&args.run, &possible);
     let playground = match &args.data_dir {
-        Some(data) => Playground::attach(&node, data),
-        None => Playground::start(&Form {
+        Some(data) => PlaygroundCluster::attach(&node, data),
+        None => PlaygroundCluster::start(&PlaygroundOptions {
             node,
-            single_master: args.mode == Mode::SingleMaster,
+            single_master: args.mode == ClusterMode::SingleMaster,
             instances: args.instances,
             storage_nodes: args.storage_nodes,
-            cuttable: faults::needs_cuts(&kinds),
+            cuttable: faults::needs_partitions(&kinds),
             cache_bytes: args.cache_bytes,
-            goes_back: false,
+            keeps_archive: false,
         }),
     };
     let playground = playground.map_err(CheckError::Cluster)?;
-    if faults::needs_cuts(&kinds) && !playground.is_cuttable() {
-        let why = "the playground was started without --cuttable; choose others with --faults";
-        return Err(CheckError::Fault { fault: "a cut", why });
+    if faults::needs_partitions(&kinds) && !playground.supports_partitions() {
+        let reason = "the playground was started without --cuttable; select other faults with --faults";
+        return Err(CheckError::UnsupportedFault { fault: "a network partition", reason });
     }
     let clean = run::run(&playground, &kinds, &args.run);
     if !matches!(clean, Ok(true)) {
-        say(&format!("logs of the processes: {}", playground.logs().display()));
+        print_line(&format!("process logs: {}", playground.logs().display()));
         if args.keep {
-            say(&format!("left running: playground status --data-dir {}", playground.keep().display()));
+            print_line(&format!(
+                "left running: playground status --data-dir {}",
+                playground.keep_running().display()
+            ));
         }
     }
     clean
@@ -158,34 +162,41 @@ fn kubernetes(args: &KubernetesArgs) -> Result<bool, CheckError> {
         FaultKind::Quorum,
         FaultKind::All,
     ];
-    let kinds = chosen(&args.run, &POSSIBLE);
+    let kinds = selected_faults(&args.run, &POSSIBLE);
     if let Some(kind) = kinds.iter().find(|kind| !POSSIBLE.contains(kind)) {
-        return Err(CheckError::Fault { fault: kind.name(), why: "pods can only be deleted" });
+        return Err(CheckError::UnsupportedFault {
+            fault: kind.name(),
+            reason: "only pod deletion is supported on Kubernetes",
+        });
     }
-    let cluster =
-        Kubernetes::new(&args.at.namespace, &args.cluster, args.at.through).map_err(CheckError::Cluster)?;
+    let cluster = KubernetesCluster::new(&args.at.namespace, &args.cluster, args.at.through)
+        .map_err(CheckError::Cluster)?;
     run::run(&cluster, &kinds, &args.run)
 }
 
-fn moments(args: &MomentsArgs) -> Result<bool, CheckError> {
+fn point_in_time(args: &RecoveryArgs) -> Result<bool, CheckError> {
     let seed = args.seed.unwrap_or_else(run::random_seed);
     if let Some(name) = &args.cluster {
-        let cluster = Kubernetes::new(&args.at.namespace, name, args.at.through);
-        return moments::run(&cluster.map_err(CheckError::Cluster)?, seed, args.count);
+        let cluster = KubernetesCluster::new(&args.at.namespace, name, args.at.through);
+        return point_in_time::run(&cluster.map_err(CheckError::Cluster)?, seed, args.count);
     }
-    let playground = Playground::start(&Form {
-        node: beside("borealis-node").map_err(CheckError::Cluster)?,
-        single_master: args.mode == Mode::SingleMaster,
+    let playground = PlaygroundCluster::start(&PlaygroundOptions {
+        node: sibling_binary("borealis-node").map_err(CheckError::Cluster)?,
+        single_master: args.mode == ClusterMode::SingleMaster,
         instances: 2,
         storage_nodes: 3,
         cuttable: false,
         cache_bytes: None,
-        goes_back: true,
+        keeps_archive: true,
     });
-    let playground = playground.and_then(Playground::recording).map_err(CheckError::Cluster)?;
-    let clean = moments::run(&playground, seed, args.count);
+    let playground =
+        playground.and_then(PlaygroundCluster::wait_until_restorable).map_err(CheckError::Cluster)?;
+    let clean = point_in_time::run(&playground, seed, args.count);
     if args.keep && !matches!(clean, Ok(true)) {
-        say(&format!("left running: playground status --data-dir {}", playground.keep().display()));
+        print_line(&format!(
+            "left running: playground status --data-dir {}",
+            playground.keep_running().display()
+        ));
     }
     clean
 }
@@ -193,15 +204,15 @@ fn moments(args: &MomentsArgs) -> Result<bool, CheckError> {
 fn history(file: &Path) -> Result<bool, CheckError> {
     let path = || file.to_path_buf();
     let bytes = std::fs::read(file).map_err(|source| CheckError::File { path: path(), source })?;
-    let history: History =
-        serde_json::from_slice(&bytes).map_err(|source| CheckError::History { path: path(), source })?;
+    let history: History = serde_json::from_slice(&bytes)
+        .map_err(|source| CheckError::InvalidHistory { path: path(), source })?;
     let anomalies = lists::check(&history);
-    anomalies.iter().for_each(|anomaly| say(&anomaly.to_string()));
-    say(&format!("{} transactions, {} anomalies", history.transactions.len(), anomalies.len()));
+    anomalies.iter().for_each(|anomaly| print_line(&anomaly.to_string()));
+    print_line(&format!("{} transactions, {} anomalies", history.transactions.len(), anomalies.len()));
     Ok(anomalies.is_empty())
 }
 
-fn chosen(args: &RunArgs, possible: &[FaultKind]) -> Vec<FaultKind> {
+fn selected_faults(args: &RunArgs, possible: &[FaultKind]) -> Vec<FaultKind> {
     match (args.no_faults, args.faults.is_empty()) {
         (true, _) => Vec::new(),
         (false, true) => possible.to_vec(),

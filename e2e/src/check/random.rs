@@ -1,13 +1,12 @@
-//! Numbers from a seed (SplitMix64): the same seed makes the same choices.
+//! A seeded pseudo-random number generator (SplitMix64).
 
-/// A source of numbers.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// From a seed, and who draws: clients of one run must not draw the same numbers.
-    pub(crate) fn new(seed: u64, who: u64) -> Random {
-        let mut random = Random(seed ^ who.wrapping_mul(0xd134_2543_de82_ef95));
+    /// Creates a generator. `stream` gives each client of a run a different sequence from the same seed.
+    pub(crate) fn new(seed: u64, stream: u64) -> Random {
+        let mut random = Random(seed ^ stream.wrapping_mul(0xd134_2543_de82_ef95));
         random.next();
         random
     }
@@ -20,28 +19,28 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `limit`, which is not 0.
+    /// Returns a number below `limit`, which must not be 0.
     pub(crate) fn below(&mut self, limit: u64) -> u64 {
         self.next() % limit
     }
 
-    /// From `low` to `high`, both included.
+    /// Returns a number from `low` to `high` inclusive.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
-    /// True so many times of a hundred.
+    /// Returns true with a probability of `chance` percent.
     pub(crate) fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }
 
-    /// One of the things, of which there must be some.
-    pub(crate) fn pick<'a, T>(&mut self, things: &'a [T]) -> &'a T {
-        &things[self.index(things.len())]
+    /// Returns a random element of a non-empty slice.
+    pub(crate) fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.index(items.len())]
     }
 
-    /// An index below `count`, which is not 0.
+    /// Returns an index below `count`, which must not be 0.
     pub(crate) fn index(&mut self, count: usize) -> usize {
-        usize::try_from(self.below(count as u64)).expect("it is below an index")
+        usize::try_from(self.below(count as u64)).expect("the value is below a usize")
     }
 }

@@ -1,178 +1,198 @@
-//! One run: clients at work while faults come and go.
+//! Runs the workload while faults are injected and reverted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::args::RunArgs;
 use super::clients::{bank, ledger, lists, schema};
-use super::cluster::{Cluster, ClusterError, Doors};
-use super::connect::Way;
-use super::faults::{FaultKind, Plan, Victims};
-use super::shared::Shared;
-use super::verdict::{self, Work};
-use super::{CheckError, end, say};
+use super::cluster::{ClusterEndpoints, ClusterError, TestCluster};
+use super::connect::Connector;
+use super::context::RunContext;
+use super::faults::{FaultKind, FaultSchedule, FaultTargets};
+use super::report::{self, ClientHistory};
+use super::{CheckError, print_line, tables};
 
-/// Between two lines of progress.
-const PROGRESS: Duration = Duration::from_secs(10);
-/// Reads of an instance's own state in multi-master mode.
+/// Interval between progress lines.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// Makes reads in multi-master mode use the instance's local state.
 const LOCAL_READS: &str = "SET SESSION aurora_mm_session_consistency_level = 'INSTANCE_RAW'";
 
-/// How often each kind of fault came.
-type Tally = BTreeMap<FaultKind, u64>;
+/// How often each type of fault was injected.
+type FaultCounts = BTreeMap<FaultKind, u64>;
 
-/// What a client does.
+/// The workload that a client runs.
 #[derive(Clone, Copy, Debug)]
-enum Job {
+enum ClientWorkload {
     Lists,
     Bank,
     Ledger,
-    /// Lists, from replicas or what the instance has applied.
+    /// Reads lists from replicas, or from an instance's local state.
     ListReads,
-    /// Totals, from replicas or what the instance has applied.
+    /// Reads balances from replicas, or from an instance's local state.
     BankReads,
 }
 
-/// Runs the check; true if there is no anomaly.
-pub(super) fn run(cluster: &dyn Cluster, kinds: &[FaultKind], args: &RunArgs) -> Result<bool, CheckError> {
+/// Runs the check. Returns true if there is no anomaly.
+pub(super) fn run(
+    cluster: &dyn TestCluster,
+    kinds: &[FaultKind],
+    args: &RunArgs,
+) -> Result<bool, CheckError> {
     let seed = args.seed.unwrap_or_else(random_seed);
-    let mode = if cluster.members().single_master { "single-master" } else { "multi-master" };
-    say(&format!("seed {seed}: {mode}, {} s", args.seconds));
-    let jobs = jobs(args.clients);
-    let shared = Shared::new(seed, jobs.len());
-    let doors = cluster.doors().map_err(CheckError::Cluster)?;
-    end::set_up(&doors)?;
+    let mode = if cluster.topology().single_master { "single-master" } else { "multi-master" };
+    print_line(&format!("seed {seed}: {mode}, {} s", args.seconds));
+    let jobs = client_workloads(args.clients);
+    let context = RunContext::new(seed, jobs.len());
+    let endpoints = cluster.endpoints().map_err(CheckError::Cluster)?;
+    tables::create_tables(&endpoints)?;
 
-    let mut plan = (!kinds.is_empty()).then(|| Plan::new(seed, kinds, cluster.members().clone()));
-    let (all_lists, tally) = (lists::Lists::new(), std::sync::Mutex::new(Tally::new()));
+    let mut plan = (!kinds.is_empty()).then(|| FaultSchedule::new(seed, kinds, cluster.topology().clone()));
+    let (all_lists, fault_counts) = (lists::ListPool::new(), std::sync::Mutex::new(FaultCounts::new()));
     let (work, faults) = std::thread::scope(|scope| {
-        let (shared, all_lists, tally) = (&shared, &all_lists, &tally);
-        let (doors, pace) = (&doors, Duration::from_millis(args.pace_ms));
+        let (context, all_lists, fault_counts) = (&context, &all_lists, &fault_counts);
+        let (endpoints, pace) = (&endpoints, Duration::from_millis(args.pace_ms));
         let clients: Vec<_> = (0..)
             .zip(&jobs)
-            .map(|(number, job)| {
-                scope.spawn(move || client(number, *job, cluster, doors, shared, pace, all_lists))
+            .map(|(number, workload)| {
+                scope.spawn(move || client(number, *workload, cluster, endpoints, context, pace, all_lists))
             })
             .collect();
         let number = jobs.len();
-        let migrate =
-            move || schema::run(number as u32, Way::new(&doors.writers, doors, shared, number), shared);
-        // A run without faults measures how long writes pause for another reason, such as an upgrade.
+        let migrate = move || {
+            schema::run(
+                number as u32,
+                Connector::new(&endpoints.writers, endpoints, context, number),
+                context,
+            )
+        };
+        // Skip schema changes in a run without faults, which measures write stalls from another cause such as
+        // an upgrade.
         let migrations = plan.is_some().then(|| scope.spawn(migrate));
-        let nemesis = plan.as_mut().map(|plan| scope.spawn(move || strike(cluster, plan, shared, tally)));
-        progress(shared, args.seconds, tally);
-        shared.end();
-        let faults = nemesis.map_or(Ok(()), |thread| thread.join().expect("breaking things does not panic"));
+        let nemesis =
+            plan.as_mut().map(|plan| scope.spawn(move || strike(cluster, plan, context, fault_counts)));
+        report_progress(context, args.seconds, fault_counts);
+        context.finish();
+        let faults = nemesis
+            .map_or(Ok(()), |thread| thread.join().expect("the fault injection thread does not panic"));
         if let Some(thread) = migrations {
-            say(&format!("{} schema changes", thread.join().expect("clients do not panic")));
+            print_line(&format!("{} schema changes", thread.join().expect("clients do not panic")));
         }
-        let work: Vec<Work> =
+        let work: Vec<ClientHistory> =
             clients.into_iter().map(|thread| thread.join().expect("clients do not panic")).collect();
         (work, faults)
     });
-    let tally = tally.into_inner().expect("nobody panics while holding it");
-    let mended = cluster.mend(Duration::from_secs(args.patience));
+    let fault_counts = fault_counts.into_inner().expect("the mutex is not poisoned");
+    let recovery = cluster.recover(Duration::from_secs(args.patience));
     faults.map_err(CheckError::Cluster)?;
-    if let Err(ClusterError::NotMended { .. }) = &mended {
-        shared.surprise(mended.as_ref().expect_err("it is an error").to_string());
-        verdict::print(&shared, &tally, &[], jobs.len());
+    if let Err(ClusterError::NotRecovered { .. }) = &recovery {
+        context.record_violation(recovery.as_ref().expect_err("it is an error").to_string());
+        report::print_summary(&context, &fault_counts, &[], jobs.len());
         return Ok(false);
     }
-    mended.map_err(CheckError::Cluster)?;
-    let end = match end::read(&doors) {
-        Err(CheckError::Unsettled { what }) => {
-            shared.surprise(format!("what instances show at the end does not settle: {what}"));
-            verdict::print(&shared, &tally, &[], jobs.len());
+    recovery.map_err(CheckError::Cluster)?;
+    let end = match tables::read_final_state(&endpoints) {
+        Err(CheckError::NotConverged { what }) => {
+            context.record_violation(format!("the instances did not converge at the end of the run: {what}"));
+            report::print_summary(&context, &fault_counts, &[], jobs.len());
             return Ok(false);
         }
         other => other?,
     };
-    end::check_tables(&doors)?.into_iter().for_each(|fault| shared.surprise(fault));
-    let names: Vec<String> = doors.instances.iter().map(|(name, _)| name.clone()).collect();
-    let (history, anomalies) = verdict::judge(work, names, cluster.members().single_master, &end);
+    tables::check_tables(&endpoints)?.into_iter().for_each(|fault| context.record_violation(fault));
+    let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
+    let (history, anomalies) = report::check_histories(work, names, cluster.topology().single_master, &end);
     if args.history.is_some() || !anomalies.is_empty() {
         let default = || std::env::temp_dir().join(format!("e2e-check-{seed}.json"));
-        verdict::write(&history, &args.history.clone().unwrap_or_else(default))?;
+        report::write_history(&history, &args.history.clone().unwrap_or_else(default))?;
     }
-    Ok(verdict::print(&shared, &tally, &anomalies, jobs.len()))
+    Ok(report::print_summary(&context, &fault_counts, &anomalies, jobs.len()))
 }
 
 pub(super) fn random_seed() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    // Short enough to be typed again.
+    // Keep the seed short enough to retype.
     u64::from(now.subsec_nanos()) % 1_000_000
 }
 
-/// The clients of a run.
-fn jobs(clients: u32) -> Vec<Job> {
-    let each = |job, count: u32| (0..count).map(move |_| job);
+/// Returns the workload of each client in a run.
+fn client_workloads(clients: u32) -> Vec<ClientWorkload> {
+    let each = |workload, count: u32| (0..count).map(move |_| workload);
     let readers = clients.div_ceil(2);
-    each(Job::Lists, clients)
-        .chain(each(Job::Bank, clients.div_ceil(2)))
-        .chain(each(Job::Ledger, clients.div_ceil(2)))
-        .chain(each(Job::ListReads, readers))
-        .chain(each(Job::BankReads, readers.div_ceil(2)))
+    each(ClientWorkload::Lists, clients)
+        .chain(each(ClientWorkload::Bank, clients.div_ceil(2)))
+        .chain(each(ClientWorkload::Ledger, clients.div_ceil(2)))
+        .chain(each(ClientWorkload::ListReads, readers))
+        .chain(each(ClientWorkload::BankReads, readers.div_ceil(2)))
         .collect()
 }
 
 fn client(
     number: u32,
-    job: Job,
-    cluster: &dyn Cluster,
-    doors: &Doors,
-    shared: &Shared,
+    workload: ClientWorkload,
+    cluster: &dyn TestCluster,
+    endpoints: &ClusterEndpoints,
+    context: &RunContext,
     pace: Duration,
-    all: &lists::Lists,
-) -> Work {
+    all: &lists::ListPool,
+) -> ClientHistory {
     let first = usize::try_from(number).expect("few clients");
-    let writes = || Way::new(&doors.writers, doors, shared, first);
-    let reads = || match cluster.members().single_master {
-        true => Way::new(&doors.readers, doors, shared, first),
-        false => Way::new(&doors.writers, doors, shared, first).with(LOCAL_READS),
+    let writes = || Connector::new(&endpoints.writers, endpoints, context, first);
+    let reads = || match cluster.topology().single_master {
+        true => Connector::new(&endpoints.readers, endpoints, context, first),
+        false => Connector::new(&endpoints.writers, endpoints, context, first).with_setting(LOCAL_READS),
     };
-    let names: Vec<String> = doors.instances.iter().map(|(name, _)| name.clone()).collect();
-    let style = |only_reads| lists::Style { only_reads, fresh: !only_reads };
-    match job {
-        Job::Lists => Work::Lists(lists::run(number, writes(), shared, pace, all, style(false))),
-        Job::ListReads => Work::Lists(lists::run(number, reads(), shared, pace, all, style(true))),
-        Job::Bank => Work::Bank(bank::run(number, writes(), shared, pace, &names, false)),
-        Job::BankReads => Work::Bank(bank::run(number, reads(), shared, pace, &names, true)),
-        Job::Ledger => Work::Ledger(ledger::run(number, writes(), shared, pace)),
+    let names: Vec<String> = endpoints.instances.iter().map(|(name, _)| name.clone()).collect();
+    let style = |only_reads| lists::ReadOptions { only_reads, fresh: !only_reads };
+    match workload {
+        ClientWorkload::Lists => {
+            ClientHistory::Lists(lists::run(number, writes(), context, pace, all, style(false)))
+        }
+        ClientWorkload::ListReads => {
+            ClientHistory::Lists(lists::run(number, reads(), context, pace, all, style(true)))
+        }
+        ClientWorkload::Bank => {
+            ClientHistory::Bank(bank::run(number, writes(), context, pace, &names, false))
+        }
+        ClientWorkload::BankReads => {
+            ClientHistory::Bank(bank::run(number, reads(), context, pace, &names, true))
+        }
+        ClientWorkload::Ledger => ClientHistory::Ledger(ledger::run(number, writes(), context, pace)),
     }
 }
 
-/// Carries faults out until the run is over; whatever is broken then is mended by the caller.
+/// Injects faults until the run ends. The caller repairs whatever is still broken then.
 fn strike(
-    cluster: &dyn Cluster,
-    plan: &mut Plan,
-    shared: &Shared,
-    tally: &std::sync::Mutex<Tally>,
+    cluster: &dyn TestCluster,
+    plan: &mut FaultSchedule,
+    context: &RunContext,
+    fault_counts: &std::sync::Mutex<FaultCounts>,
 ) -> Result<(), ClusterError> {
     loop {
-        let round = plan.round();
-        if shared.wait(Duration::from_millis(round.after_ms)) {
+        let round = plan.next_round();
+        if context.wait(Duration::from_millis(round.delay_ms)) {
             return Ok(());
         }
-        let mut struck = Vec::new();
-        for strike in &round.strikes {
-            let met = cluster.begin(strike)?;
-            let from = match &strike.victims {
-                Victims::Partly(_, others) => format!(" from {}", others.join(" ")),
-                Victims::Named(_) | Victims::Writer => String::new(),
+        let mut injected = Vec::new();
+        for strike in &round.faults {
+            let affected = cluster.inject_fault(strike)?;
+            let from = match &strike.targets {
+                FaultTargets::PartialPartition(_, others) => format!(" from {}", others.join(" ")),
+                FaultTargets::Named(_) | FaultTargets::Writer => String::new(),
             };
-            say(&format!(
+            print_line(&format!(
                 "{:>5} s  {} {:?} {}{from} for {} ms",
-                shared.now() / 1_000_000,
+                context.now() / 1_000_000,
                 strike.kind.name(),
-                strike.deed,
-                met.join(" "),
-                round.lasts_ms
+                strike.action,
+                affected.join(" "),
+                round.duration_ms
             ));
-            *tally.lock().expect("nobody panics while holding it").entry(strike.kind).or_default() += 1;
-            struck.push((strike, met));
+            *fault_counts.lock().expect("the mutex is not poisoned").entry(strike.kind).or_default() += 1;
+            injected.push((strike, affected));
         }
-        let over = shared.wait(Duration::from_millis(round.lasts_ms));
-        for (strike, met) in struck {
-            cluster.end(strike, &met)?;
+        let over = context.wait(Duration::from_millis(round.duration_ms));
+        for (strike, affected) in injected {
+            cluster.revert_fault(strike, &affected)?;
         }
         if over {
             return Ok(());
@@ -180,19 +200,19 @@ fn strike(
     }
 }
 
-/// Says every ten seconds how far it is, until the time is over.
-fn progress(shared: &Shared, seconds: u64, tally: &std::sync::Mutex<Tally>) {
+/// Prints progress every ten seconds until the run's time is up.
+fn report_progress(context: &RunContext, seconds: u64, fault_counts: &std::sync::Mutex<FaultCounts>) {
     loop {
-        let left = Duration::from_secs(seconds).saturating_sub(Duration::from_micros(shared.now()));
-        if left.is_zero() || shared.wait(left.min(PROGRESS)) {
+        let left = Duration::from_secs(seconds).saturating_sub(Duration::from_micros(context.now()));
+        if left.is_zero() || context.wait(left.min(PROGRESS_INTERVAL)) {
             return;
         }
-        let [committed, refused, unknown] = shared.counts();
-        let faults: u64 = tally.lock().expect("nobody panics while holding it").values().sum();
-        let longest = shared.stalls().into_iter().max().unwrap_or_default();
-        say(&format!(
+        let [committed, refused, unknown] = context.counts();
+        let faults: u64 = fault_counts.lock().expect("the mutex is not poisoned").values().sum();
+        let longest = context.stalls().into_iter().max().unwrap_or_default();
+        print_line(&format!(
             "{:>5} s  {committed} committed, {refused} refused, {unknown} unknown; {faults} faults; longest stall {} ms",
-            shared.now() / 1_000_000,
+            context.now() / 1_000_000,
             longest.as_millis()
         ));
     }

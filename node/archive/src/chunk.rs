@@ -1,57 +1,59 @@
-//! A chunk: a piece of the decided history with its marks, as bytes that only grow.
+//! Encoding and decoding of chunks: append-only files that hold a part of the change log and its time index
+//! entries.
 //!
 //! ```text
 //! chunk   frame*, then the length of the last frame, u32, if the chunk is complete
 //! frame   length u32 and crc32c u32 of what follows; a tag; the head (first), items, a mark, or the summary (last)
 //! ```
-//! Numbers are little-endian; what is in the frames has the layout of all that is stored ([`node_core::wire`]). Whatever ends
-//! in the middle of a frame ends before it.
+//! Numbers are little-endian, and frame payloads use the encoding of [`node_core::wire`]. A chunk that is
+//! truncated inside a frame is read up to the previous frame.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use node_core::ids::{RecordId, RunId, Vector};
-use node_core::wire::{DecodeError, FeedItem, Reader, Wire, Writer};
+use node_core::ids::{BulkPayloadId, Incarnation, VersionVector};
+use node_core::wire::{DecodeError, FeedItem, Wire, WireReader, WireWriter};
 
-use crate::Moment;
+use crate::RestorePoint;
 
-/// The newest format, which this build writes.
-pub const FORMAT: u64 = 1;
+/// The newest chunk format version. This build writes it.
+pub const CHUNK_FORMAT: u64 = 1;
 
-const FRAME_HEAD_BYTES: usize = 8;
-const TAIL_BYTES: usize = 4;
-const HEAD: u8 = 1;
-const ITEMS: u8 = 2;
-const MARK: u8 = 3;
-const SUMMARY: u8 = 4;
+const FRAME_HEADER_BYTES: usize = 8;
+const TRAILER_BYTES: usize = 4;
+const TAG_HEADER: u8 = 1;
+const TAG_ITEMS: u8 = 2;
+const TAG_TIME_INDEX: u8 = 3;
+const TAG_SUMMARY: u8 = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkError {
     #[error(
-        "it has the format {found}, and this version reads formats up to {FORMAT}: use that version or a newer one"
+        "the chunk has format version {found}, but this build supports versions up to {CHUNK_FORMAT}: use the release that wrote it or a newer one"
     )]
-    Newer { found: u64 },
-    #[error("it is damaged")]
+    NewerFormat { found: u64 },
+    #[error("the chunk is damaged")]
     Damaged,
-    #[error("it is damaged: {0}")]
+    #[error("the chunk is damaged: {0}")]
     Unreadable(#[from] DecodeError),
 }
 
-/// Everything that had been acknowledged at a moment is up to the vector, and nothing that began after the answer.
+/// Maps a point in time to a version vector. The vector covers every transaction acknowledged before the
+/// request was sent, and none that began after the response arrived.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Mark {
-    /// When it was asked for.
-    pub asked: Moment,
-    /// When the answer came.
-    pub answered: Moment,
-    pub at: Vector,
+pub struct TimeIndexEntry {
+    /// When the archiver requested the version vector from a storage node.
+    pub requested_at: RestorePoint,
+    /// When the storage node's response arrived.
+    pub responded_at: RestorePoint,
+    pub at: VersionVector,
 }
 
-impl Mark {
-    /// What is to be applied of these on the way to it.
-    pub fn of(&self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
+impl TimeIndexEntry {
+    /// Returns the feed items that must be applied to reach this entry's version vector, dropping later ones.
+    pub fn filter_items(&self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
         items.retain_mut(|item| match item {
             FeedItem::Commit(txn) => self.at.sees(txn.id),
-            FeedItem::Advance { seat, to } => {
-                *to = self.at.get(*seat).min(*to);
+            FeedItem::Advance { writer_slot, to } => {
+                *to = self.at.get(*writer_slot).min(*to);
                 true
             }
         });
@@ -60,141 +62,152 @@ impl Mark {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Entry {
-    /// In an order in which they can be applied.
+pub enum ChunkEntry {
+    /// Feed items, in an order in which they can be applied.
     Items(Vec<FeedItem>),
-    Mark(Mark),
+    TimeIndexEntry(TimeIndexEntry),
 }
 
-/// What a chunk covers.
+/// The range of the change log that a chunk covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Summary {
-    /// Whoever has everything up to here can go on with it,
-    pub from: Vector,
-    /// and then has everything up to there.
-    pub to: Vector,
-    pub first: Option<Mark>,
-    pub last: Option<Mark>,
-    /// What large transactions wrote, outside the chunk.
-    pub records: Vec<RecordId>,
+pub struct ChunkSummary {
+    /// The version vector that must already be applied before this chunk can be replayed.
+    pub from: VersionVector,
+    /// The version vector reached after replaying this chunk.
+    pub to: VersionVector,
+    pub first: Option<TimeIndexEntry>,
+    pub last: Option<TimeIndexEntry>,
+    /// The bulk payloads that this chunk refers to. They are stored in separate files.
+    pub bulk_payloads: Vec<BulkPayloadId>,
     pub bytes: u64,
 }
 
-fn put_mark(mark: &Mark, out: &mut Writer<'_>) {
-    (mark.asked.0, mark.answered.0, mark.at.clone()).put(out);
+fn encode_time_entry(mark: &TimeIndexEntry, out: &mut WireWriter<'_>) {
+    (mark.requested_at.0, mark.responded_at.0, mark.at.clone()).put(out);
 }
 
-fn get_mark(from: &mut Reader) -> Result<Mark, DecodeError> {
-    let (asked, answered, at): (u64, u64, Vector) = Wire::get(from)?;
-    Ok(Mark { asked: Moment(asked), answered: Moment(answered), at })
+fn decode_time_entry(from: &mut WireReader) -> Result<TimeIndexEntry, DecodeError> {
+    let (requested_at, responded_at, at): (u64, u64, VersionVector) = Wire::get(from)?;
+    Ok(TimeIndexEntry {
+        requested_at: RestorePoint(requested_at),
+        responded_at: RestorePoint(responded_at),
+        at,
+    })
 }
 
-impl Summary {
-    fn put(&self, out: &mut Writer<'_>) {
+impl ChunkSummary {
+    fn encode(&self, out: &mut WireWriter<'_>) {
         (self.from.clone(), self.to.clone(), self.bytes).put(out);
         for mark in [&self.first, &self.last] {
             mark.is_some().put(out);
-            mark.iter().for_each(|mark| put_mark(mark, out));
+            mark.iter().for_each(|mark| encode_time_entry(mark, out));
         }
-        let records: Vec<(RunId, u64)> = self.records.iter().map(|id| (id.run, id.number)).collect();
+        let records: Vec<(Incarnation, u64)> =
+            self.bulk_payloads.iter().map(|id| (id.incarnation, id.number)).collect();
         records.put(out);
     }
-    fn get(from: &mut Reader) -> Result<Summary, DecodeError> {
+    fn decode(from: &mut WireReader) -> Result<ChunkSummary, DecodeError> {
         let (begin, to, bytes) = Wire::get(from)?;
-        let mut mark = || if bool::get(from)? { get_mark(from).map(Some) } else { Ok(None) };
+        let mut mark = || if bool::get(from)? { decode_time_entry(from).map(Some) } else { Ok(None) };
         let (first, last) = (mark()?, mark()?);
-        let records: Vec<(RunId, u64)> = Wire::get(from)?;
-        let records = records.into_iter().map(|(run, number)| RecordId { run, number }).collect();
-        Ok(Summary { from: begin, to, first, last, records, bytes })
+        let records: Vec<(Incarnation, u64)> = Wire::get(from)?;
+        let records =
+            records.into_iter().map(|(run, number)| BulkPayloadId { incarnation: run, number }).collect();
+        Ok(ChunkSummary { from: begin, to, first, last, bulk_payloads: records, bytes })
     }
-    fn count(&mut self, entry: &Entry) {
+    fn add_entry(&mut self, entry: &ChunkEntry) {
         match entry {
-            Entry::Mark(mark) => {
+            ChunkEntry::TimeIndexEntry(mark) => {
                 self.first.get_or_insert_with(|| mark.clone());
                 self.last = Some(mark.clone());
             }
-            Entry::Items(items) => {
+            ChunkEntry::Items(items) => {
                 for item in items {
-                    let (seat, to) = item.reaches();
-                    self.to.advance(seat, to);
+                    let (writer_slot, to) = item.end_position();
+                    self.to.advance(writer_slot, to);
                     if let FeedItem::Commit(txn) = item {
-                        self.records.extend(txn.bulk.as_ref().map(|bulk| bulk.record));
+                        self.bulk_payloads.extend(txn.bulk.as_ref().map(|bulk| bulk.record));
                     }
                 }
             }
         }
     }
-    /// Of a complete chunk, from its end.
-    pub fn of_end(end: &[u8]) -> Result<Summary, ChunkError> {
-        let (rest, length) = end.split_last_chunk::<TAIL_BYTES>().ok_or(ChunkError::Damaged)?;
+    /// Parses the summary from the last bytes of a complete chunk.
+    pub fn from_trailer(end: &[u8]) -> Result<ChunkSummary, ChunkError> {
+        let (rest, length) = end.split_last_chunk::<TRAILER_BYTES>().ok_or(ChunkError::Damaged)?;
         let start =
             rest.len().checked_sub(u32::from_le_bytes(*length) as usize).ok_or(ChunkError::Damaged)?;
-        let (tag, payload) = next(&mut Bytes::copy_from_slice(&rest[start..])).ok_or(ChunkError::Damaged)?;
+        let (tag, payload) =
+            next_frame(&mut Bytes::copy_from_slice(&rest[start..])).ok_or(ChunkError::Damaged)?;
         match tag {
-            SUMMARY => Ok(Summary::get(&mut Reader::new(payload))?),
+            TAG_SUMMARY => Ok(ChunkSummary::decode(&mut WireReader::new(payload))?),
             _ => Err(ChunkError::Damaged),
         }
     }
 }
 
-/// A frame with what `put` writes.
-fn frame(tag: u8, put: impl FnOnce(&mut Writer<'_>)) -> Bytes {
-    let mut out = BytesMut::zeroed(FRAME_HEAD_BYTES);
+/// Builds a frame whose payload is written by `put`.
+fn encode_frame(tag: u8, put: impl FnOnce(&mut WireWriter<'_>)) -> Bytes {
+    let mut out = BytesMut::zeroed(FRAME_HEADER_BYTES);
     out.put_u8(tag);
-    put(&mut Writer::new(&mut out));
-    let (head, payload) = out.split_at_mut(FRAME_HEAD_BYTES);
-    let length = u32::try_from(payload.len()).expect("messages are shorter");
+    put(&mut WireWriter::new(&mut out));
+    let (head, payload) = out.split_at_mut(FRAME_HEADER_BYTES);
+    let length = u32::try_from(payload.len()).expect("a frame is smaller than 4 GiB");
     head[..4].copy_from_slice(&length.to_le_bytes());
     head[4..].copy_from_slice(&crc32c::crc32c(payload).to_le_bytes());
     out.freeze()
 }
 
-/// The next frame, if all of it is there and as it was written.
-fn next(bytes: &mut Bytes) -> Option<(u8, Bytes)> {
+/// Takes the next frame's tag and payload from `bytes`. Returns `None` if the frame is incomplete or its
+/// checksum is wrong.
+fn next_frame(bytes: &mut Bytes) -> Option<(u8, Bytes)> {
     let length = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
-    let checksum = u32::from_le_bytes(bytes.get(4..FRAME_HEAD_BYTES)?.try_into().ok()?);
-    let end = FRAME_HEAD_BYTES.checked_add(length)?;
-    let payload = bytes.get(FRAME_HEAD_BYTES..end)?;
+    let checksum = u32::from_le_bytes(bytes.get(4..FRAME_HEADER_BYTES)?.try_into().ok()?);
+    let end = FRAME_HEADER_BYTES.checked_add(length)?;
+    let payload = bytes.get(FRAME_HEADER_BYTES..end)?;
     let tag = *payload.first()?;
-    (crc32c::crc32c(payload) == checksum).then(|| (tag, bytes.split_to(end).slice(FRAME_HEAD_BYTES + 1..)))
+    (crc32c::crc32c(payload) == checksum).then(|| (tag, bytes.split_to(end).slice(FRAME_HEADER_BYTES + 1..)))
 }
 
-/// A chunk in the making. All bytes that it gives are its content, one after the other.
+/// Encodes a chunk incrementally. The chunk file is the concatenation of all bytes that the methods return.
 #[derive(Clone, Debug)]
-pub struct Chunk {
-    summary: Summary,
+pub struct ChunkEncoder {
+    summary: ChunkSummary,
 }
 
-impl Chunk {
-    pub fn begin(from: Vector) -> (Chunk, Bytes) {
-        let bytes = frame(HEAD, |out| (FORMAT, from.clone()).put(out));
-        let summary = Summary { to: from.clone(), from, bytes: bytes.len() as u64, ..Summary::default() };
-        (Chunk { summary }, bytes)
+impl ChunkEncoder {
+    pub fn start(from: VersionVector) -> (ChunkEncoder, Bytes) {
+        let bytes = encode_frame(TAG_HEADER, |out| (CHUNK_FORMAT, from.clone()).put(out));
+        let summary =
+            ChunkSummary { to: from.clone(), from, bytes: bytes.len() as u64, ..ChunkSummary::default() };
+        (ChunkEncoder { summary }, bytes)
     }
-    pub fn put(&mut self, entry: &Entry) -> Bytes {
-        self.summary.count(entry);
+    pub fn append(&mut self, entry: &ChunkEntry) -> Bytes {
+        self.summary.add_entry(entry);
         let bytes = match entry {
-            Entry::Items(items) => frame(ITEMS, |out| items.put(out)),
-            Entry::Mark(mark) => frame(MARK, |out| put_mark(mark, out)),
+            ChunkEntry::Items(items) => encode_frame(TAG_ITEMS, |out| items.put(out)),
+            ChunkEntry::TimeIndexEntry(mark) => {
+                encode_frame(TAG_TIME_INDEX, |out| encode_time_entry(mark, out))
+            }
         };
         self.summary.bytes += bytes.len() as u64;
         bytes
     }
-    pub fn summary(&self) -> &Summary {
+    pub fn summary(&self) -> &ChunkSummary {
         &self.summary
     }
-    /// It is complete with this.
-    pub fn end(self) -> Bytes {
-        let last = frame(SUMMARY, |out| self.summary.put(out));
+    /// Returns the summary frame and trailer that complete the chunk.
+    pub fn finish(self) -> Bytes {
+        let last = encode_frame(TAG_SUMMARY, |out| self.summary.encode(out));
         let mut bytes = BytesMut::from(&last[..]);
-        bytes.put_u32_le(u32::try_from(last.len()).expect("it is short"));
+        bytes.put_u32_le(u32::try_from(last.len()).expect("a summary frame is smaller than 4 GiB"));
         bytes.freeze()
     }
 }
 
 /// Why reading a chunk stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum ChunkEnd {
     /// The summary was reached, and it agrees with the entries.
     Complete,
     /// The bytes ran out: the chunk is still being written, or it was truncated.
@@ -203,52 +216,57 @@ pub enum End {
     Damaged,
 }
 
-/// What a chunk holds.
+/// The decoded contents of a chunk file.
 #[derive(Clone, Debug)]
-pub struct Content {
-    pub entries: Vec<Entry>,
-    /// Where one that is not complete goes on.
-    pub chunk: Chunk,
-    pub end: End,
+pub struct ChunkContents {
+    pub entries: Vec<ChunkEntry>,
+    /// The encoder state after the last valid frame, for appending to an incomplete chunk.
+    pub chunk: ChunkEncoder,
+    pub end: ChunkEnd,
 }
 
-impl Content {
+impl ChunkContents {
     /// Reads a chunk up to the first frame that is incomplete or damaged. The caller must decide by `end` whether that is enough.
-    pub fn read(mut bytes: Bytes) -> Result<Content, ChunkError> {
-        let (HEAD, head) = next(&mut bytes).ok_or(ChunkError::Damaged)? else {
+    pub fn read(mut bytes: Bytes) -> Result<ChunkContents, ChunkError> {
+        let (TAG_HEADER, head) = next_frame(&mut bytes).ok_or(ChunkError::Damaged)? else {
             return Err(ChunkError::Damaged);
         };
-        let mut head = Reader::new(head);
+        let mut head = WireReader::new(head);
         match u64::get(&mut head)? {
-            found @ FORMAT.. if found > FORMAT => return Err(ChunkError::Newer { found }),
+            found @ CHUNK_FORMAT.. if found > CHUNK_FORMAT => return Err(ChunkError::NewerFormat { found }),
             _ => {}
         }
-        let (mut chunk, _) = Chunk::begin(Wire::get(&mut head)?);
+        let (mut chunk, _) = ChunkEncoder::start(Wire::get(&mut head)?);
         let mut entries = Vec::new();
-        while let Some((tag, payload)) = next(&mut bytes) {
-            let length = (FRAME_HEAD_BYTES + 1 + payload.len()) as u64;
-            let mut payload = Reader::new(payload);
+        while let Some((tag, payload)) = next_frame(&mut bytes) {
+            let length = (FRAME_HEADER_BYTES + 1 + payload.len()) as u64;
+            let mut payload = WireReader::new(payload);
             let entry = match tag {
-                ITEMS => Entry::Items(Wire::get(&mut payload)?),
-                MARK => Entry::Mark(get_mark(&mut payload)?),
-                SUMMARY => {
-                    let agrees = Summary::get(&mut payload)? == chunk.summary;
+                TAG_ITEMS => ChunkEntry::Items(Wire::get(&mut payload)?),
+                TAG_TIME_INDEX => ChunkEntry::TimeIndexEntry(decode_time_entry(&mut payload)?),
+                TAG_SUMMARY => {
+                    let agrees = ChunkSummary::decode(&mut payload)? == chunk.summary;
                     let tail = (length as u32).to_le_bytes();
                     let end = match agrees && tail.starts_with(&bytes) {
-                        true if bytes.len() == TAIL_BYTES => End::Complete,
-                        true => End::Open,
-                        false => End::Damaged,
+                        true if bytes.len() == TRAILER_BYTES => ChunkEnd::Complete,
+                        true => ChunkEnd::Open,
+                        false => ChunkEnd::Damaged,
                     };
-                    return Ok(Content { entries, chunk, end });
+                    return Ok(ChunkContents { entries, chunk, end });
                 }
                 _ => return Err(ChunkError::Damaged),
             };
-            chunk.summary.count(&entry);
+            chunk.summary.add_entry(&entry);
             chunk.summary.bytes += length;
             entries.push(entry);
         }
         let length = bytes.first_chunk().map(|length| u32::from_le_bytes(*length) as usize);
-        let whole_frame = length.is_some_and(|length| length.saturating_add(FRAME_HEAD_BYTES) <= bytes.len());
-        Ok(Content { entries, chunk, end: if whole_frame { End::Damaged } else { End::Open } })
+        let is_frame_complete =
+            length.is_some_and(|length| length.saturating_add(FRAME_HEADER_BYTES) <= bytes.len());
+        Ok(ChunkContents {
+            entries,
+            chunk,
+            end: if is_frame_complete { ChunkEnd::Damaged } else { ChunkEnd::Open },
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! An archive as whoever goes back in time reads it.
+//! Directory layout of an archive, and read access to it for restores.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -6,109 +6,118 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use node_base_backup::Seed;
-use node_core::ids::RecordId;
+use node_base_backup::BaseBackup;
+use node_core::ids::BulkPayloadId;
 
 use crate::integrity::read_chunk;
-use crate::{ArchiveError, Base, Content, Fault, Known, Moment, Summary, vector};
+use crate::{
+    ArchiveError, ArchiveIndex, BaseBackupInfo, ChunkContents, ChunkSummary, FileFault, RestorePoint,
+    backup_vector,
+};
 
-/// A seed that waits for its first mark.
-pub(crate) const NEW: &str = "new";
-/// A file by which a reader that found damage asks the writer for a new seed.
-pub(crate) const SEED_REQUEST: &str = "seed-request";
+/// Directory name of a base backup that is waiting for its first time index entry.
+pub(crate) const PENDING_BACKUP_DIR: &str = "new";
+/// A reader that finds damage creates this file to request a new base backup from the archive writer.
+pub(crate) const BACKUP_REQUEST_FILE: &str = "seed-request";
 
-/// Whether a name is the id of a volume: 16 hexadecimal digits.
-pub fn is_volume(name: &str) -> bool {
+/// Returns whether `name` is a volume ID (16 hexadecimal digits).
+pub fn is_volume_id(name: &str) -> bool {
     name.len() == 16 && name.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
-/// The archives of a cluster: one of each volume that it has had.
+/// A cluster's archive directory, with one subdirectory for each volume that the cluster has had.
 #[derive(Clone, Debug)]
 pub struct Archive {
     root: PathBuf,
 }
 
 impl Archive {
-    pub fn of(root: &Path) -> Archive {
+    pub fn new(root: &Path) -> Archive {
         Archive { root: root.to_owned() }
     }
     pub fn exists(&self) -> bool {
         self.root.exists()
     }
-    /// That of a volume.
-    pub fn volume(&self, volume: u64) -> PathBuf {
+    /// Returns the archive directory of a volume.
+    pub fn volume_dir(&self, volume: u64) -> PathBuf {
         self.root.join(format!("{volume:016x}"))
     }
-    /// The place for a seed that its archive has asked for.
-    pub fn place_of_new(&self, volume: &str) -> PathBuf {
-        self.root.join(volume).join("seeds").join(NEW)
+    /// Returns the directory in which to put a base backup that the archive writer has requested.
+    pub fn pending_backup_dir(&self, volume: &str) -> PathBuf {
+        self.root.join(volume).join("seeds").join(PENDING_BACKUP_DIR)
     }
-    /// A chunk of a volume's.
-    pub fn place_of_chunk(&self, volume: &str, number: u64) -> PathBuf {
+    pub fn chunk_file(&self, volume: &str, number: u64) -> PathBuf {
         chunk_path(&self.root.join(volume), number)
     }
-    /// A seed of a volume's, by the first moment that it serves.
-    pub fn place_of_seed(&self, volume: &str, since: Moment) -> PathBuf {
-        seed_path(&self.root.join(volume), since)
+    /// Returns the directory of a base backup, which is named after its earliest restore point.
+    pub fn base_backup_dir(&self, volume: &str, since: RestorePoint) -> PathBuf {
+        base_backup_path(&self.root.join(volume), since)
     }
-    /// Where a volume's bulk records are.
-    pub fn place_of_records(&self, volume: &str) -> PathBuf {
+    pub fn bulk_payload_dir(&self, volume: &str) -> PathBuf {
         self.root.join(volume).join("records")
     }
-    /// What there is of a volume. What was known before is not read again. `open`: it is written to, and the chunk in the making is
-    /// left out.
-    pub fn look(&self, volume: &str, before: &Known, open: bool) -> Result<Known, ArchiveError> {
-        scan(&self.root.join(volume), before, open).map(|scan| scan.known)
+    /// Builds the index of a volume's archive, reusing the entries in `cached`. Set `open` if the volume is
+    /// being archived: the chunk that is still being written is then omitted.
+    pub fn scan_volume(
+        &self,
+        volume: &str,
+        cached: &ArchiveIndex,
+        open: bool,
+    ) -> Result<ArchiveIndex, ArchiveError> {
+        scan(&self.root.join(volume), cached, open).map(|scan| scan.index)
     }
-    /// Asks the writer of a volume for a new seed, so that the present no longer depends on the history so far.
-    pub fn request_seed(&self, volume: &str) {
-        request_seed(&self.root.join(volume));
+    /// Requests a new base backup from the volume's archive writer, so that later restore points no longer
+    /// depend on the existing change log.
+    pub fn request_base_backup(&self, volume: &str) {
+        request_base_backup(&self.root.join(volume));
     }
-    /// Those of all volumes.
-    pub(crate) fn volumes(&self) -> Result<Vec<PathBuf>, ArchiveError> {
-        let dirs = names(&self.root)?.into_iter().filter(|name| is_volume(name));
+    /// Returns the archive directories of all volumes.
+    pub(crate) fn volume_dirs(&self) -> Result<Vec<PathBuf>, ArchiveError> {
+        let dirs = entry_names(&self.root)?.into_iter().filter(|name| is_volume_id(name));
         Ok(dirs.map(|name| self.root.join(name)).collect())
     }
-    fn lock(&self) -> Result<File, ArchiveError> {
+    fn open_lock_file(&self) -> Result<File, ArchiveError> {
         let path = self.root.join("readers");
         let opened = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
         opened.map_err(ArchiveError::io("open", &path))
     }
     pub(crate) fn lock_shared(&self) -> Result<File, ArchiveError> {
-        let lock = self.lock()?;
+        let lock = self.open_lock_file()?;
         lock.lock_shared().map_err(ArchiveError::io("lock", &self.root))?;
         Ok(lock)
     }
-    /// Whoever removes something has it; `None` while somebody reads.
-    pub(crate) fn lock_alone(&self) -> Result<Option<File>, ArchiveError> {
-        let lock = self.lock()?;
+    /// Takes the exclusive lock that is required to delete files. Returns `None` while a reader holds the
+    /// shared lock.
+    pub(crate) fn try_lock_exclusive(&self) -> Result<Option<File>, ArchiveError> {
+        let lock = self.open_lock_file()?;
         Ok(lock.try_lock().is_ok().then_some(lock))
     }
-    /// From when to when every moment can be reached, the oldest first.
-    pub fn spans(&self) -> Result<Vec<(Moment, Moment)>, ArchiveError> {
+    /// Returns the time ranges in which every point is restorable, oldest first.
+    pub fn restorable_ranges(&self) -> Result<Vec<(RestorePoint, RestorePoint)>, ArchiveError> {
         if !self.exists() {
             return Ok(Vec::new());
         }
-        let _held = self.lock_shared()?;
+        let _lock = self.lock_shared()?;
         let mut spans = Vec::new();
-        for dir in self.volumes()? {
-            spans.extend(known(&dir)?.spans());
+        for dir in self.volume_dirs()? {
+            spans.extend(load_index(&dir)?.restorable_ranges());
         }
         spans.sort();
         Ok(spans)
     }
 }
 
-pub(crate) fn request_seed(dir: &Path) {
-    // The request is only a hint: on a full or read-only disk the next scheduled seed serves as well.
-    let _ = fs::write(dir.join(SEED_REQUEST), "");
+pub(crate) fn request_base_backup(dir: &Path) {
+    // The request is only a hint. If the disk is full or read-only, the next scheduled base backup has the
+    // same effect.
+    let _ = fs::write(dir.join(BACKUP_REQUEST_FILE), "");
 }
 
-pub(crate) fn record_path(dir: &Path, record: RecordId) -> PathBuf {
+pub(crate) fn bulk_payload_path(dir: &Path, record: BulkPayloadId) -> PathBuf {
     dir.join("records").join(format!("{record}.rec"))
 }
 
-pub(crate) fn seed_path(dir: &Path, since: Moment) -> PathBuf {
+pub(crate) fn base_backup_path(dir: &Path, since: RestorePoint) -> PathBuf {
     dir.join("seeds").join(format!("{:016}", since.0))
 }
 
@@ -116,85 +125,88 @@ pub(crate) fn chunk_path(dir: &Path, number: u64) -> PathBuf {
     dir.join("chunks").join(format!("{number:010}"))
 }
 
-/// Names in a directory, in order; none if there is no directory.
-pub(crate) fn names(dir: &Path) -> Result<Vec<String>, ArchiveError> {
+/// Returns the sorted entry names of a directory, or an empty list if it does not exist.
+pub(crate) fn entry_names(dir: &Path) -> Result<Vec<String>, ArchiveError> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.map_err(ArchiveError::io("read", dir))?,
     };
-    let mut names: Vec<String> =
+    let mut entry_names: Vec<String> =
         entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
-    names.sort();
-    Ok(names)
+    entry_names.sort();
+    Ok(entry_names)
 }
 
-/// What is in a volume's archive. Damaged seeds and chunks are left out: what is behind them is behind a gap.
-pub(crate) fn known(dir: &Path) -> Result<Known, ArchiveError> {
-    scan(dir, &Known::default(), false).map(|scan| scan.known)
+/// Builds the index of a volume's archive. Damaged base backups and chunks are omitted, so they appear as
+/// gaps.
+pub(crate) fn load_index(dir: &Path) -> Result<ArchiveIndex, ArchiveError> {
+    scan(dir, &ArchiveIndex::default(), false).map(|scan| scan.index)
 }
 
-/// A volume's directory, judged by the descriptions of its seeds and the summaries of its chunks.
+/// The result of scanning a volume's directory, based only on backup manifests and chunk summaries.
 #[derive(Default)]
-pub(crate) struct Scan {
-    pub(crate) known: Known,
+pub(crate) struct VolumeScan {
+    pub(crate) index: ArchiveIndex,
     /// The numbers of chunks without a valid summary.
     pub(crate) unfinished: Vec<u64>,
-    pub(crate) bad_seeds: BTreeMap<Moment, Fault>,
+    pub(crate) bad_backups: BTreeMap<RestorePoint, FileFault>,
 }
 
-pub(crate) fn scan(dir: &Path, before: &Known, open: bool) -> Result<Scan, ArchiveError> {
-    let mut scan = Scan::default();
-    for name in names(&dir.join("seeds"))? {
-        let Ok(since) = name.parse().map(Moment) else { continue };
-        if let Some(seed) = before.seeds.iter().find(|seed| seed.since == since) {
-            scan.known.seeds.push(seed.clone());
+pub(crate) fn scan(dir: &Path, cached: &ArchiveIndex, open: bool) -> Result<VolumeScan, ArchiveError> {
+    let mut scan = VolumeScan::default();
+    for name in entry_names(&dir.join("seeds"))? {
+        let Ok(since) = name.parse().map(RestorePoint) else { continue };
+        if let Some(backup) = cached.backups.iter().find(|backup| backup.since == since) {
+            scan.index.backups.push(backup.clone());
             continue;
         }
-        let path = seed_path(dir, since);
-        match Seed::open(&path) {
-            Ok(seed) => scan.known.seeds.push(Base { since, at: vector(seed.about()) }),
-            Err(error) => drop(scan.bad_seeds.insert(since, Fault::of_seed(&path, &error))),
+        let path = base_backup_path(dir, since);
+        match BaseBackup::open(&path) {
+            Ok(backup) => {
+                scan.index.backups.push(BaseBackupInfo { since, at: backup_vector(backup.manifest()) })
+            }
+            Err(error) => drop(scan.bad_backups.insert(since, FileFault::from_backup_error(&path, &error))),
         }
     }
-    for name in names(&dir.join("chunks"))? {
+    for name in entry_names(&dir.join("chunks"))? {
         let Ok(number) = name.parse() else { continue };
-        if let Ok(index) = before.chunks.binary_search_by_key(&number, |(number, _)| *number) {
-            scan.known.chunks.push(before.chunks[index].clone());
+        if let Ok(index) = cached.chunks.binary_search_by_key(&number, |(number, _)| *number) {
+            scan.index.chunks.push(cached.chunks[index].clone());
             continue;
         }
         let path = chunk_path(dir, number);
-        if let Ok(summary) = summary(&path) {
-            scan.known.chunks.push((number, summary));
+        if let Ok(summary) = read_summary(&path) {
+            scan.index.chunks.push((number, summary));
             continue;
         }
         scan.unfinished.push(number);
         if !open && let Some(content) = read_chunk(&path)? {
-            scan.known.chunks.push((number, content.chunk.summary().clone()));
+            scan.index.chunks.push((number, content.chunk.summary().clone()));
         }
     }
     Ok(scan)
 }
 
-/// Reads a chunk.
-pub(crate) fn content(path: &Path) -> Result<Content, ArchiveError> {
+pub(crate) fn load_chunk(path: &Path) -> Result<ChunkContents, ArchiveError> {
     let bytes = fs::read(path).map_err(ArchiveError::io("read", path))?;
-    Content::read(Bytes::from(bytes)).map_err(|source| ArchiveError::Chunk { path: path.to_owned(), source })
+    ChunkContents::read(Bytes::from(bytes))
+        .map_err(|source| ArchiveError::Chunk { path: path.to_owned(), source })
 }
 
-/// What a complete chunk says of itself at its end.
-pub(crate) fn summary(path: &Path) -> Result<Summary, ArchiveError> {
+/// Reads the summary at the end of a complete chunk file.
+pub(crate) fn read_summary(path: &Path) -> Result<ChunkSummary, ArchiveError> {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();
         let mut tail = [0; 4];
         file.seek(SeekFrom::Start(length.saturating_sub(4)))?;
         file.read_exact(&mut tail)?;
-        let wanted = (u64::from(u32::from_le_bytes(tail)) + 4).min(length);
-        file.seek(SeekFrom::Start(length - wanted))?;
+        let trailer_bytes = (u64::from(u32::from_le_bytes(tail)) + 4).min(length);
+        file.seek(SeekFrom::Start(length - trailer_bytes))?;
         let mut end = Vec::new();
         file.read_to_end(&mut end)?;
         Ok(end)
     };
     let end = read().map_err(ArchiveError::io("read", path))?;
-    Summary::of_end(&end).map_err(|source| ArchiveError::Chunk { path: path.to_owned(), source })
+    ChunkSummary::from_trailer(&end).map_err(|source| ArchiveError::Chunk { path: path.to_owned(), source })
 }

@@ -1,22 +1,23 @@
-//! Checks of single files of an archive, and the head file, which shows that the newest chunk is missing or truncated.
+//! Integrity checks for individual archive files, and the head file, which reveals a missing or truncated
+//! newest chunk.
 
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use node_base_backup::{ABOUT, SeedError};
+use node_base_backup::{BaseBackupError, MANIFEST_FILE};
 
-use crate::directory::content;
-use crate::{ArchiveError, ChunkError, Content, Moment};
+use crate::directory::load_chunk;
+use crate::{ArchiveError, ChunkContents, ChunkError, RestorePoint};
 
-const HEAD: &str = "head";
+const HEAD_FILE: &str = "head";
 const READ_BYTES: usize = 1 << 20;
-/// A bulk record ends with the CRC-32C of its content.
-const RECORD_CHECKSUM_BYTES: u64 = 4;
+/// A bulk payload file ends with the CRC-32C of its content.
+const PAYLOAD_CHECKSUM_BYTES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Problem {
+pub enum FileProblem {
     Missing,
     Damaged,
     NewerFormat,
@@ -24,42 +25,47 @@ pub enum Problem {
 
 /// A file that a restore cannot use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct FileFault {
     pub file: PathBuf,
-    pub problem: Problem,
+    pub problem: FileProblem,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for FileFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.problem {
-            Problem::Missing => "is missing",
-            Problem::Damaged => "is damaged",
-            Problem::NewerFormat => "was written by a newer version",
+            FileProblem::Missing => "is missing",
+            FileProblem::Damaged => "is damaged",
+            FileProblem::NewerFormat => "was written by a newer version",
         };
         write!(out, "{} {problem}", self.file.display())
     }
 }
 
-impl Fault {
-    /// The fault of a file that failed a check.
-    pub fn of(file: &Path) -> Fault {
-        let problem = if file.exists() { Problem::Damaged } else { Problem::Missing };
-        Fault { file: file.to_owned(), problem }
+impl FileFault {
+    /// Returns the fault for a file that failed a check: damaged if the file exists, otherwise missing.
+    pub fn for_file(file: &Path) -> FileFault {
+        let problem = if file.exists() { FileProblem::Damaged } else { FileProblem::Missing };
+        FileFault { file: file.to_owned(), problem }
     }
 
-    /// The fault behind an error of the seed in `dir`.
-    pub fn of_seed(dir: &Path, error: &SeedError) -> Fault {
+    /// Converts an error from the base backup in `dir` into a fault that names the affected file.
+    pub fn from_backup_error(dir: &Path, error: &BaseBackupError) -> FileFault {
         match error {
-            SeedError::Damaged { path, .. } | SeedError::File { path, .. } => Fault::of(path),
-            SeedError::Newer { path, .. } => Fault { file: path.clone(), problem: Problem::NewerFormat },
-            _ => Fault::of(&dir.join(ABOUT)),
+            BaseBackupError::Damaged { path, .. } | BaseBackupError::File { path, .. } => {
+                FileFault::for_file(path)
+            }
+            BaseBackupError::NewerFormat { path, .. } => {
+                FileFault { file: path.clone(), problem: FileProblem::NewerFormat }
+            }
+            _ => FileFault::for_file(&dir.join(MANIFEST_FILE)),
         }
     }
 }
 
-/// Reads a chunk up to its first damaged frame. `None`: the file is missing, or not even its beginning is readable.
-pub fn read_chunk(path: &Path) -> Result<Option<Content>, ArchiveError> {
-    match content(path) {
+/// Reads a chunk up to its first damaged frame. Returns `None` if the file is missing or its header is
+/// unreadable.
+pub fn read_chunk(path: &Path) -> Result<Option<ChunkContents>, ArchiveError> {
+    match load_chunk(path) {
         Ok(content) => Ok(Some(content)),
         Err(ArchiveError::Chunk { source: ChunkError::Damaged | ChunkError::Unreadable(_), .. }) => Ok(None),
         Err(ArchiveError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -67,23 +73,23 @@ pub fn read_chunk(path: &Path) -> Result<Option<Content>, ArchiveError> {
     }
 }
 
-/// Whether a bulk record exists and has the right checksum.
-pub fn is_record_intact(path: &Path) -> Result<bool, ArchiveError> {
+/// Returns whether a bulk payload file exists and has a valid checksum.
+pub fn is_bulk_payload_intact(path: &Path) -> Result<bool, ArchiveError> {
     let check = || -> io::Result<bool> {
         let mut file = File::open(path)?;
-        // No record is empty, and the checksum of no bytes is zero.
-        let mut left = file.metadata()?.len().saturating_sub(RECORD_CHECKSUM_BYTES);
+        // Reject empty payloads: none is ever written, and the checksum of zero bytes is zero.
+        let mut left = file.metadata()?.len().saturating_sub(PAYLOAD_CHECKSUM_BYTES);
         if left == 0 {
             return Ok(false);
         }
         let (mut checksum, mut buffer) = (0, vec![0; READ_BYTES]);
         while left > 0 {
-            let piece = &mut buffer[..left.min(READ_BYTES as u64) as usize];
-            file.read_exact(piece)?;
-            checksum = crc32c::crc32c_append(checksum, piece);
-            left -= piece.len() as u64;
+            let block = &mut buffer[..left.min(READ_BYTES as u64) as usize];
+            file.read_exact(block)?;
+            checksum = crc32c::crc32c_append(checksum, block);
+            left -= block.len() as u64;
         }
-        let mut expected = [0; RECORD_CHECKSUM_BYTES as usize];
+        let mut expected = [0; PAYLOAD_CHECKSUM_BYTES as usize];
         file.read_exact(&mut expected)?;
         Ok(checksum.to_le_bytes() == expected)
     };
@@ -94,41 +100,42 @@ pub fn is_record_intact(path: &Path) -> Result<bool, ArchiveError> {
 }
 
 /// Appends a checksum line to a short text.
-pub fn seal(text: &str) -> String {
+pub fn append_checksum(text: &str) -> String {
     format!("{text}\n{:08x}\n", crc32c::crc32c(text.as_bytes()))
 }
 
-/// The text that [`seal`] was given, if its checksum is right.
-pub fn unseal(bytes: &[u8]) -> Option<&str> {
+/// Returns the text that was passed to [`append_checksum`], or `None` if the checksum is wrong.
+pub fn strip_checksum(bytes: &[u8]) -> Option<&str> {
     let sealed = str::from_utf8(bytes).ok()?;
     let (text, _) = sealed.strip_suffix('\n')?.rsplit_once('\n')?;
-    (seal(text) == sealed).then_some(text)
+    (append_checksum(text) == sealed).then_some(text)
 }
 
-/// The newest chunk that was completed. Archives of earlier releases have no head.
+/// Contents of the head file, which records the newest completed chunk. Archives of earlier releases have no
+/// head file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct ArchiveHead {
     pub number: u64,
-    /// The history has marks at least up to this point in time.
-    pub last: Moment,
+    /// The change log has time index entries at least up to this point in time.
+    pub last: RestorePoint,
 }
 
-impl Head {
-    /// A damaged head counts as absent: it holds no data.
-    pub(crate) fn read(volume: &Path) -> Option<Head> {
-        let bytes = fs::read(volume.join(HEAD)).ok()?;
-        let (number, last) = unseal(&bytes)?.split_once(' ')?;
-        Some(Head { number: number.parse().ok()?, last: Moment(last.parse().ok()?) })
+impl ArchiveHead {
+    /// Reads a volume's head file. A damaged file is treated as absent, because it holds no user data.
+    pub(crate) fn read(volume: &Path) -> Option<ArchiveHead> {
+        let bytes = fs::read(volume.join(HEAD_FILE)).ok()?;
+        let (number, last) = strip_checksum(&bytes)?.split_once(' ')?;
+        Some(ArchiveHead { number: number.parse().ok()?, last: RestorePoint(last.parse().ok()?) })
     }
 
-    /// Writes the head into a volume's directory.
+    /// Atomically replaces the head file in a volume's directory.
     pub fn write(self, volume: &Path) -> Result<(), ArchiveError> {
-        let (path, new) = (volume.join(HEAD), volume.join("head.new"));
-        let text = seal(&format!("{} {}", self.number, self.last.0));
+        let (path, new) = (volume.join(HEAD_FILE), volume.join("head.new"));
+        let text = append_checksum(&format!("{} {}", self.number, self.last.0));
         fs::write(&new, text).and_then(|()| fs::rename(&new, &path)).map_err(ArchiveError::io("write", &path))
     }
 
     pub(crate) fn path(volume: &Path) -> PathBuf {
-        volume.join(HEAD)
+        volume.join(HEAD_FILE)
     }
 }

@@ -1,25 +1,25 @@
-//! The archive: the decided history of a volume since a seed, with marks of time, from which it can be had as it was at any
-//! moment (`docs/rfcs/0013-archive.md`).
+//! The archive for point-in-time recovery: base backups of a volume, and the change log since then with a
+//! time index (`docs/rfcs/0013-archive.md`).
 //!
 //! ```text
-//! DIR/VOLUME/seeds/MOMENT/    a seed (`node_base_backup`), and the first moment that it serves
-//! DIR/VOLUME/seeds/new/       one that waits for its first mark
-//! DIR/VOLUME/chunks/NUMBER    history and marks
-//! DIR/VOLUME/records/         what large transactions wrote, as storage nodes keep it
-//! DIR/VOLUME/head             the number of the newest complete chunk, and its last mark
-//! DIR/VOLUME/seed-request     a reader found damage: the writer is to get a new seed
-//! DIR/lock                    held by the only writer
-//! DIR/readers                 whoever reads has it shared: nothing goes meanwhile
+//! DIR/VOLUME/seeds/TIME/      a base backup (`node_base_backup`), named after its earliest restore point
+//! DIR/VOLUME/seeds/new/       a base backup that is waiting for its first time index entry
+//! DIR/VOLUME/chunks/NUMBER    the change log and time index entries
+//! DIR/VOLUME/records/         bulk payloads of large transactions, in the storage nodes' file format
+//! DIR/VOLUME/head             the number of the newest complete chunk, and its last indexed time
+//! DIR/VOLUME/seed-request     created by a reader that found damage, to request a new base backup
+//! DIR/lock                    held by the single writer
+//! DIR/readers                 readers hold a shared lock on this file, which blocks pruning
 //! ```
-//! [`Recorder`], [`Chunk`] and [`Known`] have no IO: the simulation runs them.
+//! [`Recorder`], [`ChunkEncoder`] and [`ArchiveIndex`] do no I/O, so the simulation can run them.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod chunk;
 mod directory;
+mod index;
 mod integrity;
 mod recorder;
-mod rules;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -29,44 +29,48 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use chunk::{Chunk, ChunkError, Content, End, Entry, FORMAT, Mark, Summary};
-pub use directory::{Archive, is_volume};
-pub use integrity::{Fault, Head, Problem, is_record_intact, read_chunk, seal, unseal};
+pub use chunk::{
+    CHUNK_FORMAT, ChunkContents, ChunkEncoder, ChunkEnd, ChunkEntry, ChunkError, ChunkSummary, TimeIndexEntry,
+};
+pub use directory::{Archive, is_volume_id};
+pub use index::{ArchiveIndex, BaseBackupInfo, PrunePlan, RestorePlan};
+pub use integrity::{
+    ArchiveHead, FileFault, FileProblem, append_checksum, is_bulk_payload_intact, read_chunk, strip_checksum,
+};
 pub use recorder::Recorder;
-pub use rules::{Base, Known, Unneeded, Way};
-pub use search::Found;
-pub use writer::Writer;
+pub use search::RestoreSource;
+pub use writer::ArchiveWriter;
 
 use jiff::Timestamp;
-use node_base_backup::{About, SeedError};
-use node_core::ids::{Epoch, Position, Seat, Seq, Vector};
+use node_base_backup::{BackupManifest, BaseBackupError};
+use node_core::ids::{Epoch, Seq, StreamPosition, VersionVector, WriterSlot};
 
-/// Milliseconds since 1970.
+/// A point in time, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Moment(pub u64);
+pub struct RestorePoint(pub u64);
 
-impl fmt::Display for Moment {
+impl fmt::Display for RestorePoint {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = Timestamp::from_millisecond(i64::try_from(self.0).unwrap_or(i64::MAX));
         write!(out, "{:.3}", time.unwrap_or_default())
     }
 }
 
-/// What to tell somebody whose moment is not there: those before and after it that are.
-pub fn nearest(before: Option<Moment>, after: Option<Moment>) -> String {
+/// Describes the restore points nearest to an unavailable target time, for use in an error message.
+pub fn describe_nearest_points(before: Option<RestorePoint>, after: Option<RestorePoint>) -> String {
     match (before, after) {
-        (Some(last), Some(next)) => format!("the nearest moments are {last} and {next}"),
-        (Some(last), None) => format!("the last moment is {last}"),
-        (None, Some(first)) => format!("the first moment is {first}"),
-        (None, None) => "there is no moment at all".to_owned(),
+        (Some(last), Some(next)) => format!("the nearest restore points are {last} and {next}"),
+        (Some(last), None) => format!("the latest restore point is {last}"),
+        (None, Some(first)) => format!("the earliest restore point is {first}"),
+        (None, None) => "there are no restore points".to_owned(),
     }
 }
 
-/// Tells the user which earlier point in time can be restored instead.
-pub fn fallback(before: Option<Moment>) -> String {
+/// Describes which earlier point in time can be restored instead, for use in an error message.
+pub fn describe_fallback(before: Option<RestorePoint>) -> String {
     match before {
         Some(before) => {
-            format!("The latest restorable point before it is {before}: ask for that time to restore it")
+            format!("The latest restorable point before it is {before}: specify that time to restore it")
         }
         None => "No earlier point is restorable".to_owned(),
     }
@@ -76,46 +80,47 @@ pub fn fallback(before: Option<Moment>) -> String {
 pub enum ArchiveError {
     #[error("cannot {action} {path:?}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    #[error("{path:?} cannot be read")]
+    #[error("cannot read {path:?}")]
     Chunk { path: PathBuf, source: ChunkError },
     #[error(transparent)]
-    Seed(#[from] SeedError),
-    /// The moments around the one that was asked for, which are there.
-    #[error("the archive does not have that moment")]
-    Absent { before: Option<Moment>, after: Option<Moment> },
-    /// The moment was recorded, but a file that it needs is unusable. `before` has been verified.
-    #[error("cannot restore {wanted}: {fault}. {}", fallback(*before))]
-    Blocked { wanted: Moment, fault: Fault, before: Option<Moment> },
+    BaseBackup(#[from] BaseBackupError),
+    /// The target time is not in the archive. `before` and `after` are the nearest restore points.
+    #[error("the archive does not cover the requested point in time")]
+    NotCovered { before: Option<RestorePoint>, after: Option<RestorePoint> },
+    /// The target time was archived, but a file required to restore it is unusable. `before` is an earlier
+    /// point that has been verified.
+    #[error("cannot restore {target_time}: {fault}. {}", describe_fallback(*before))]
+    Blocked { target_time: RestorePoint, fault: FileFault, before: Option<RestorePoint> },
     #[error("{0}")]
-    File(Fault),
+    File(FileFault),
 }
 
 impl ArchiveError {
     pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ArchiveError {
         move |source| ArchiveError::Io { action, path: path.to_owned(), source }
     }
-    /// True if there is no room: it may work later.
-    pub fn is_full(&self) -> bool {
+    /// Returns whether the error is caused by a full disk, in which case a retry may succeed.
+    pub fn is_disk_full(&self) -> bool {
         let full = |source: &io::Error| {
             matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
         };
         match self {
             ArchiveError::Io { source, .. } => full(source),
-            ArchiveError::Seed(SeedError::Full { .. }) => true,
-            ArchiveError::Seed(_)
+            ArchiveError::BaseBackup(BaseBackupError::DiskFull { .. }) => true,
+            ArchiveError::BaseBackup(_)
             | ArchiveError::Chunk { .. }
-            | ArchiveError::Absent { .. }
+            | ArchiveError::NotCovered { .. }
             | ArchiveError::Blocked { .. }
             | ArchiveError::File(_) => false,
         }
     }
 }
 
-/// What a seed has.
-pub fn vector(about: &About) -> Vector {
-    let mut at = Vector::new();
-    for (seat, epoch, seq) in &about.at {
-        at.advance(Seat(*seat), Position { epoch: Epoch(*epoch), seq: Seq(*seq) });
+/// Returns the version vector of a base backup.
+pub fn backup_vector(manifest: &BackupManifest) -> VersionVector {
+    let mut at = VersionVector::new();
+    for (writer_slot, epoch, seq) in &manifest.at {
+        at.advance(WriterSlot(*writer_slot), StreamPosition { epoch: Epoch(*epoch), seq: Seq(*seq) });
     }
     at
 }

@@ -1,62 +1,67 @@
-//! What goes into the archive next.
+//! Decides which feed items and time index entries are appended to the archive next.
 //!
-//! Invariants: what is recorded is in an order in which it can be applied, whichever storage nodes it came from; a mark comes
-//! behind everything that it has; of two marks the later one has at least as much.
+//! Invariants:
+//! - Items are recorded in an order in which they can be applied, whichever storage nodes sent them.
+//! - A time index entry follows all transactions that it covers.
+//! - The version vector of a later entry covers that of an earlier one.
 
 use std::collections::VecDeque;
 
-use node_core::ids::Vector;
+use node_core::ids::VersionVector;
 use node_core::wire::FeedItem;
 
-use crate::Mark;
+use crate::TimeIndexEntry;
 
-/// Where the archive is in the decided history.
+/// Tracks the archive's position in the change log.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder {
-    /// Everything up to here is recorded.
-    at: Vector,
-    /// Marks to come are no earlier, and have no less.
-    floor: Mark,
-    /// Marks whose history is on its way.
-    waiting: VecDeque<Mark>,
+    /// The version vector up to which the change log has been recorded.
+    at: VersionVector,
+    /// Lower bound for the time and the version vector of future time index entries.
+    lower_bound: TimeIndexEntry,
+    /// Time index entries whose transactions have not all been received yet.
+    waiting: VecDeque<TimeIndexEntry>,
 }
 
 impl Recorder {
-    /// Goes on behind what is recorded, of which this is the last mark.
-    pub fn new(at: Vector, last: Option<Mark>) -> Recorder {
-        Recorder { at, floor: last.unwrap_or_default(), waiting: VecDeque::new() }
+    /// Creates a recorder that resumes at `at`. `last` is the most recent time index entry in the archive.
+    pub fn new(at: VersionVector, last: Option<TimeIndexEntry>) -> Recorder {
+        Recorder { at, lower_bound: last.unwrap_or_default(), waiting: VecDeque::new() }
     }
-    pub fn at(&self) -> &Vector {
+    pub fn at(&self) -> &VersionVector {
         &self.at
     }
-    /// Of what a storage node tells, that which is to be recorded.
-    pub fn take(&mut self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
+    /// Returns the feed items that are not recorded yet, and advances the position past them.
+    pub fn accept_items(&mut self, mut items: Vec<FeedItem>) -> Vec<FeedItem> {
         items.retain(|item| {
-            let (seat, to) = item.reaches();
-            self.at.advance(seat, to)
+            let (writer_slot, to) = item.end_position();
+            self.at.advance(writer_slot, to)
         });
         items
     }
-    /// A storage node has answered that it has everything which was acknowledged when it was asked.
-    pub fn mark(&mut self, mut mark: Mark) {
-        // Clocks jump, and storage nodes differ in what nobody has been told yet.
-        mark.asked = mark.asked.max(self.floor.asked);
-        mark.answered = mark.answered.max(mark.asked);
-        mark.at.join(&self.floor.at);
-        self.floor = mark.clone();
-        self.waiting.push_back(mark);
+    /// Queues a time index entry, built from a storage node's response, until the transactions that it covers
+    /// are recorded.
+    pub fn queue_time_entry(&mut self, mut entry: TimeIndexEntry) {
+        // Keep entries monotonic: clocks can jump, and storage nodes can differ in their unacknowledged
+        // transactions.
+        entry.requested_at = entry.requested_at.max(self.lower_bound.requested_at);
+        entry.responded_at = entry.responded_at.max(entry.requested_at);
+        entry.at.join(&self.lower_bound.at);
+        self.lower_bound = entry.clone();
+        self.waiting.push_back(entry);
     }
-    /// There is a seed at this vector: marks from now on can be reached from it.
-    pub fn seeded(&mut self, at: &Vector) {
-        self.floor.at.join(at);
+    /// Ensures that future time index entries cover the base backup at `at`, so that they can be restored
+    /// from it.
+    pub fn note_base_backup(&mut self, at: &VersionVector) {
+        self.lower_bound.at.join(at);
     }
-    /// Marks that are to be recorded now.
-    pub fn due(&mut self) -> Vec<Mark> {
-        let due = self.waiting.iter().take_while(|mark| self.at.covers(&mark.at)).count();
+    /// Removes and returns the queued time index entries whose transactions have all been recorded.
+    pub fn take_ready_entries(&mut self) -> Vec<TimeIndexEntry> {
+        let due = self.waiting.iter().take_while(|entry| self.at.covers(&entry.at)).count();
         self.waiting.drain(..due).collect()
     }
-    /// Whether no mark waits for its history.
-    pub fn is_marked(&self) -> bool {
+    /// Returns whether no time index entry is still waiting for its transactions.
+    pub fn is_caught_up(&self) -> bool {
         self.waiting.is_empty()
     }
 }

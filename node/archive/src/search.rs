@@ -1,181 +1,211 @@
-//! Finds the files that restore a point in time, and verifies them.
+//! Finds and verifies the files needed to restore a point in time.
 //!
-//! The search starts from what the chunks' summaries claim. When a file turns out to be damaged, the index is corrected to what is
-//! really readable and the search starts again. So an older seed replaces a damaged one, damage that a restore does not depend on
-//! never blocks it, and a refusal names a point that has been verified.
+//! The search first trusts the chunk summaries. When a file turns out to be damaged, the index is corrected
+//! to match what is readable and the search restarts. As a result, an older base backup can replace a damaged
+//! one, damage that a restore does not depend on never blocks it, and an error suggests only a verified
+//! restore point.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use node_base_backup::Seed;
-use node_core::ids::Vector;
+use node_base_backup::BaseBackup;
+use node_core::ids::VersionVector;
 use node_core::wire::FeedItem;
 
-use crate::directory::{self, chunk_path, record_path, seed_path};
-use crate::integrity::{Head, is_record_intact, read_chunk};
-use crate::{Archive, ArchiveError, Chunk, End, Entry, Fault, Known, Mark, Moment, Summary, Way};
+use crate::directory::{self, base_backup_path, bulk_payload_path, chunk_path};
+use crate::integrity::{ArchiveHead, is_bulk_payload_intact, read_chunk};
+use crate::{
+    Archive, ArchiveError, ArchiveIndex, ChunkEncoder, ChunkEnd, ChunkEntry, ChunkSummary, FileFault,
+    RestorePlan, RestorePoint, TimeIndexEntry,
+};
 
-/// How a volume was at a moment.
+/// The archive files needed to restore a volume to a point in time.
 #[derive(Debug)]
-pub struct Found {
-    /// The last one that is no later than what was asked for.
-    pub mark: Mark,
-    pub seed: Seed,
-    /// What has happened since, in order.
+pub struct RestoreSource {
+    /// The latest time index entry at or before the target time.
+    pub time_entry: TimeIndexEntry,
+    pub base_backup: BaseBackup,
+    /// The chunk files to replay on top of the base backup, in order.
     pub chunks: Vec<PathBuf>,
-    /// Where the bulk records are.
-    pub records: PathBuf,
-    /// How far each of the chunks has to reach.
-    ends: Vec<Vector>,
-    /// Nothing goes while this is held.
-    _held: File,
+    /// The directory that holds the bulk payloads.
+    pub bulk_payload_dir: PathBuf,
+    /// For each chunk, the version vector that it must reach.
+    ends: Vec<VersionVector>,
+    /// The archive's shared lock, which blocks pruning.
+    _lock: File,
 }
 
-impl Found {
-    /// What a chunk holds, in order. Fails if that is less than the restore needs.
-    pub fn entries(&self, chunk: &Path) -> Result<Vec<Entry>, ArchiveError> {
+impl RestoreSource {
+    /// Reads a chunk's entries in order. Fails if the chunk holds less than the restore needs.
+    pub fn read_entries(&self, chunk: &Path) -> Result<Vec<ChunkEntry>, ArchiveError> {
         let end = self.chunks.iter().position(|path| path == chunk).map(|index| &self.ends[index]);
         match read_chunk(chunk)? {
             Some(content) if end.is_some_and(|end| content.chunk.summary().to.covers(end)) => {
                 Ok(content.entries)
             }
-            _ => Err(ArchiveError::File(Fault::of(chunk))),
+            _ => Err(ArchiveError::File(FileFault::for_file(chunk))),
         }
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Depth {
-    /// Only the chunk with the mark is read.
-    Mark,
-    /// Every file that the restore needs is read.
-    Everything,
+enum VerifyLevel {
+    /// Read only the chunk that holds the target's time index entry.
+    TargetChunk,
+    /// Read every file that the restore needs.
+    AllFiles,
 }
 
-enum Outcome {
-    Reachable { volume: usize, mark: Mark, way: Way },
-    Blocked(Fault),
-    Absent,
+enum SearchOutcome {
+    Restorable { volume: usize, mark: TimeIndexEntry, plan: RestorePlan },
+    Blocked(FileFault),
+    NotCovered,
 }
 
 impl Archive {
-    /// How to come to a moment, as far as the summaries of the chunks show it.
-    pub fn find(&self, wanted: Moment) -> Result<Found, ArchiveError> {
-        self.search(wanted, Depth::Mark)
+    /// Finds the files needed to restore `target_time`, trusting the chunk summaries.
+    pub fn find(&self, target_time: RestorePoint) -> Result<RestoreSource, ArchiveError> {
+        self.search(target_time, VerifyLevel::TargetChunk)
     }
 
-    /// Like [`Archive::find`], and verifies the checksums of the seed, the chunks and the bulk records.
-    pub fn find_verified(&self, wanted: Moment) -> Result<Found, ArchiveError> {
-        self.search(wanted, Depth::Everything)
+    /// Like [`Archive::find`], but also verifies the checksums of the base backup, the chunks and the bulk
+    /// payloads.
+    pub fn find_verified(&self, target_time: RestorePoint) -> Result<RestoreSource, ArchiveError> {
+        self.search(target_time, VerifyLevel::AllFiles)
     }
 
-    /// Reads every file of the history, and returns those that are missing or damaged.
-    pub fn verify(&self) -> Result<Vec<Fault>, ArchiveError> {
-        let _held = self.lock_shared()?;
+    /// Reads every file of the archive and returns those that are missing or damaged.
+    pub fn verify(&self) -> Result<Vec<FileFault>, ArchiveError> {
+        let _lock = self.lock_shared()?;
         let mut faults = Vec::new();
-        for mut volume in self.indexes()? {
+        for mut volume in self.load_volume_indexes()? {
             faults.extend(volume.verify_all()?);
         }
         Ok(faults)
     }
 
-    fn indexes(&self) -> Result<Vec<VolumeIndex>, ArchiveError> {
-        self.volumes()?.into_iter().map(VolumeIndex::read).collect()
+    fn load_volume_indexes(&self) -> Result<Vec<VolumeIndex>, ArchiveError> {
+        self.volume_dirs()?.into_iter().map(VolumeIndex::read).collect()
     }
 
-    fn search(&self, wanted: Moment, depth: Depth) -> Result<Found, ArchiveError> {
+    fn search(&self, target_time: RestorePoint, depth: VerifyLevel) -> Result<RestoreSource, ArchiveError> {
         if !self.exists() {
-            return Err(ArchiveError::Absent { before: None, after: None });
+            return Err(ArchiveError::NotCovered { before: None, after: None });
         }
         let lock = self.lock_shared()?;
-        let mut volumes = self.indexes()?;
-        match locate(&mut volumes, wanted, depth)? {
-            Outcome::Reachable { volume, mark, way } => {
-                let VolumeIndex { dir, known, .. } = &volumes[volume];
-                let seed = Seed::open(&seed_path(dir, known.seeds[way.seed].since))?;
-                let needed = &known.chunks[way.chunks];
+        let mut volumes = self.load_volume_indexes()?;
+        match locate_restore_point(&mut volumes, target_time, depth)? {
+            SearchOutcome::Restorable { volume, mark, plan } => {
+                let VolumeIndex { dir, index: known, .. } = &volumes[volume];
+                let seed = BaseBackup::open(&base_backup_path(dir, known.backups[plan.backup].since))?;
+                let needed = &known.chunks[plan.chunks];
                 let chunks = needed.iter().map(|(number, _)| chunk_path(dir, *number)).collect();
-                let mut ends: Vec<Vector> = needed.iter().map(|(_, chunk)| chunk.to.clone()).collect();
+                let mut ends: Vec<VersionVector> = needed.iter().map(|(_, chunk)| chunk.to.clone()).collect();
                 ends.pop();
                 ends.push(mark.at.clone());
-                Ok(Found { mark, seed, chunks, records: dir.join("records"), ends, _held: lock })
+                Ok(RestoreSource {
+                    time_entry: mark,
+                    base_backup: seed,
+                    chunks,
+                    bulk_payload_dir: dir.join("records"),
+                    ends,
+                    _lock: lock,
+                })
             }
-            Outcome::Blocked(fault) => {
-                volumes.iter().for_each(VolumeIndex::request_seed_if_needed);
-                Err(ArchiveError::Blocked { wanted, fault, before: last_before(&mut volumes, wanted)? })
+            SearchOutcome::Blocked(fault) => {
+                volumes.iter().for_each(VolumeIndex::request_backup_if_needed);
+                Err(ArchiveError::Blocked {
+                    target_time,
+                    fault,
+                    before: last_intact_point_before(&mut volumes, target_time)?,
+                })
             }
-            Outcome::Absent => {
-                let spans: Vec<_> = volumes.iter().flat_map(|volume| volume.known.spans()).collect();
-                let before = spans.iter().map(|(_, end)| *end).filter(|end| *end < wanted).max();
-                let after = spans.iter().map(|(begin, _)| *begin).filter(|begin| *begin > wanted).min();
-                Err(ArchiveError::Absent { before, after })
+            SearchOutcome::NotCovered => {
+                let spans: Vec<_> =
+                    volumes.iter().flat_map(|volume| volume.index.restorable_ranges()).collect();
+                let before = spans.iter().map(|(_, end)| *end).filter(|end| *end < target_time).max();
+                let after = spans.iter().map(|(begin, _)| *begin).filter(|begin| *begin > target_time).min();
+                Err(ArchiveError::NotCovered { before, after })
             }
         }
     }
 }
 
-fn locate(volumes: &mut [VolumeIndex], wanted: Moment, depth: Depth) -> Result<Outcome, ArchiveError> {
+fn locate_restore_point(
+    volumes: &mut [VolumeIndex],
+    target_time: RestorePoint,
+    depth: VerifyLevel,
+) -> Result<SearchOutcome, ArchiveError> {
     loop {
         let active =
-            volumes.iter().enumerate().filter_map(|(index, one)| Some((one.active_at(wanted)?, index)));
-        let Some((_, index)) = active.max() else { return Ok(Outcome::Absent) };
+            volumes.iter().enumerate().filter_map(|(index, one)| Some((one.active_at(target_time)?, index)));
+        let Some((_, index)) = active.max() else { return Ok(SearchOutcome::NotCovered) };
         let volume = &mut volumes[index];
-        let Some(target) = volume.chunk_at(wanted) else {
+        let Some(target) = volume.chunk_at(target_time) else {
             let fault = volume.bad_chunks.values().next().cloned();
-            return Ok(fault.map_or(Outcome::Absent, Outcome::Blocked));
+            return Ok(fault.map_or(SearchOutcome::NotCovered, SearchOutcome::Blocked));
         };
-        let Some(entries) = volume.entries(target)? else { continue };
-        let summary = &volume.known.chunks[target].1;
-        let limit = wanted.min(summary.last.as_ref().map_or(wanted, |last| last.asked));
+        let Some(entries) = volume.read_entries(target)? else { continue };
+        let summary = &volume.index.chunks[target].1;
+        let limit = target_time.min(summary.last.as_ref().map_or(target_time, |last| last.requested_at));
         let mark = entries.into_iter().rev().find_map(|entry| match entry {
-            Entry::Mark(mark) if mark.asked <= limit && summary.to.covers(&mark.at) => Some(mark),
-            Entry::Mark(_) | Entry::Items(_) => None,
+            ChunkEntry::TimeIndexEntry(mark) if mark.requested_at <= limit && summary.to.covers(&mark.at) => {
+                Some(mark)
+            }
+            ChunkEntry::TimeIndexEntry(_) | ChunkEntry::Items(_) => None,
         });
-        let Some(mark) = mark else { return Ok(Outcome::Absent) };
-        if limit < wanted
-            && let Some(fault) = volume.lost_marks_after(target)
+        let Some(mark) = mark else { return Ok(SearchOutcome::NotCovered) };
+        if limit < target_time
+            && let Some(fault) = volume.fault_after_chunk(target)
         {
-            return Ok(Outcome::Blocked(fault));
+            return Ok(SearchOutcome::Blocked(fault));
         }
-        if mark.asked.is_long_before(wanted) {
-            return Ok(Outcome::Absent);
+        if mark.requested_at.is_long_before(target_time) {
+            return Ok(SearchOutcome::NotCovered);
         }
-        let Some(way) = volume.known.way(mark.asked, target) else {
-            return Ok(volume.cause_of_gap(target, mark.asked).map_or(Outcome::Absent, Outcome::Blocked));
+        let Some(plan) = volume.index.plan_restore(mark.requested_at, target) else {
+            return Ok(volume
+                .cause_of_gap(target, mark.requested_at)
+                .map_or(SearchOutcome::NotCovered, SearchOutcome::Blocked));
         };
-        if depth == Depth::Mark || volume.verify_way(&way, &mark)? {
-            return Ok(Outcome::Reachable { volume: index, mark, way });
+        if depth == VerifyLevel::TargetChunk || volume.verify_plan(&plan, &mark)? {
+            return Ok(SearchOutcome::Restorable { volume: index, mark, plan });
         }
     }
 }
 
-/// The latest point before `limit` whose files are all intact.
-fn last_before(volumes: &mut [VolumeIndex], mut limit: Moment) -> Result<Option<Moment>, ArchiveError> {
+/// Returns the latest restore point before `limit` whose files are all intact.
+fn last_intact_point_before(
+    volumes: &mut [VolumeIndex],
+    mut limit: RestorePoint,
+) -> Result<Option<RestorePoint>, ArchiveError> {
     while let Some(candidate) = volumes.iter().filter_map(|volume| volume.candidate_before(limit)).max() {
-        if let Outcome::Reachable { mark, .. } = locate(volumes, candidate, Depth::Everything)? {
-            return Ok(Some(mark.asked));
+        if let SearchOutcome::Restorable { mark, .. } =
+            locate_restore_point(volumes, candidate, VerifyLevel::AllFiles)?
+        {
+            return Ok(Some(mark.requested_at));
         }
         limit = candidate;
     }
     Ok(None)
 }
 
-/// What is usable of a volume's archive, and why the rest is not.
+/// The usable files of a volume's archive, and the faults that make the others unusable.
 struct VolumeIndex {
     dir: PathBuf,
-    known: Known,
-    bad_chunks: BTreeMap<u64, Fault>,
-    bad_seeds: BTreeMap<Moment, Fault>,
-    verified_seeds: BTreeSet<Moment>,
+    index: ArchiveIndex,
+    bad_chunks: BTreeMap<u64, FileFault>,
+    bad_backups: BTreeMap<RestorePoint, FileFault>,
+    verified_backups: BTreeSet<RestorePoint>,
 }
 
 impl VolumeIndex {
     fn read(dir: PathBuf) -> Result<VolumeIndex, ArchiveError> {
-        // The head is read first, because the writer may complete more chunks meanwhile.
-        let head = Head::read(&dir);
-        let scan = directory::scan(&dir, &Known::default(), false)?;
-        let known = scan.known;
+        // Read the head file first, because the writer may complete more chunks during the scan.
+        let head = ArchiveHead::read(&dir);
+        let scan = directory::scan(&dir, &ArchiveIndex::default(), false)?;
+        let known = scan.index;
         let numbers: Vec<u64> = known.chunks.iter().map(|(number, _)| *number).collect();
         let newest = numbers.last().copied();
         let mut bad: Vec<u64> = scan.unfinished.iter().copied().filter(|one| Some(*one) < newest).collect();
@@ -183,72 +213,86 @@ impl VolumeIndex {
         let mut marks =
             known.chunks.iter().filter_map(|(_, chunk)| chunk.first.as_ref().zip(chunk.last.as_ref()));
         let (first_mark, last_mark) = (marks.clone().next(), marks.next_back());
-        if let Some(head) = head.filter(|head| last_mark.is_none_or(|(_, last)| last.asked < head.last)) {
+        if let Some(head) =
+            head.filter(|head| last_mark.is_none_or(|(_, last)| last.requested_at < head.last))
+        {
             let truncated = newest.filter(|newest| scan.unfinished.contains(newest));
             bad.push(truncated.unwrap_or(newest.map_or(head.number, |newest| newest + 1)));
         }
-        // Pruning never removes a chunk that the oldest seed needs.
-        if let (Some(seed), Some((number @ 2.., first))) = (known.seeds.first(), known.chunks.first())
-            && (!seed.at.covers(&first.from) || first_mark.is_some_and(|(first, _)| seed.since < first.asked))
+        // Pruning never removes a chunk that the oldest base backup needs, so such a chunk has been lost.
+        if let (Some(seed), Some((number @ 2.., first))) = (known.backups.first(), known.chunks.first())
+            && (!seed.at.covers(&first.from)
+                || first_mark.is_some_and(|(first, _)| seed.since < first.requested_at))
         {
             bad.push(number - 1);
         }
         let bad_chunks =
-            bad.into_iter().map(|number| (number, Fault::of(&chunk_path(&dir, number)))).collect();
-        Ok(VolumeIndex { dir, known, bad_chunks, bad_seeds: scan.bad_seeds, verified_seeds: BTreeSet::new() })
+            bad.into_iter().map(|number| (number, FileFault::for_file(&chunk_path(&dir, number)))).collect();
+        Ok(VolumeIndex {
+            dir,
+            index: known,
+            bad_chunks,
+            bad_backups: scan.bad_backups,
+            verified_backups: BTreeSet::new(),
+        })
     }
 
-    /// The last chunk with a mark that is no later than `wanted`.
-    fn chunk_at(&self, wanted: Moment) -> Option<usize> {
-        let begun =
-            |(_, chunk): &(u64, Summary)| chunk.first.as_ref().is_some_and(|mark| mark.asked <= wanted);
-        self.known.chunks.iter().rposition(begun)
+    /// Returns the last chunk that has a time index entry at or before `target_time`.
+    fn chunk_at(&self, target_time: RestorePoint) -> Option<usize> {
+        let begun = |(_, chunk): &(u64, ChunkSummary)| {
+            chunk.first.as_ref().is_some_and(|mark| mark.requested_at <= target_time)
+        };
+        self.index.chunks.iter().rposition(begun)
     }
 
-    /// A time, no later than `wanted`, at which this was the cluster's volume.
-    fn active_at(&self, wanted: Moment) -> Option<Moment> {
-        match self.chunk_at(wanted) {
-            Some(index) => self.known.chunks[index].1.first.as_ref().map(|mark| mark.asked),
-            None => self.known.seeds.first().map(|seed| seed.since).filter(|since| *since <= wanted),
+    /// Returns a time, at or before `target_time`, at which this volume was the cluster's current volume.
+    fn active_at(&self, target_time: RestorePoint) -> Option<RestorePoint> {
+        match self.chunk_at(target_time) {
+            Some(index) => self.index.chunks[index].1.first.as_ref().map(|mark| mark.requested_at),
+            None => self.index.backups.first().map(|seed| seed.since).filter(|since| *since <= target_time),
         }
     }
 
-    /// The fault that may have destroyed marks between this chunk's last mark and the next known one.
-    fn lost_marks_after(&self, chunk: usize) -> Option<Fault> {
-        let next = self.known.chunks[chunk + 1..].iter().find(|(_, chunk)| chunk.first.is_some());
-        let numbers = self.known.chunks[chunk].0..next.map_or(u64::MAX, |(number, _)| *number);
+    /// Returns the fault that may have destroyed time index entries between this chunk's last entry and the
+    /// next known one.
+    fn fault_after_chunk(&self, chunk: usize) -> Option<FileFault> {
+        let next = self.index.chunks[chunk + 1..].iter().find(|(_, chunk)| chunk.first.is_some());
+        let numbers = self.index.chunks[chunk].0..next.map_or(u64::MAX, |(number, _)| *number);
         self.bad_chunks.range(numbers).next().map(|(_, fault)| fault.clone())
     }
 
-    /// The fault because of which no seed leads to a mark in this chunk. `None`: the history was never recorded.
-    fn cause_of_gap(&self, chunk: usize, moment: Moment) -> Option<Fault> {
-        let begin = self.known.begin_of_row(chunk);
-        let previous = begin.checked_sub(1).map_or(0, |index| self.known.chunks[index].0);
-        let bad_chunk = self.bad_chunks.range(previous..self.known.chunks[begin].0).next();
-        let bad_seed = self.bad_seeds.range(..=moment).next_back();
+    /// Returns the fault that prevents restoring a time in this chunk from any base backup, or `None` if that
+    /// part of the change log was never archived.
+    fn cause_of_gap(&self, chunk: usize, target_time: RestorePoint) -> Option<FileFault> {
+        let begin = self.index.contiguous_start(chunk);
+        let previous = begin.checked_sub(1).map_or(0, |index| self.index.chunks[index].0);
+        let bad_chunk = self.bad_chunks.range(previous..self.index.chunks[begin].0).next();
+        let bad_seed = self.bad_backups.range(..=target_time).next_back();
         bad_chunk.map(|(_, fault)| fault).or(bad_seed.map(|(_, fault)| fault)).cloned()
     }
 
-    /// The latest mark before `limit` that ends a chunk and seems to be reachable.
-    fn candidate_before(&self, limit: Moment) -> Option<Moment> {
-        let spans = self.known.spans();
-        let ends = self.known.chunks.iter().rev().filter_map(|(_, chunk)| Some(chunk.last.as_ref()?.asked));
+    /// Returns the latest time before `limit` that ends a chunk and appears to be restorable.
+    fn candidate_before(&self, limit: RestorePoint) -> Option<RestorePoint> {
+        let spans = self.index.restorable_ranges();
+        let ends =
+            self.index.chunks.iter().rev().filter_map(|(_, chunk)| Some(chunk.last.as_ref()?.requested_at));
         ends.filter(|end| *end < limit).find(|end| spans.iter().any(|(from, to)| (from..=to).contains(&end)))
     }
 
-    /// Reads a chunk. `None`: it holds less than the index said, and the index has been corrected.
-    fn entries(&mut self, index: usize) -> Result<Option<Vec<Entry>>, ArchiveError> {
-        let (number, expected) = &mut self.known.chunks[index];
+    /// Reads a chunk's entries. If the chunk holds less than the index says, corrects the index and returns
+    /// `None`.
+    fn read_entries(&mut self, index: usize) -> Result<Option<Vec<ChunkEntry>>, ArchiveError> {
+        let (number, expected) = &mut self.index.chunks[index];
         let (number, path) = (*number, chunk_path(&self.dir, *number));
         let Some(content) = read_chunk(&path)? else {
-            self.bad_chunks.insert(number, Fault::of(&path));
-            self.known.chunks.remove(index);
+            self.bad_chunks.insert(number, FileFault::for_file(&path));
+            self.index.chunks.remove(index);
             return Ok(None);
         };
         let actual = content.chunk.summary();
         let shorter = actual.bytes < expected.bytes || actual.from != expected.from;
-        if shorter || content.end == End::Damaged {
-            self.bad_chunks.entry(number).or_insert_with(|| Fault::of(&path));
+        if shorter || content.end == ChunkEnd::Damaged {
+            self.bad_chunks.entry(number).or_insert_with(|| FileFault::for_file(&path));
         }
         if shorter {
             *expected = actual.clone();
@@ -256,35 +300,36 @@ impl VolumeIndex {
         Ok((!shorter).then_some(content.entries))
     }
 
-    /// False: the seed is damaged, and has been removed from the index.
-    fn verify_seed(&mut self, index: usize) -> bool {
-        let since = self.known.seeds[index].since;
-        if self.verified_seeds.insert(since) {
-            let dir = seed_path(&self.dir, since);
-            if let Err(error) = Seed::open(&dir).and_then(|seed| seed.verify()) {
-                self.bad_seeds.insert(since, Fault::of_seed(&dir, &error));
-                self.known.seeds.remove(index);
+    /// Verifies a base backup. If it is damaged, removes it from the index and returns false.
+    fn verify_base_backup(&mut self, index: usize) -> bool {
+        let since = self.index.backups[index].since;
+        if self.verified_backups.insert(since) {
+            let dir = base_backup_path(&self.dir, since);
+            if let Err(error) = BaseBackup::open(&dir).and_then(|seed| seed.verify()) {
+                self.bad_backups.insert(since, FileFault::from_backup_error(&dir, &error));
+                self.index.backups.remove(index);
                 return false;
             }
         }
         true
     }
 
-    /// Verifies every file on the way to a mark. False: one is damaged, and the index has been corrected.
-    fn verify_way(&mut self, way: &Way, mark: &Mark) -> Result<bool, ArchiveError> {
-        if !self.verify_seed(way.seed) {
+    /// Verifies every file of a restore plan. If one is damaged, corrects the index and returns false.
+    fn verify_plan(&mut self, plan: &RestorePlan, mark: &TimeIndexEntry) -> Result<bool, ArchiveError> {
+        if !self.verify_base_backup(plan.backup) {
             return Ok(false);
         }
-        let seeded = self.known.seeds[way.seed].at.clone();
-        for index in way.chunks.clone() {
-            let Some(entries) = self.entries(index)? else { return Ok(false) };
-            let Some((position, fault)) = self.first_bad_record(&entries, &seeded, &mark.at)? else {
+        let backup_vector = self.index.backups[plan.backup].at.clone();
+        for index in plan.chunks.clone() {
+            let Some(entries) = self.read_entries(index)? else { return Ok(false) };
+            let Some((position, fault)) = self.first_bad_bulk_payload(&entries, &backup_vector, &mark.at)?
+            else {
                 continue;
             };
-            // The chunk is usable up to the transaction whose record is lost.
-            let (number, summary) = &mut self.known.chunks[index];
-            let (mut usable, _) = Chunk::begin(summary.from.clone());
-            entries[..position].iter().for_each(|entry| drop(usable.put(entry)));
+            // The chunk is usable up to the transaction whose bulk payload is lost.
+            let (number, summary) = &mut self.index.chunks[index];
+            let (mut usable, _) = ChunkEncoder::start(summary.from.clone());
+            entries[..position].iter().for_each(|entry| drop(usable.append(entry)));
             if usable.summary().bytes >= summary.bytes {
                 return Err(ArchiveError::File(fault));
             }
@@ -295,24 +340,25 @@ impl VolumeIndex {
         Ok(true)
     }
 
-    /// The first entry with a large transaction between two vectors whose record is missing or damaged.
-    fn first_bad_record(
+    /// Finds the first entry with a transaction between `from` and `to` whose bulk payload is missing or
+    /// damaged.
+    fn first_bad_bulk_payload(
         &self,
-        entries: &[Entry],
-        from: &Vector,
-        to: &Vector,
-    ) -> Result<Option<(usize, Fault)>, ArchiveError> {
+        entries: &[ChunkEntry],
+        from: &VersionVector,
+        to: &VersionVector,
+    ) -> Result<Option<(usize, FileFault)>, ArchiveError> {
         for (position, entry) in entries.iter().enumerate() {
-            let Entry::Items(items) = entry else { continue };
+            let ChunkEntry::Items(items) = entry else { continue };
             for item in items {
                 if let FeedItem::Commit(txn) = item
                     && let Some(bulk) = &txn.bulk
                     && !from.sees(txn.id)
                     && to.sees(txn.id)
                 {
-                    let path = record_path(&self.dir, bulk.record);
-                    if !is_record_intact(&path)? {
-                        return Ok(Some((position, Fault::of(&path))));
+                    let path = bulk_payload_path(&self.dir, bulk.record);
+                    if !is_bulk_payload_intact(&path)? {
+                        return Ok(Some((position, FileFault::for_file(&path))));
                     }
                 }
             }
@@ -320,39 +366,39 @@ impl VolumeIndex {
         Ok(None)
     }
 
-    fn verify_all(&mut self) -> Result<Vec<Fault>, ArchiveError> {
+    fn verify_all(&mut self) -> Result<Vec<FileFault>, ArchiveError> {
         let mut bad_records = Vec::new();
-        // Backwards, because a check may remove its entry from the index.
-        for index in (0..self.known.seeds.len()).rev() {
-            self.verify_seed(index);
+        // Iterate backwards, because a check may remove its entry from the index.
+        for index in (0..self.index.backups.len()).rev() {
+            self.verify_base_backup(index);
         }
-        for index in (0..self.known.chunks.len()).rev() {
-            for record in &self.known.chunks[index].1.records {
-                let path = record_path(&self.dir, *record);
-                if !is_record_intact(&path)? {
-                    bad_records.push(Fault::of(&path));
+        for index in (0..self.index.chunks.len()).rev() {
+            for record in &self.index.chunks[index].1.bulk_payloads {
+                let path = bulk_payload_path(&self.dir, *record);
+                if !is_bulk_payload_intact(&path)? {
+                    bad_records.push(FileFault::for_file(&path));
                 }
             }
-            self.entries(index)?;
+            self.read_entries(index)?;
         }
-        self.request_seed_if_needed();
-        Ok(self.bad_seeds.values().chain(self.bad_chunks.values()).cloned().chain(bad_records).collect())
+        self.request_backup_if_needed();
+        Ok(self.bad_backups.values().chain(self.bad_chunks.values()).cloned().chain(bad_records).collect())
     }
 
-    /// Asks the writer for a new seed if the damage also affects the present.
-    fn request_seed_if_needed(&self) {
-        let newest = self.known.seeds.last();
-        let needed_from =
-            newest.and_then(|seed| self.known.first_for(seed, self.known.chunks.len().checked_sub(1)?));
+    /// Requests a new base backup if the damage also affects the latest restore point.
+    fn request_backup_if_needed(&self) {
+        let newest = self.index.backups.last();
+        let needed_from = newest
+            .and_then(|seed| self.index.first_chunk_to_replay(seed, self.index.chunks.len().checked_sub(1)?));
         let affected = match (newest, needed_from) {
             (Some(seed), Some(first)) => {
-                self.bad_seeds.range(seed.since..).next().is_some()
-                    || self.bad_chunks.range(self.known.chunks[first].0..).next().is_some()
+                self.bad_backups.range(seed.since..).next().is_some()
+                    || self.bad_chunks.range(self.index.chunks[first].0..).next().is_some()
             }
-            _ => !self.bad_seeds.is_empty() || !self.bad_chunks.is_empty(),
+            _ => !self.bad_backups.is_empty() || !self.bad_chunks.is_empty(),
         };
         if affected {
-            directory::request_seed(&self.dir);
+            directory::request_base_backup(&self.dir);
         }
     }
 }

@@ -1,270 +1,279 @@
-//! A volume's archive as its only writer has it.
+//! The single writer of a volume's archive: appends chunks, adopts base backups and prunes old files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use node_base_backup::Seed;
-use node_core::ids::Vector;
+use node_base_backup::BaseBackup;
+use node_core::ids::VersionVector;
 use node_core::wire::FeedItem;
 
-use crate::directory::{self, NEW, SEED_REQUEST, chunk_path, record_path, seed_path};
+use crate::directory::{
+    self, BACKUP_REQUEST_FILE, PENDING_BACKUP_DIR, base_backup_path, bulk_payload_path, chunk_path,
+};
 use crate::{
-    Archive, ArchiveError, Base, Chunk, Entry, Head, Known, Mark, Moment, Recorder, Summary, vector,
+    Archive, ArchiveError, ArchiveHead, ArchiveIndex, BaseBackupInfo, ChunkEncoder, ChunkEntry, ChunkSummary,
+    Recorder, RestorePoint, TimeIndexEntry, backup_vector,
 };
 
-/// A chunk is complete when it is so long.
+/// A chunk is completed once it reaches this size.
 const CHUNK_BYTES: u64 = 16 << 20;
 
-/// Records a volume's history.
-pub struct Writer {
+/// Appends a volume's change log to its archive.
+pub struct ArchiveWriter {
     archive: Archive,
     dir: PathBuf,
     recorder: Recorder,
-    /// The last chunk is the one in the making.
-    known: Known,
-    chunk: Option<(File, Chunk)>,
-    /// There is a seed that waits for a mark which has all of it.
-    pending: Option<Vector>,
+    /// The archive's index. Its last chunk is the one being written.
+    index: ArchiveIndex,
+    chunk: Option<(File, ChunkEncoder)>,
+    /// The version vector of a new base backup that is waiting for a time index entry that covers it.
+    pending_backup: Option<VersionVector>,
     /// The number of the last chunk that was completed, even if its file has since been damaged or removed.
     completed: u64,
-    /// A reader has asked for a new seed, and the chunk that was open then has been completed.
-    seed_requested: bool,
+    /// Set once a reader has requested a new base backup and the chunk that was open then has been completed.
+    backup_requested: bool,
 }
 
-impl Writer {
-    /// Goes on with what is there. What a crash has left in part is cut off.
-    pub fn open(archive: &Archive, volume: u64) -> Result<Writer, ArchiveError> {
-        let dir = archive.volume(volume);
+impl ArchiveWriter {
+    /// Opens a volume's archive for appending, truncating any partial frame left by a crash.
+    pub fn open(archive: &Archive, volume: u64) -> Result<ArchiveWriter, ArchiveError> {
+        let dir = archive.volume_dir(volume);
         for inner in ["seeds", "chunks", "records"] {
             let inner = dir.join(inner);
             fs::create_dir_all(&inner).map_err(ArchiveError::io("create", &inner))?;
         }
-        let mut known = directory::known(&dir)?;
-        let at = known.chunks.last().map_or_else(Vector::new, |(_, chunk)| chunk.to.clone());
+        let mut known = directory::load_index(&dir)?;
+        let at = known.chunks.last().map_or_else(VersionVector::new, |(_, chunk)| chunk.to.clone());
         let last = known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        // A crash may have taken the mark that named a seed: then another one is wanted.
-        let newest = last.as_ref().map_or(Moment::default(), |mark| mark.asked);
-        for lost in known.seeds.extract_if(.., |seed| seed.since > newest) {
-            remove_dir(&seed_path(&dir, lost.since))?;
+        // A crash may have lost the time index entry that a base backup is named after. Remove such backups,
+        // so that a new one is requested.
+        let newest = last.as_ref().map_or(RestorePoint::default(), |mark| mark.requested_at);
+        for lost in known.backups.extract_if(.., |seed| seed.since > newest) {
+            remove_dir(&base_backup_path(&dir, lost.since))?;
         }
         let recorder = Recorder::new(at, last);
-        let (archive, completed) = (archive.clone(), Head::read(&dir).map_or(0, |head| head.number));
-        let mut writer = Writer {
+        let (archive, completed) = (archive.clone(), ArchiveHead::read(&dir).map_or(0, |head| head.number));
+        let mut writer = ArchiveWriter {
             archive,
             dir,
             recorder,
-            known,
+            index: known,
             chunk: None,
-            pending: None,
+            pending_backup: None,
             completed,
-            seed_requested: false,
+            backup_requested: false,
         };
-        writer.go_on()?;
+        writer.reopen_last_chunk()?;
         Ok(writer)
     }
-    /// Opens the chunk that was in the making.
-    fn go_on(&mut self) -> Result<(), ArchiveError> {
-        let Some((number, _)) = self.known.chunks.last() else { return Ok(()) };
+    /// Reopens the last chunk for appending if it is incomplete.
+    fn reopen_last_chunk(&mut self) -> Result<(), ArchiveError> {
+        let Some((number, _)) = self.index.chunks.last() else { return Ok(()) };
         let path = chunk_path(&self.dir, *number);
-        // A chunk that was completed is never changed again, because a store may have a copy of it.
-        if *number <= self.completed || directory::summary(&path).is_ok() {
+        // A completed chunk is never modified, because it may already have been uploaded to the object store.
+        if *number <= self.completed || directory::read_summary(&path).is_ok() {
             return Ok(());
         }
-        let chunk = directory::content(&path)?.chunk;
+        let chunk = directory::load_chunk(&path)?.chunk;
         let mut file = OpenOptions::new().write(true).open(&path).map_err(ArchiveError::io("open", &path))?;
-        let cut = file
+        let truncated = file
             .set_len(chunk.summary().bytes)
             .and_then(|()| io::Seek::seek(&mut file, io::SeekFrom::End(0)));
-        cut.map_err(ArchiveError::io("write", &path))?;
+        truncated.map_err(ArchiveError::io("write", &path))?;
         self.chunk = Some((file, chunk));
         Ok(())
     }
-    /// Everything up to here is recorded.
-    pub fn at(&self) -> &Vector {
+    /// Returns the version vector up to which the change log has been archived.
+    pub fn position(&self) -> &VersionVector {
         self.recorder.at()
     }
-    /// The newest moment that can be reached, and from when on.
-    pub fn spans(&self) -> Vec<(Moment, Moment)> {
-        self.known.spans()
+    /// Returns the time ranges in which every point is restorable, oldest first.
+    pub fn restorable_ranges(&self) -> Vec<(RestorePoint, RestorePoint)> {
+        self.index.restorable_ranges()
     }
-    /// What the newest restorable point consists of: the vector of the last mark, and the newest seed.
-    pub fn restorable(&self) -> (Option<Vector>, Option<Moment>) {
-        (self.last_mark().map(|mark| mark.at.clone()), self.known.seeds.last().map(|seed| seed.since))
+    /// Identifies the latest restorable state by the version vector of the last time index entry and the time
+    /// of the newest base backup.
+    pub fn latest_restorable_state(&self) -> (Option<VersionVector>, Option<RestorePoint>) {
+        (self.last_time_entry().map(|mark| mark.at.clone()), self.index.backups.last().map(|seed| seed.since))
     }
-    fn last_mark(&self) -> Option<&Mark> {
-        self.known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.as_ref())
+    fn last_time_entry(&self) -> Option<&TimeIndexEntry> {
+        self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.as_ref())
     }
-    /// Whether every mark is recorded.
-    pub fn is_marked(&self) -> bool {
-        self.recorder.is_marked()
+    /// Returns whether all queued time index entries have been written.
+    pub fn is_caught_up(&self) -> bool {
+        self.recorder.is_caught_up()
     }
-    /// Whether the present can be reached.
-    pub fn is_served(&self) -> bool {
-        self.known.seeds.last().is_some_and(|seed| self.known.reaches(&seed.at))
+    /// Returns whether the end of the change log can be restored from the newest base backup.
+    pub fn is_latest_restorable(&self) -> bool {
+        self.index.backups.last().is_some_and(|seed| self.index.is_contiguous_from(&seed.at))
     }
-    /// Where bulk records go.
-    pub fn records(&self) -> PathBuf {
+    pub fn bulk_payload_dir(&self) -> PathBuf {
         self.dir.join("records")
     }
-    /// The history goes on here, and what is between is gone.
-    pub fn skip_to(&mut self, at: Vector) -> Result<(), ArchiveError> {
-        self.complete()?;
-        self.recorder = Recorder::new(at, self.last_mark().cloned());
-        self.forget_new()
+    /// Resumes archiving at `at`, leaving a gap in the change log.
+    pub fn skip_to(&mut self, at: VersionVector) -> Result<(), ArchiveError> {
+        self.complete_chunk()?;
+        self.recorder = Recorder::new(at, self.last_time_entry().cloned());
+        self.discard_pending_backup()
     }
-    /// Records what is new of these. The bulk records that they name are there.
-    pub fn take(&mut self, items: Vec<FeedItem>) -> Result<(), ArchiveError> {
+    /// Appends the feed items that are not archived yet. Their bulk payloads must already be in the archive.
+    pub fn append_items(&mut self, items: Vec<FeedItem>) -> Result<(), ArchiveError> {
         let from = self.recorder.at().clone();
-        let items = self.recorder.take(items);
+        let items = self.recorder.accept_items(items);
         if !items.is_empty() {
-            self.write(&from, &Entry::Items(items))?;
+            self.write_entry(&from, &ChunkEntry::Items(items))?;
         }
-        self.write_marks()
+        self.write_ready_time_entries()
     }
-    /// Somebody has said what was acknowledged at a moment.
-    pub fn mark(&mut self, mark: Mark) -> Result<(), ArchiveError> {
-        self.recorder.mark(mark);
-        self.write_marks()
+    /// Adds a time index entry. It is written once all transactions that it covers are archived.
+    pub fn add_time_entry(&mut self, mark: TimeIndexEntry) -> Result<(), ArchiveError> {
+        self.recorder.queue_time_entry(mark);
+        self.write_ready_time_entries()
     }
-    fn write_marks(&mut self) -> Result<(), ArchiveError> {
-        for mark in self.recorder.due() {
+    fn write_ready_time_entries(&mut self) -> Result<(), ArchiveError> {
+        for mark in self.recorder.take_ready_entries() {
             let before = self.chunk.as_ref().and_then(|(_, chunk)| chunk.summary().last.as_ref());
-            if before.is_some_and(|before| before.asked.is_long_before(mark.asked)) {
-                self.complete()?;
+            if before.is_some_and(|before| before.requested_at.is_long_before(mark.requested_at)) {
+                self.complete_chunk()?;
             }
             let at = self.recorder.at().clone();
-            self.write(&at, &Entry::Mark(mark.clone()))?;
-            if self.pending.as_ref().is_some_and(|seed| mark.at.covers(seed)) {
-                let (new, since) = (self.dir.join("seeds").join(NEW), mark.asked);
-                let place = seed_path(&self.dir, since);
-                fs::rename(&new, &place).map_err(ArchiveError::io("rename", &new))?;
-                self.known.seeds.extend(self.pending.take().map(|at| Base { since, at }));
-                if std::mem::take(&mut self.seed_requested) {
-                    remove_file(&self.dir.join(SEED_REQUEST))?;
+            self.write_entry(&at, &ChunkEntry::TimeIndexEntry(mark.clone()))?;
+            if self.pending_backup.as_ref().is_some_and(|seed| mark.at.covers(seed)) {
+                let (new, since) = (self.dir.join("seeds").join(PENDING_BACKUP_DIR), mark.requested_at);
+                let backup_dir = base_backup_path(&self.dir, since);
+                fs::rename(&new, &backup_dir).map_err(ArchiveError::io("rename", &new))?;
+                self.index.backups.extend(self.pending_backup.take().map(|at| BaseBackupInfo { since, at }));
+                if std::mem::take(&mut self.backup_requested) {
+                    remove_file(&self.dir.join(BACKUP_REQUEST_FILE))?;
                 }
             }
         }
         Ok(())
     }
-    fn write(&mut self, from: &Vector, entry: &Entry) -> Result<(), ArchiveError> {
+    fn write_entry(&mut self, from: &VersionVector, entry: &ChunkEntry) -> Result<(), ArchiveError> {
         if self.chunk.is_none() {
-            let number = self.known.chunks.last().map_or(0, |(number, _)| *number).max(self.completed) + 1;
+            let number = self.index.chunks.last().map_or(0, |(number, _)| *number).max(self.completed) + 1;
             let path = chunk_path(&self.dir, number);
-            let (chunk, bytes) = Chunk::begin(from.clone());
+            let (chunk, bytes) = ChunkEncoder::start(from.clone());
             let file = File::create(&path).and_then(|mut file| file.write_all(&bytes).map(|()| file));
-            self.known.chunks.push((number, chunk.summary().clone()));
+            self.index.chunks.push((number, chunk.summary().clone()));
             self.chunk = Some((file.map_err(ArchiveError::io("write", &path))?, chunk));
         }
-        let (file, chunk) = self.chunk.as_mut().expect("it was just begun");
-        let written = file.write_all(&chunk.put(entry));
-        let known = self.known.chunks.last_mut().expect("it is the last one");
+        let (file, chunk) = self.chunk.as_mut().expect("a chunk was opened above");
+        let written = file.write_all(&chunk.append(entry));
+        let known = self.index.chunks.last_mut().expect("the open chunk is the last one in the index");
         known.1 = chunk.summary().clone();
         let (number, long) = (known.0, known.1.bytes >= CHUNK_BYTES);
         written.map_err(ArchiveError::io("write", &chunk_path(&self.dir, number)))?;
-        if long { self.complete() } else { Ok(()) }
+        if long { self.complete_chunk() } else { Ok(()) }
     }
-    /// Completes the chunk in the making: the next one begins with what comes next.
-    pub fn complete(&mut self) -> Result<(), ArchiveError> {
+    /// Completes and syncs the open chunk. The next entry starts a new chunk.
+    pub fn complete_chunk(&mut self) -> Result<(), ArchiveError> {
         let Some((mut file, chunk)) = self.chunk.take() else { return Ok(()) };
-        let number = self.known.chunks.last().expect("it is the last one").0;
+        let number = self.index.chunks.last().expect("the open chunk is the last one in the index").0;
         let path = chunk_path(&self.dir, number);
-        let written = file.write_all(&chunk.end()).and_then(|()| file.sync_all());
-        // The chunk's name must be durable before the head refers to it.
+        let written = file.write_all(&chunk.finish()).and_then(|()| file.sync_all());
+        // The chunk's directory entry must be durable before the head file refers to it.
         let written = written.and_then(|()| File::open(self.dir.join("chunks"))?.sync_all());
         written.map_err(ArchiveError::io("write", &path))?;
         self.completed = number;
-        Head { number, last: self.last_mark().map_or(Moment::default(), |mark| mark.asked) }.write(&self.dir)
+        ArchiveHead {
+            number,
+            last: self.last_time_entry().map_or(RestorePoint::default(), |mark| mark.requested_at),
+        }
+        .write(&self.dir)
     }
 
-    // ---- seeds ----
+    // ---- base backups ----
 
-    /// Looks for a seed that somebody has made for this archive. Whether one is wanted still.
-    pub fn look_for_seed(&mut self, now: Moment, window_ms: u64) -> Result<bool, ArchiveError> {
-        if self.pending.is_some() {
+    /// Adopts a newly delivered base backup, if there is one. Returns whether a base backup is still needed.
+    pub fn poll_base_backup(&mut self, now: RestorePoint, window_ms: u64) -> Result<bool, ArchiveError> {
+        if self.pending_backup.is_some() {
             return Ok(false);
         }
-        if !self.seed_requested && self.dir.join(SEED_REQUEST).exists() {
-            // The damage may be in the open chunk, so the new seed must not need that one.
-            self.complete()?;
-            self.seed_requested = true;
+        if !self.backup_requested && self.dir.join(BACKUP_REQUEST_FILE).exists() {
+            // The damage may be in the open chunk, so the new base backup must not depend on that chunk.
+            self.complete_chunk()?;
+            self.backup_requested = true;
         }
-        if !self.seed_requested && !self.known.wants_seed(now, window_ms) {
+        if !self.backup_requested && !self.index.needs_base_backup(now, window_ms) {
             return Ok(false);
         }
-        let new = self.dir.join("seeds").join(NEW);
+        let new = self.dir.join("seeds").join(PENDING_BACKUP_DIR);
         if !new.exists() {
             return Ok(true);
         }
-        let Ok(seed) = Seed::open(&new) else {
-            return self.forget_new().map(|()| true);
+        let Ok(seed) = BaseBackup::open(&new) else {
+            return self.discard_pending_backup().map(|()| true);
         };
-        let at = vector(seed.about());
-        if !self.known.reaches(&at) {
-            // It was made before the gap.
-            self.forget_new()?;
+        let at = backup_vector(seed.manifest());
+        if !self.index.is_contiguous_from(&at) {
+            // This base backup predates a gap in the change log, so it is useless.
+            self.discard_pending_backup()?;
             return Ok(true);
         }
-        self.recorder.seeded(&at);
-        self.pending = Some(at);
+        self.recorder.note_base_backup(&at);
+        self.pending_backup = Some(at);
         Ok(false)
     }
-    fn forget_new(&mut self) -> Result<(), ArchiveError> {
-        self.pending = None;
-        remove_dir(&self.dir.join("seeds").join(NEW))
+    fn discard_pending_backup(&mut self) -> Result<(), ArchiveError> {
+        self.pending_backup = None;
+        remove_dir(&self.dir.join("seeds").join(PENDING_BACKUP_DIR))
     }
 
-    // ---- what goes ----
+    // ---- pruning ----
 
-    /// Removes what is not needed to come to any moment from `start` on, of this volume and of those before it. Not while
-    /// somebody reads.
-    pub fn prune(&mut self, start: Moment) -> Result<(), ArchiveError> {
-        let alone = self.archive.lock_alone()?;
-        if alone.is_some() { self.remove_unneeded(start) } else { Ok(()) }
+    /// Deletes the files, of this and earlier volumes, that are not needed to restore any point from `start`
+    /// on. Does nothing while a reader holds the lock.
+    pub fn prune(&mut self, start: RestorePoint) -> Result<(), ArchiveError> {
+        let exclusive_lock = self.archive.try_lock_exclusive()?;
+        if exclusive_lock.is_some() { self.remove_unneeded(start) } else { Ok(()) }
     }
-    fn remove_unneeded(&mut self, start: Moment) -> Result<(), ArchiveError> {
-        for dir in self.archive.volumes()?.into_iter().filter(|dir| *dir != self.dir) {
-            let known = directory::known(&dir)?;
+    fn remove_unneeded(&mut self, start: RestorePoint) -> Result<(), ArchiveError> {
+        for dir in self.archive.volume_dirs()?.into_iter().filter(|dir| *dir != self.dir) {
+            let known = directory::load_index(&dir)?;
             let newest = known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.as_ref());
-            if newest.is_none_or(|mark| mark.asked < start) {
+            if newest.is_none_or(|mark| mark.requested_at < start) {
                 remove_dir(&dir)?;
             }
         }
-        let unneeded = self.known.unneeded(start);
-        for seed in self.known.seeds.drain(..unneeded.seeds) {
-            remove_dir(&seed_path(&self.dir, seed.since))?;
+        let unneeded = self.index.plan_prune(start);
+        for seed in self.index.backups.drain(..unneeded.backups) {
+            remove_dir(&base_backup_path(&self.dir, seed.since))?;
         }
-        for (number, chunk) in self.known.chunks.drain(..unneeded.chunks) {
+        for (number, chunk) in self.index.chunks.drain(..unneeded.chunks) {
             remove_chunk(&self.dir, number, &chunk)?;
         }
         Ok(())
     }
-    /// Makes room: older volumes go, then what the second oldest seed does not need. Without one everything goes, and the
-    /// history begins anew. False if nothing can go: there is nothing left, or somebody reads.
-    pub fn make_room(&mut self) -> Result<bool, ArchiveError> {
-        let Some(_alone) = self.archive.lock_alone()? else { return Ok(false) };
-        let others = self.archive.volumes()?.into_iter().find(|dir| *dir != self.dir);
+    /// Frees disk space by deleting an earlier volume, or else everything that the second oldest base backup
+    /// does not need, or else the whole archive. Returns false if nothing is left to delete or a reader holds
+    /// the lock.
+    pub fn free_disk_space(&mut self) -> Result<bool, ArchiveError> {
+        let Some(_exclusive_lock) = self.archive.try_lock_exclusive()? else { return Ok(false) };
+        let others = self.archive.volume_dirs()?.into_iter().find(|dir| *dir != self.dir);
         if let Some(oldest) = others {
             return remove_dir(&oldest).map(|()| true);
         }
-        if let Some(second) = self.known.seeds.get(1).map(|seed| seed.since) {
+        if let Some(second) = self.index.backups.get(1).map(|seed| seed.since) {
             return self.remove_unneeded(second).map(|()| true);
         }
-        let had = !self.known.chunks.is_empty();
-        // Without room for its end it is not completed.
+        let had_chunks = !self.index.chunks.is_empty();
+        // Abandon the open chunk, because there may be no space for its summary.
         self.chunk = None;
         let at = self.recorder.at().clone();
-        self.known = Known::default();
+        self.index = ArchiveIndex::default();
         self.completed = 0;
-        remove_file(&Head::path(&self.dir))?;
+        remove_file(&ArchiveHead::path(&self.dir))?;
         self.recorder = Recorder::new(at, None);
-        self.forget_new()?;
+        self.discard_pending_backup()?;
         for inner in ["seeds", "chunks", "records"] {
             let inner = self.dir.join(inner);
             remove_dir(&inner)?;
             fs::create_dir_all(&inner).map_err(ArchiveError::io("create", &inner))?;
         }
-        Ok(had)
+        Ok(had_chunks)
     }
 }
 
@@ -282,7 +291,7 @@ fn remove_file(path: &Path) -> Result<(), ArchiveError> {
     }
 }
 
-fn remove_chunk(dir: &Path, number: u64, chunk: &Summary) -> Result<(), ArchiveError> {
-    let records = chunk.records.iter().map(|record| record_path(dir, *record));
+fn remove_chunk(dir: &Path, number: u64, chunk: &ChunkSummary) -> Result<(), ArchiveError> {
+    let records = chunk.bulk_payloads.iter().map(|record| bulk_payload_path(dir, *record));
     records.chain([chunk_path(dir, number)]).try_for_each(|path| remove_file(&path))
 }

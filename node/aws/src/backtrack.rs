@@ -1,105 +1,110 @@
-//! Clusters that go back to another moment, in place.
+//! Backtrack actions, which rewind a cluster in place to another point in time.
 
-use crate::call::Call;
-use crate::clusters::serving;
-use crate::fault::Fault;
-use crate::platform::{Cluster, State};
-use crate::store::{Backtrack, Way};
-use crate::unique;
+use crate::call::ApiCall;
+use crate::clusters::require_available;
+use crate::error::ApiError;
+use crate::metadata::{BacktrackRecord, BacktrackStatus};
+use crate::platform::{DbCluster, ResourceState};
+use crate::random;
 use crate::xml::Xml;
 
-/// How far a cluster can go back at most: 72 hours.
+/// Longest backtrack window: 72 hours.
 const WINDOW_SECONDS_MAX: u32 = 259_200;
-/// Backtracks of a cluster that are remembered.
+/// Number of backtrack records kept per cluster.
 const BACKTRACKS_MAX: usize = 100;
-const WINDOW: &str = "BacktrackWindow";
+const WINDOW_FIELD: &str = "BacktrackWindow";
 
-/// The window that a request wants for a new cluster, in seconds; 0 for none.
-pub(crate) fn window(call: &Call<'_>) -> Result<u32, Fault> {
-    Ok(call.fields.number(WINDOW, 0, WINDOW_SECONDS_MAX)?.unwrap_or(0))
+/// Returns the backtrack window requested for a new cluster, in seconds. 0 disables backtracking.
+pub(crate) fn requested_window_seconds(call: &ApiCall<'_>) -> Result<u32, ApiError> {
+    Ok(call.fields.number(WINDOW_FIELD, 0, WINDOW_SECONDS_MAX)?.unwrap_or(0))
 }
 
-/// What a cluster says of its window, and of the moments that can be reached.
-pub(crate) fn of_cluster(call: &Call<'_>, cluster: &Cluster) -> Xml {
-    let known = call.store.clusters.get(&cluster.name);
-    let mut xml = Xml::default().maybe(WINDOW, known.and_then(|known| known.said.get(WINDOW)));
-    if let Some((earliest, latest)) = cluster.restorable {
-        xml = xml.text("EarliestBacktrackTime", earliest).text("EarliestRestorableTime", earliest);
-        xml = xml.text("LatestRestorableTime", latest);
+/// Renders a cluster's backtrack window and its earliest and latest restorable times.
+pub(crate) fn render_backtrack_window(call: &ApiCall<'_>, cluster: &DbCluster) -> Xml {
+    let known = call.metadata.clusters.get(&cluster.name);
+    let mut xml = Xml::default()
+        .optional_element(WINDOW_FIELD, known.and_then(|known| known.attributes.get(WINDOW_FIELD)));
+    if let Some((earliest, latest)) = cluster.restorable_range {
+        xml = xml
+            .text_element("EarliestBacktrackTime", earliest)
+            .text_element("EarliestRestorableTime", earliest);
+        xml = xml.text_element("LatestRestorableTime", latest);
     }
     xml
 }
 
-pub(crate) fn begin(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
+pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
     call.fields.required("BacktrackTo")?;
-    let wanted = call.fields.time("BacktrackTo")?.expect("it is there");
-    serving(&cluster)?;
-    let Some((earliest, _)) = cluster.restorable else {
+    let target_time = call.fields.time("BacktrackTo")?.expect("BacktrackTo was checked above");
+    require_available(&cluster)?;
+    let Some((earliest, _)) = cluster.restorable_range else {
         let text = format!("Backtrack is not enabled for the DB cluster {}.", cluster.name);
-        return Err(Fault::cluster_state(text));
+        return Err(ApiError::invalid_cluster_state(text));
     };
-    if wanted > call.now {
-        return Err(Fault::value(format!("BacktrackTo is in the future: {wanted}")));
+    if target_time > call.now {
+        return Err(ApiError::invalid_value(format!("BacktrackTo is in the future: {target_time}")));
     }
-    settle(call, &cluster);
-    let otherwise = call.fields.flag("UseEarliestTimeOnPointInTimeUnavailable")? == Some(true);
-    let to = match call.platform.backtrack(&cluster.name, wanted) {
-        Ok(()) => wanted,
-        Err(_) if otherwise => {
-            call.platform.backtrack(&cluster.name, earliest).map_err(Fault::value)?;
+    record_outcome(call, &cluster);
+    let fall_back_to_earliest = call.fields.flag("UseEarliestTimeOnPointInTimeUnavailable")? == Some(true);
+    let to = match call.platform.backtrack(&cluster.name, target_time) {
+        Ok(()) => target_time,
+        Err(_) if fall_back_to_earliest => {
+            call.platform.backtrack(&cluster.name, earliest).map_err(ApiError::invalid_value)?;
             earliest
         }
-        Err(why) => return Err(Fault::value(why)),
+        Err(why) => return Err(ApiError::invalid_value(why)),
     };
-    let backtrack = Backtrack { id: unique::uuid(), to, asked: call.now, way: Way::Applying };
-    let shown = shown(&cluster.name, &backtrack);
-    let all = call.store.backtracks.entry(cluster.name).or_default();
+    let backtrack =
+        BacktrackRecord { id: random::uuid(), to, requested_at: call.now, status: BacktrackStatus::Applying };
+    let rendered = render_backtrack(&cluster.name, &backtrack);
+    let all = call.metadata.backtracks.entry(cluster.name).or_default();
     all.push(backtrack);
     let surplus = all.len().saturating_sub(BACKTRACKS_MAX);
     all.drain(..surplus);
-    Ok(shown)
+    Ok(rendered)
 }
 
-/// What is under way no more has come to an end: to which one the cluster knows of the last.
-fn settle(call: &mut Call<'_>, cluster: &Cluster) {
-    if cluster.state == State::Backtracking {
+/// Marks pending backtracks as completed or failed once the cluster is no longer backtracking. The cluster
+/// reports only the outcome of the last one.
+fn record_outcome(call: &mut ApiCall<'_>, cluster: &DbCluster) {
+    if cluster.state == ResourceState::Backtracking {
         return;
     }
-    let way = if cluster.backtrack_failed { Way::Failed } else { Way::Completed };
-    let all = call.store.backtracks.get_mut(&cluster.name).into_iter().flatten();
-    all.filter(|one| one.way == Way::Applying).for_each(|one| one.way = way);
+    let status = if cluster.backtrack_failed { BacktrackStatus::Failed } else { BacktrackStatus::Completed };
+    let all = call.metadata.backtracks.get_mut(&cluster.name).into_iter().flatten();
+    all.filter(|one| one.status == BacktrackStatus::Applying).for_each(|one| one.status = status);
 }
 
-fn shown(cluster: &str, backtrack: &Backtrack) -> Xml {
-    let Backtrack { id, to, asked, way } = backtrack;
+fn render_backtrack(cluster: &str, backtrack: &BacktrackRecord) -> Xml {
+    let BacktrackRecord { id, to, requested_at, status } = backtrack;
     Xml::default()
-        .text("DBClusterIdentifier", cluster)
-        .text("BacktrackIdentifier", id)
-        .text("BacktrackTo", to)
-        .text("BacktrackedFrom", asked)
-        .text("BacktrackRequestCreationTime", asked)
-        .text("Status", way.word())
+        .text_element("DBClusterIdentifier", cluster)
+        .text_element("BacktrackIdentifier", id)
+        .text_element("BacktrackTo", to)
+        .text_element("BacktrackedFrom", requested_at)
+        .text_element("BacktrackRequestCreationTime", requested_at)
+        .text_element("Status", status.as_str())
 }
 
-pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
-    settle(call, &cluster);
-    let mut all = call.store.backtracks.get(&cluster.name).cloned().unwrap_or_default();
+pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
+    record_outcome(call, &cluster);
+    let mut all = call.metadata.backtracks.get(&cluster.name).cloned().unwrap_or_default();
     if let Some(id) = call.fields.get("BacktrackIdentifier") {
         all.retain(|one| one.id == id);
         if all.is_empty() {
             let text = format!("Backtrack identifier {id} not found.");
-            return Err(Fault::new("DBClusterBacktrackNotFoundFault", text));
+            return Err(ApiError::new("DBClusterBacktrackNotFoundFault", text));
         }
     }
-    let all = call.filtered(
+    let all = call.apply_filters(
         all,
         &[
             ("db-cluster-backtrack-id", |one| one.id.clone()),
-            ("db-cluster-backtrack-status", |one| one.way.word().to_owned()),
+            ("db-cluster-backtrack-status", |one| one.status.as_str().to_owned()),
         ],
     )?;
-    let all = all.iter().map(|one| (one.id.clone(), shown(&cluster.name, one))).collect();
-    call.page("DBClusterBacktracks", "DBClusterBacktrack", all)
+    let all = all.iter().map(|one| (one.id.clone(), render_backtrack(&cluster.name, one))).collect();
+    call.paginate("DBClusterBacktracks", "DBClusterBacktrack", all)
 }

@@ -1,115 +1,126 @@
-//! One request on its way to an answer: what it says, and all that there is to answer it with.
+//! The context of one API call: the request's fields and the state needed to handle it.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::events::Chronicle;
-use crate::fault::Fault;
-use crate::fields::Fields;
-use crate::platform::{Cluster, Instance, Platform};
-use crate::store::Store;
+use crate::error::ApiError;
+use crate::events::EventTracker;
+use crate::fields::RequestFields;
+use crate::metadata::ApiMetadata;
+use crate::platform::{DbCluster, DbInstance, Platform};
 use crate::xml::Xml;
 
-/// Whose account this is, as emulators have it by custom.
-pub(crate) const ACCOUNT: &str = "000000000000";
+/// The AWS account ID. Emulators conventionally use all zeros.
+pub(crate) const ACCOUNT_ID: &str = "000000000000";
 const PAGE_MIN: u32 = 20;
 const PAGE_MAX: u32 = 100;
 
-/// A filter's name, and what it compares of a candidate.
+/// A filter's name and the function that extracts the value to compare from a resource.
 pub(crate) type Filter<T> = (&'static str, fn(&T) -> String);
 
-pub(crate) struct Call<'a> {
-    pub(crate) fields: &'a Fields,
-    /// The region that the client believes it speaks to.
+pub(crate) struct ApiCall<'a> {
+    pub(crate) fields: &'a RequestFields,
+    /// The region that the client signed the request for.
     pub(crate) region: &'a str,
-    /// Where the client has found this API.
+    /// The host name that the client used to reach this API.
     pub(crate) host: &'a str,
-    pub(crate) store: &'a mut Store,
-    pub(crate) chronicle: &'a mut Chronicle,
+    pub(crate) metadata: &'a mut ApiMetadata,
+    pub(crate) event_tracker: &'a mut EventTracker,
     pub(crate) platform: &'a dyn Platform,
     pub(crate) now: Timestamp,
 }
 
-impl Call<'_> {
-    /// `kind` is `cluster`, `db`, `cluster-pg`, `subgrp` and so on.
+impl ApiCall<'_> {
+    /// Builds a resource's ARN. `kind` is `cluster`, `db`, `cluster-pg`, `subgrp` and so on.
     pub(crate) fn arn(&self, kind: &str, name: &str) -> String {
-        format!("arn:aws:rds:{}:{ACCOUNT}:{kind}:{name}", self.region)
+        format!("arn:aws:rds:{}:{ACCOUNT_ID}:{kind}:{name}", self.region)
     }
 
-    /// An endpoint's host, for this client.
+    /// Returns the endpoint host to report to this client. An empty host means the API's own host.
     pub(crate) fn host<'b>(&'b self, host: &'b str) -> &'b str {
         if host.is_empty() { self.host } else { host }
     }
 
-    pub(crate) fn cluster(&self, name: &str) -> Result<Cluster, Fault> {
+    pub(crate) fn cluster(&self, name: &str) -> Result<DbCluster, ApiError> {
         let mut all = self.platform.clusters().into_iter();
-        all.find(|cluster| cluster.name == name).ok_or_else(|| Fault::no_cluster(name))
+        all.find(|cluster| cluster.name == name).ok_or_else(|| ApiError::cluster_not_found(name))
     }
 
-    /// The cluster that the request names.
-    pub(crate) fn named_cluster(&self) -> Result<Cluster, Fault> {
+    /// Returns the cluster named by the request's `DBClusterIdentifier`.
+    pub(crate) fn requested_cluster(&self) -> Result<DbCluster, ApiError> {
         self.cluster(&self.fields.identifier("DBClusterIdentifier")?)
     }
 
-    pub(crate) fn instance(&self, name: &str) -> Result<(Cluster, Instance), Fault> {
+    pub(crate) fn instance(&self, name: &str) -> Result<(DbCluster, DbInstance), ApiError> {
         let found = self.platform.clusters().into_iter().find_map(|cluster| {
             let instance = cluster.instances.iter().find(|instance| instance.name == name)?.clone();
             Some((cluster, instance))
         });
-        found.ok_or_else(|| Fault::no_instance(name))
+        found.ok_or_else(|| ApiError::instance_not_found(name))
     }
 
-    pub(crate) fn named_instance(&self) -> Result<(Cluster, Instance), Fault> {
+    pub(crate) fn requested_instance(&self) -> Result<(DbCluster, DbInstance), ApiError> {
         self.instance(&self.fields.identifier("DBInstanceIdentifier")?)
     }
 
-    /// The request's tags are those of something new.
-    pub(crate) fn tag(&mut self, kind: &str, name: &str) {
-        // As a form has them, and as JSON does.
-        let given = ["Tags.Tag", "Tags"].map(|list| self.fields.members(list));
-        let tags: BTreeMap<_, _> = given
+    /// Stores the request's tags as the tags of a new resource.
+    pub(crate) fn store_request_tags(&mut self, kind: &str, name: &str) {
+        // Form requests use `Tags.Tag`; JSON requests use `Tags`.
+        let tag_lists = ["Tags.Tag", "Tags"].map(|list| self.fields.members(list));
+        let tags: BTreeMap<_, _> = tag_lists
             .iter()
             .flatten()
             .filter_map(|tag| {
                 Some((tag.get("Key")?.to_owned(), tag.get("Value").unwrap_or_default().to_owned()))
             })
             .collect();
-        self.store.tags.insert(format!("{kind}:{name}"), tags);
+        self.metadata.tags.insert(format!("{kind}:{name}"), tags);
     }
 
-    pub(crate) fn tags(&self, kind: &str, name: &str) -> Xml {
-        let tags = self.store.tags.get(&format!("{kind}:{name}")).into_iter().flatten();
-        let tag = |(key, value)| Xml::default().text("Key", key).text("Value", value);
+    pub(crate) fn render_tags(&self, kind: &str, name: &str) -> Xml {
+        let tags = self.metadata.tags.get(&format!("{kind}:{name}")).into_iter().flatten();
+        let tag = |(key, value)| Xml::default().text_element("Key", key).text_element("Value", value);
         Xml::default().list("TagList", "Tag", tags.map(tag))
     }
 
-    /// What the request's filters allow; each has its own way to look at a candidate.
-    pub(crate) fn filtered<T>(&self, all: Vec<T>, filters: &[Filter<T>]) -> Result<Vec<T>, Fault> {
+    /// Keeps only the resources that match all of the request's filters.
+    pub(crate) fn apply_filters<T>(&self, all: Vec<T>, filters: &[Filter<T>]) -> Result<Vec<T>, ApiError> {
         let mut left = all;
         for filter in self.fields.members("Filters.Filter") {
             let name = filter.required("Name")?;
-            let Some((_, look)) = filters.iter().find(|(known, _)| *known == name) else {
-                return Err(Fault::value(format!("Unrecognized filter name: {name}")));
+            let Some((_, get_value)) = filters.iter().find(|(known, _)| *known == name) else {
+                return Err(ApiError::invalid_value(format!("Unrecognized filter name: {name}")));
             };
-            // By an ARN as well.
-            let own = |value: &String| value.rsplit(':').next().unwrap_or(value).to_ascii_lowercase();
-            let wanted: Vec<String> = filter.texts("Values.Value").iter().map(own).collect();
-            left.retain(|one| wanted.contains(&look(one).to_ascii_lowercase()));
+            // A filter value may also be an ARN.
+            let normalize = |value: &String| value.rsplit(':').next().unwrap_or(value).to_ascii_lowercase();
+            let accepted_values: Vec<String> =
+                filter.string_list("Values.Value").iter().map(normalize).collect();
+            left.retain(|one| accepted_values.contains(&get_value(one).to_ascii_lowercase()));
         }
         Ok(left)
     }
 
-    /// A page of a list, whose members have a key by which they are in order.
-    pub(crate) fn page(&self, name: &str, of: &str, mut all: Vec<(String, Xml)>) -> Result<Xml, Fault> {
+    /// Renders one page of a list, using `Marker` and `MaxRecords`. Each member comes with the key by which
+    /// the list is ordered.
+    pub(crate) fn paginate(
+        &self,
+        name: &str,
+        member_name: &str,
+        mut all: Vec<(String, Xml)>,
+    ) -> Result<Xml, ApiError> {
         let size = self.fields.number("MaxRecords", PAGE_MIN, PAGE_MAX)?.unwrap_or(PAGE_MAX) as usize;
         if let Some(marker) = self.fields.get("Marker") {
             let before = all.iter().position(|(key, _)| key == marker);
-            all.drain(..=before.ok_or_else(|| Fault::value(format!("Invalid marker: {marker}")))?);
+            all.drain(..=before.ok_or_else(|| ApiError::invalid_value(format!("Invalid marker: {marker}")))?);
         }
         let more = all.len() > size;
         all.truncate(size);
         let marker = all.last().filter(|_| more).map(|(key, _)| key.clone());
-        Ok(Xml::default().maybe("Marker", marker).list(name, of, all.into_iter().map(|(_, member)| member)))
+        Ok(Xml::default().optional_element("Marker", marker).list(
+            name,
+            member_name,
+            all.into_iter().map(|(_, member)| member),
+        ))
     }
 }

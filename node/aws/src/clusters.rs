@@ -1,17 +1,18 @@
-//! Actions on clusters.
+//! RDS actions on DB clusters.
 
 use crate::backtrack;
-use crate::call::Call;
-use crate::fault::Fault;
-use crate::groups::no_subnets;
-use crate::instances::refused;
-use crate::platform::{Cluster, NewCluster, Origin, State};
+use crate::call::ApiCall;
+use crate::error::ApiError;
+use crate::groups::subnet_group_not_found;
+use crate::instances::require_instance_available;
+use crate::metadata::ResourceMetadata;
+use crate::platform::{DbCluster, NewCluster, ResourceState, RestoreSource};
 use crate::secrets;
-use crate::store::Known;
 use crate::xml::Xml;
 
-/// What clients say of a cluster and hear again, by the element's name. It changes nothing here.
-const KEPT: [(&str, &str, Option<&str>); 15] = [
+/// Cluster attributes that are stored and reported back but have no effect: request field, response element,
+/// default.
+const ECHOED_FIELDS: [(&str, &str, Option<&str>); 15] = [
     ("EngineVersion", "EngineVersion", Some(ENGINE_VERSION)),
     ("DatabaseName", "DatabaseName", None),
     ("BackupRetentionPeriod", "BackupRetentionPeriod", Some("1")),
@@ -28,269 +29,292 @@ const KEPT: [(&str, &str, Option<&str>); 15] = [
     ("DBSubnetGroupName", "DBSubnetGroup", Some("default")),
     ("EnableIAMDatabaseAuthentication", "IAMDatabaseAuthenticationEnabled", Some("false")),
 ];
-/// The same for what has a form of its own, and for the name of the parameter group.
-const KEPT_ELSEWHERE: [&str; 8] = [
+/// Stored cluster attributes that need their own rendering, including the parameter group's name.
+const OTHER_STORED_FIELDS: [&str; 8] = [
     "AvailabilityZones",
     "BacktrackWindow",
     "DBClusterParameterGroupName",
     "EnableCloudwatchLogsExports",
-    HTTP,
+    HTTP_ENDPOINT_FIELD,
     "MasterUserSecretKmsKeyId",
     "ServerlessV2ScalingConfiguration",
     "VpcSecurityGroupIds",
 ];
-/// The cluster's password is made here, and kept as a secret.
-const MANAGED: &str = "ManageMasterUserPassword";
-/// Whether the Data API may be used.
-const HTTP: &str = "EnableHttpEndpoint";
-/// What goes with the rows into another cluster.
-const OF_ROWS: [&str; 5] =
+/// Request field that makes the API generate the master password and store it as a secret.
+const MANAGE_PASSWORD_FIELD: &str = "ManageMasterUserPassword";
+/// Request field that enables the Data API.
+const HTTP_ENDPOINT_FIELD: &str = "EnableHttpEndpoint";
+/// Attributes that a restored or cloned cluster inherits from its source.
+const INHERITED_FIELDS: [&str; 5] =
     ["EngineVersion", "DatabaseName", "StorageEncrypted", "KmsKeyId", "BackupRetentionPeriod"];
-/// The one engine.
+/// The only supported engine.
 pub(crate) const ENGINE: &str = "aurora-mysql";
 pub(crate) const ENGINE_VERSION: &str = "8.0.mysql_aurora.3.08.0";
-/// The group of clusters that name none.
+/// The parameter group of clusters that do not name one.
 pub(crate) const DEFAULT_GROUP: &str = "default.aurora-mysql8.0";
-/// Users that a server has for itself.
-const USERS_OF_THE_SERVER: [&str; 2] = ["rdsadmin", "root"];
+/// User names reserved by the server.
+const RESERVED_USERS: [&str; 2] = ["rdsadmin", "root"];
 
-fn kept() -> Vec<&'static str> {
-    KEPT.iter().map(|(said, ..)| *said).chain(KEPT_ELSEWHERE).collect()
+fn stored_field_names() -> Vec<&'static str> {
+    ECHOED_FIELDS.iter().map(|(field, ..)| *field).chain(OTHER_STORED_FIELDS).collect()
 }
 
-pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let clusters = match call.fields.get("DBClusterIdentifier") {
-        Some(_) => vec![call.named_cluster()?],
+        Some(_) => vec![call.requested_cluster()?],
         None => call.platform.clusters(),
     };
-    let clusters = call.filtered(
+    let clusters = call.apply_filters(
         clusters,
         &[("db-cluster-id", |one| one.name.clone()), ("engine", |_| ENGINE.to_owned())],
     )?;
-    let all = clusters.iter().map(|one| (one.name.clone(), shown(call, one))).collect();
-    call.page("DBClusters", "DBCluster", all)
+    let all = clusters.iter().map(|one| (one.name.clone(), render_cluster(call, one))).collect();
+    call.paginate("DBClusters", "DBCluster", all)
 }
 
-/// The answer to what was done to a cluster.
-fn answer(call: &mut Call<'_>, name: &str) -> Result<Xml, Fault> {
+/// Builds the response of an action that changed a cluster.
+fn cluster_response(call: &mut ApiCall<'_>, name: &str) -> Result<Xml, ApiError> {
     let cluster = call.cluster(name)?;
-    Ok(Xml::default().with("DBCluster", &shown(call, &cluster)))
+    Ok(Xml::default().element("DBCluster", &render_cluster(call, &cluster)))
 }
 
-pub(crate) fn shown(call: &mut Call<'_>, cluster: &Cluster) -> Xml {
+pub(crate) fn render_cluster(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Xml {
     let name = &cluster.name;
-    let known = call.store.clusters.entry(name.clone()).or_default().clone();
-    let failing = cluster.state == State::Available && call.chronicle.fails_over(call.now, name);
+    let stored = call.metadata.clusters.entry(name.clone()).or_default().clone();
+    let failing =
+        cluster.state == ResourceState::Available && call.event_tracker.is_failing_over(call.now, name);
     let mut xml = Xml::default()
-        .text("DBClusterIdentifier", name)
-        .text("DBClusterArn", call.arn("cluster", name))
-        .text("DbClusterResourceId", known.resource_id("cluster", name))
-        .text("Status", if failing { "failing-over" } else { cluster.state.word() })
-        .text("Engine", ENGINE)
-        .text("EngineMode", if cluster.multi_master { "multimaster" } else { "provisioned" })
-        .text("MasterUsername", &cluster.user)
-        .text("Port", cluster.port)
-        .maybe("Endpoint", cluster.endpoint.as_ref().map(|host| call.host(host)))
-        .maybe("ReaderEndpoint", cluster.reader.as_ref().map(|host| call.host(host)))
-        .text("MultiAZ", cluster.instances.len() > 1)
-        .text("ClusterCreateTime", known.created)
-        .text("AllocatedStorage", 1)
-        .text("HttpEndpointEnabled", allows_http(&known))
-        .text("DBClusterParameterGroup", group_of(&known))
-        .texts("CustomEndpoints", "member", cluster.customs.values().cloned());
-    for (said, element, otherwise) in KEPT {
-        xml = xml.maybe(element, known.said.get(said).or(otherwise));
+        .text_element("DBClusterIdentifier", name)
+        .text_element("DBClusterArn", call.arn("cluster", name))
+        .text_element("DbClusterResourceId", stored.resource_id("cluster", name))
+        .text_element("Status", if failing { "failing-over" } else { cluster.state.as_str() })
+        .text_element("Engine", ENGINE)
+        .text_element("EngineMode", if cluster.multi_master { "multimaster" } else { "provisioned" })
+        .text_element("MasterUsername", &cluster.user)
+        .text_element("Port", cluster.port)
+        .optional_element("Endpoint", cluster.endpoint.as_ref().map(|host| call.host(host)))
+        .optional_element("ReaderEndpoint", cluster.reader.as_ref().map(|host| call.host(host)))
+        .text_element("MultiAZ", cluster.instances.len() > 1)
+        .text_element("ClusterCreateTime", stored.created)
+        .text_element("AllocatedStorage", 1)
+        .text_element("HttpEndpointEnabled", is_data_api_enabled(&stored))
+        .text_element("DBClusterParameterGroup", parameter_group_name(&stored))
+        .string_list("CustomEndpoints", "member", cluster.custom_endpoints.values().cloned());
+    for (field, element, default_value) in ECHOED_FIELDS {
+        xml = xml.optional_element(element, stored.attributes.get(field).or(default_value));
     }
-    let zones = known.said.texts("AvailabilityZones.AvailabilityZone");
+    let zones = stored.attributes.string_list("AvailabilityZones.AvailabilityZone");
     let zones = if zones.is_empty() { (0..3).map(|zone| zone_name(call, zone)).collect() } else { zones };
-    let logs = known.said.texts("EnableCloudwatchLogsExports.member");
-    xml.texts("AvailabilityZones", "AvailabilityZone", zones)
-        .texts("EnabledCloudwatchLogsExports", "member", logs)
-        .and(&security_groups(&known))
-        .and(&scaling(&known))
-        .and(&secret(call, name, &known))
-        .and(&backtrack::of_cluster(call, cluster))
-        .list("DBClusterMembers", "DBClusterMember", members(call, cluster))
-        .and(&call.tags("cluster", name))
+    let logs = stored.attributes.string_list("EnableCloudwatchLogsExports.member");
+    xml.string_list("AvailabilityZones", "AvailabilityZone", zones)
+        .string_list("EnabledCloudwatchLogsExports", "member", logs)
+        .append(&render_security_groups(&stored))
+        .append(&render_scaling_configuration(&stored))
+        .append(&secret(call, name, &stored))
+        .append(&backtrack::render_backtrack_window(call, cluster))
+        .list("DBClusterMembers", "DBClusterMember", render_members(call, cluster))
+        .append(&call.render_tags("cluster", name))
 }
 
-fn members(call: &Call<'_>, cluster: &Cluster) -> Vec<Xml> {
-    let member = |instance: &crate::platform::Instance| {
-        let waits = call.store.instances.get(&instance.name).is_some_and(|known| known.waits_for_reboot);
+fn render_members(call: &ApiCall<'_>, cluster: &DbCluster) -> Vec<Xml> {
+    let member = |instance: &crate::platform::DbInstance| {
+        let waits = call.metadata.instances.get(&instance.name).is_some_and(|stored| stored.pending_reboot);
         Xml::default()
-            .text("DBInstanceIdentifier", &instance.name)
-            .text("IsClusterWriter", instance.writer)
-            .text("DBClusterParameterGroupStatus", if waits { "pending-reboot" } else { "in-sync" })
-            .text("PromotionTier", instance.tier)
+            .text_element("DBInstanceIdentifier", &instance.name)
+            .text_element("IsClusterWriter", instance.writer)
+            .text_element("DBClusterParameterGroupStatus", if waits { "pending-reboot" } else { "in-sync" })
+            .text_element("PromotionTier", instance.tier)
     };
     cluster.instances.iter().map(member).collect()
 }
 
-pub(crate) fn zone_name(call: &Call<'_>, zone: u8) -> String {
+pub(crate) fn zone_name(call: &ApiCall<'_>, zone: u8) -> String {
     format!("{}{}", call.region, char::from(b'a' + zone))
 }
 
-pub(crate) fn security_groups(known: &Known) -> Xml {
-    let groups = known.said.texts("VpcSecurityGroupIds.VpcSecurityGroupId").into_iter();
-    let group = |id| Xml::default().text("VpcSecurityGroupId", id).text("Status", "active");
+pub(crate) fn render_security_groups(stored: &ResourceMetadata) -> Xml {
+    let groups = stored.attributes.string_list("VpcSecurityGroupIds.VpcSecurityGroupId").into_iter();
+    let group = |id| Xml::default().text_element("VpcSecurityGroupId", id).text_element("Status", "active");
     Xml::default().list("VpcSecurityGroups", "VpcSecurityGroupMembership", groups.map(group))
 }
 
-fn scaling(known: &Known) -> Xml {
+fn render_scaling_configuration(stored: &ResourceMetadata) -> Xml {
     let words = ["MinCapacity", "MaxCapacity", "SecondsUntilAutoPause"];
-    let said = |word: &str| known.said.get(&format!("ServerlessV2ScalingConfiguration.{word}"));
-    let inner = words.iter().fold(Xml::default(), |xml, word| xml.maybe(word, said(word)));
+    let field = |word: &str| stored.attributes.get(&format!("ServerlessV2ScalingConfiguration.{word}"));
+    let inner = words.iter().fold(Xml::default(), |xml, word| xml.optional_element(word, field(word)));
     match inner == Xml::default() {
         true => inner,
-        false => Xml::default().with("ServerlessV2ScalingConfiguration", &inner),
+        false => Xml::default().element("ServerlessV2ScalingConfiguration", &inner),
     }
 }
 
-/// Where the cluster keeps its own password, if it does.
-fn secret(call: &Call<'_>, cluster: &str, known: &Known) -> Xml {
-    let Some(arn) = secrets::of_cluster(call, cluster) else { return Xml::default() };
-    let key = known.said.get("MasterUserSecretKmsKeyId").unwrap_or("alias/aws/secretsmanager");
-    let inner = Xml::default().text("SecretArn", arn).text("SecretStatus", "active").text("KmsKeyId", key);
-    Xml::default().with("MasterUserSecret", &inner)
+/// Renders `MasterUserSecret` if the cluster's password is managed as a secret.
+fn secret(call: &ApiCall<'_>, cluster: &str, stored: &ResourceMetadata) -> Xml {
+    let Some(arn) = secrets::managed_secret_arn(call, cluster) else { return Xml::default() };
+    let key = stored.attributes.get("MasterUserSecretKmsKeyId").unwrap_or("alias/aws/secretsmanager");
+    let inner = Xml::default()
+        .text_element("SecretArn", arn)
+        .text_element("SecretStatus", "active")
+        .text_element("KmsKeyId", key);
+    Xml::default().element("MasterUserSecret", &inner)
 }
 
-pub(crate) fn allows_http(known: &Known) -> bool {
-    known.said.get(HTTP) == Some("true")
+pub(crate) fn is_data_api_enabled(stored: &ResourceMetadata) -> bool {
+    stored.attributes.get(HTTP_ENDPOINT_FIELD) == Some("true")
 }
 
-pub(crate) fn enable_http(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    switch_http(call, true)
+pub(crate) fn enable_data_api(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    set_data_api_enabled(call, true)
 }
 
-pub(crate) fn disable_http(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    switch_http(call, false)
+pub(crate) fn disable_data_api(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    set_data_api_enabled(call, false)
 }
 
-fn switch_http(call: &mut Call<'_>, on: bool) -> Result<Xml, Fault> {
+fn set_data_api_enabled(call: &mut ApiCall<'_>, on: bool) -> Result<Xml, ApiError> {
     let cluster = call.fields.identifier("ResourceArn")?;
     let cluster = call.cluster(cluster.rsplit(':').next().unwrap_or_default());
-    let cluster = cluster.map_err(|missing| Fault::new("ResourceNotFoundFault", missing.message))?;
-    call.store.clusters.entry(cluster.name.clone()).or_default().said.set(HTTP, &on.to_string());
+    let cluster = cluster.map_err(|missing| ApiError::new("ResourceNotFoundFault", missing.message))?;
+    call.metadata
+        .clusters
+        .entry(cluster.name.clone())
+        .or_default()
+        .attributes
+        .set(HTTP_ENDPOINT_FIELD, &on.to_string());
     let arn = call.arn("cluster", &cluster.name);
-    Ok(Xml::default().text("ResourceArn", arn).text("HttpEndpointEnabled", on))
+    Ok(Xml::default().text_element("ResourceArn", arn).text_element("HttpEndpointEnabled", on))
 }
 
-pub(crate) fn group_of(known: &Known) -> String {
-    known.said.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase()
+pub(crate) fn parameter_group_name(stored: &ResourceMetadata) -> String {
+    stored.attributes.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase()
 }
 
-pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let fields = call.fields;
     check_engine(call)?;
     let multi_master = match fields.get("EngineMode") {
         None | Some("provisioned") => false,
         Some("multimaster") => true,
         Some(mode) => {
-            return Err(Fault::combination(format!(
+            return Err(ApiError::invalid_combination(format!(
                 "The engine mode {mode} you requested is currently unavailable."
             )));
         }
     };
     let user = fields.required("MasterUsername")?.to_owned();
-    if USERS_OF_THE_SERVER.contains(&user.as_str()) {
-        return Err(Fault::value(format!(
+    if RESERVED_USERS.contains(&user.as_str()) {
+        return Err(ApiError::invalid_value(format!(
             "MasterUsername {user} cannot be used as it is a reserved word used by the engine"
         )));
     }
-    let managed = fields.flag(MANAGED)? == Some(true);
+    let managed = fields.flag(MANAGE_PASSWORD_FIELD)? == Some(true);
     let password = match fields.get("MasterUserPassword") {
-        Some(_) if managed => return Err(password_is_managed()),
+        Some(_) if managed => return Err(managed_password_error()),
         None if managed => secrets::password(),
-        _ => checked_password(fields.required("MasterUserPassword")?)?,
+        _ => validate_password(fields.required("MasterUserPassword")?)?,
     };
     let new = NewCluster {
-        name: new_name(call)?,
+        name: validate_new_name(call)?,
         multi_master,
         user: user.clone(),
         password: Some(password.clone()),
         database: fields.get("DatabaseName").map(str::to_owned),
-        parameters: call.store.parameters(&checked_group(call)?).values,
+        parameters: call.metadata.parameters(&validate_groups(call)?).values,
         port: port(call)?,
-        backtrack_window: backtrack::window(call)?,
+        backtrack_window: backtrack::requested_window_seconds(call)?,
         from: None,
     };
-    let known = Known { created: call.now, ..Known::default() };
-    let name = begin(call, new, known)?;
+    let stored = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
+    let name = create_and_record(call, new, stored)?;
     if managed {
-        secrets::keep(call, &name, &user, &password);
+        secrets::store_managed_password(call, &name, &user, &password);
     }
-    answer(call, &name)
+    cluster_response(call, &name)
 }
 
-/// A cluster from the rows of another one: `known` is what was said of that.
+/// Creates a cluster from a snapshot or another cluster. `stored` is the source's metadata.
 pub(crate) fn create_from(
-    call: &mut Call<'_>,
-    from: Origin,
-    known: Known,
+    call: &mut ApiCall<'_>,
+    from: RestoreSource,
+    stored: ResourceMetadata,
     user: String,
-) -> Result<Xml, Fault> {
+) -> Result<Xml, ApiError> {
     let new = NewCluster {
-        name: new_name(call)?,
+        name: validate_new_name(call)?,
         multi_master: false,
         user,
         password: None,
         database: None,
-        parameters: call.store.parameters(&checked_group(call)?).values,
+        parameters: call.metadata.parameters(&validate_groups(call)?).values,
         port: port(call)?,
-        backtrack_window: backtrack::window(call)?,
+        backtrack_window: backtrack::requested_window_seconds(call)?,
         from: Some(from),
     };
-    let mut copied = Known { created: call.now, ..Known::default() };
-    copied.said.take(&known.said, &OF_ROWS);
-    let name = begin(call, new, copied)?;
-    answer(call, &name)
+    let mut copied = ResourceMetadata { created: call.now, ..ResourceMetadata::default() };
+    copied.attributes.merge_from(&stored.attributes, &INHERITED_FIELDS);
+    let name = create_and_record(call, new, copied)?;
+    cluster_response(call, &name)
 }
 
-/// The name of a cluster that begins now.
-fn begin(call: &mut Call<'_>, new: NewCluster, mut known: Known) -> Result<String, Fault> {
+/// Creates the cluster on the platform and stores its metadata and tags. Returns its name.
+fn create_and_record(
+    call: &mut ApiCall<'_>,
+    new: NewCluster,
+    mut stored: ResourceMetadata,
+) -> Result<String, ApiError> {
     let name = new.name.clone();
-    call.platform.create(new).map_err(Fault::value)?;
-    known.said.take(call.fields, &kept());
-    call.store.clusters.insert(name.clone(), known);
-    call.tag("cluster", &name);
+    call.platform.create(new).map_err(ApiError::invalid_value)?;
+    stored.attributes.merge_from(call.fields, &stored_field_names());
+    call.metadata.clusters.insert(name.clone(), stored);
+    call.store_request_tags("cluster", &name);
     Ok(name)
 }
 
-fn new_name(call: &Call<'_>) -> Result<String, Fault> {
+fn validate_new_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
     let name = call.fields.new_identifier("DBClusterIdentifier")?;
     match call.cluster(&name) {
-        Ok(_) => Err(Fault::new("DBClusterAlreadyExistsFault", format!("DB Cluster {name} already exists"))),
+        Ok(_) => {
+            Err(ApiError::new("DBClusterAlreadyExistsFault", format!("DB Cluster {name} already exists")))
+        }
         Err(_) => Ok(name),
     }
 }
 
-fn port(call: &Call<'_>) -> Result<Option<u16>, Fault> {
+fn port(call: &ApiCall<'_>) -> Result<Option<u16>, ApiError> {
     let port = call.fields.number("Port", 1150, 65_535)?;
-    Ok(port.map(|port| u16::try_from(port).expect("it is in range")))
+    Ok(port.map(|port| u16::try_from(port).expect("the port was range-checked")))
 }
 
-fn check_engine(call: &Call<'_>) -> Result<(), Fault> {
+fn check_engine(call: &ApiCall<'_>) -> Result<(), ApiError> {
     match call.fields.required("Engine")? {
         ENGINE => {}
-        other => return Err(Fault::value(format!("Invalid DB engine: {other}. Here is {ENGINE} only."))),
+        other => {
+            return Err(ApiError::invalid_value(format!(
+                "Invalid DB engine: {other}. Only {ENGINE} is supported."
+            )));
+        }
     }
     check_version(call)
 }
 
-fn check_version(call: &Call<'_>) -> Result<(), Fault> {
-    let fitting = |version: &str| version == "8.0" || version.starts_with("8.0.mysql_aurora.3.");
-    match call.fields.get("EngineVersion").filter(|version| !fitting(version)) {
-        Some(version) => Err(Fault::combination(format!("Cannot find version {version} for {ENGINE}"))),
+fn check_version(call: &ApiCall<'_>) -> Result<(), ApiError> {
+    let is_supported = |version: &str| version == "8.0" || version.starts_with("8.0.mysql_aurora.3.");
+    match call.fields.get("EngineVersion").filter(|version| !is_supported(version)) {
+        Some(version) => {
+            Err(ApiError::invalid_combination(format!("Cannot find version {version} for {ENGINE}")))
+        }
         None => Ok(()),
     }
 }
 
-fn password_is_managed() -> Fault {
-    Fault::combination("You can't specify MasterUserPassword while ManageMasterUserPassword is enabled.")
+fn managed_password_error() -> ApiError {
+    ApiError::invalid_combination(
+        "You can't specify MasterUserPassword while ManageMasterUserPassword is enabled.",
+    )
 }
 
-fn checked_password(password: &str) -> Result<String, Fault> {
-    let wrong = match password {
+fn validate_password(password: &str) -> Result<String, ApiError> {
+    let reason = match password {
         _ if password.len() < 8 => "it is shorter than 8 characters",
         _ if password.len() > 41 => "it is longer than 41 characters",
         _ if !password.bytes().all(|byte| byte.is_ascii_graphic() && !b"/@\"".contains(&byte)) => {
@@ -298,97 +322,116 @@ fn checked_password(password: &str) -> Result<String, Fault> {
         }
         _ => return Ok(password.to_owned()),
     };
-    Err(Fault::value(format!("The parameter MasterUserPassword is not a valid password because {wrong}.")))
+    Err(ApiError::invalid_value(format!(
+        "The parameter MasterUserPassword is not a valid password because {reason}."
+    )))
 }
 
-/// The parameter group that a request names, which must be there, and the subnet group likewise.
-fn checked_group(call: &Call<'_>) -> Result<String, Fault> {
+/// Checks that the requested parameter group and subnet group exist. Returns the parameter group's name.
+fn validate_groups(call: &ApiCall<'_>) -> Result<String, ApiError> {
     if let Some(subnets) = call.fields.get("DBSubnetGroupName").map(str::to_ascii_lowercase)
         && subnets != "default"
-        && !call.store.subnet_groups.contains_key(&subnets)
+        && !call.metadata.subnet_groups.contains_key(&subnets)
     {
-        return Err(no_subnets(&subnets));
+        return Err(subnet_group_not_found(&subnets));
     }
     let group = call.fields.get("DBClusterParameterGroupName").unwrap_or(DEFAULT_GROUP).to_ascii_lowercase();
-    if group == DEFAULT_GROUP || call.store.parameter_groups.contains_key(&group) {
+    if group == DEFAULT_GROUP || call.metadata.parameter_groups.contains_key(&group) {
         return Ok(group);
     }
-    Err(Fault::new("DBClusterParameterGroupNotFound", format!("DBClusterParameterGroup not found: {group}")))
+    Err(ApiError::new(
+        "DBClusterParameterGroupNotFound",
+        format!("DBClusterParameterGroup not found: {group}"),
+    ))
 }
 
-/// What somebody wants to change must serve.
-pub(crate) fn serving(cluster: &Cluster) -> Result<(), Fault> {
-    let state = cluster.state.word();
+/// Fails unless the cluster is in the `available` state.
+pub(crate) fn require_available(cluster: &DbCluster) -> Result<(), ApiError> {
+    let state = cluster.state.as_str();
     match cluster.state {
-        State::Available => Ok(()),
-        _ => Err(Fault::cluster_state(format!(
+        ResourceState::Available => Ok(()),
+        _ => Err(ApiError::invalid_cluster_state(format!(
             "DbCluster {} is not currently in the available state. It is {state}.",
             cluster.name
         ))),
     }
 }
 
-pub(crate) fn modify(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
+pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
     check_version(call)?;
-    let group = checked_group(call)?;
+    let group = validate_groups(call)?;
     change_password(call, &cluster)?;
     if call.fields.get("DBClusterParameterGroupName").is_some() {
         apply_parameters(call, &cluster, &group)?;
     }
-    call.store.clusters.entry(cluster.name.clone()).or_default().said.take(call.fields, &kept());
-    answer(call, &cluster.name)
+    call.metadata
+        .clusters
+        .entry(cluster.name.clone())
+        .or_default()
+        .attributes
+        .merge_from(call.fields, &stored_field_names());
+    cluster_response(call, &cluster.name)
 }
 
-/// Another password, if the request has one or wants one.
-fn change_password(call: &mut Call<'_>, cluster: &Cluster) -> Result<(), Fault> {
+/// Changes the master password if the request sets, generates or rotates one.
+fn change_password(call: &mut ApiCall<'_>, cluster: &DbCluster) -> Result<(), ApiError> {
     let (fields, name) = (call.fields, &cluster.name);
-    let kept = secrets::of_cluster(call, name).is_some();
-    let managed = fields.flag(MANAGED)?.unwrap_or(kept);
+    let has_secret = secrets::managed_secret_arn(call, name).is_some();
+    let managed = fields.flag(MANAGE_PASSWORD_FIELD)?.unwrap_or(has_secret);
     let rotate = fields.flag("RotateMasterUserPassword")? == Some(true);
     if rotate && !managed {
-        return Err(Fault::combination("Only a password that ManageMasterUserPassword manages is rotated."));
+        return Err(ApiError::invalid_combination(
+            "RotateMasterUserPassword requires ManageMasterUserPassword to be enabled.",
+        ));
     }
     let password = match fields.get("MasterUserPassword") {
-        Some(_) if managed => return Err(password_is_managed()),
-        Some(given) => checked_password(given)?,
-        None if kept && !managed => {
-            return Err(Fault::combination("MasterUserPassword is needed once nobody manages the password."));
+        Some(_) if managed => return Err(managed_password_error()),
+        Some(given) => validate_password(given)?,
+        None if has_secret && !managed => {
+            return Err(ApiError::invalid_combination(
+                "MasterUserPassword is required when you disable ManageMasterUserPassword.",
+            ));
         }
-        None if managed && (!kept || rotate) => secrets::password(),
+        None if managed && (!has_secret || rotate) => secrets::password(),
         None => return Ok(()),
     };
-    serving(cluster)?;
-    call.platform.change_password(name, &password).map_err(Fault::cluster_state)?;
+    require_available(cluster)?;
+    call.platform.change_password(name, &password).map_err(ApiError::invalid_cluster_state)?;
     match managed {
-        true => secrets::keep(call, name, &cluster.user, &password),
-        false => call.store.secrets.retain(|_, secret| secret.cluster.as_ref() != Some(name)),
+        true => secrets::store_managed_password(call, name, &cluster.user, &password),
+        false => call.metadata.secrets.retain(|_, secret| secret.cluster.as_ref() != Some(name)),
     }
     Ok(())
 }
 
-/// Has a cluster go by the parameters of a group.
-pub(crate) fn apply_parameters(call: &mut Call<'_>, cluster: &Cluster, group: &str) -> Result<(), Fault> {
-    let parameters = call.store.parameters(group);
-    let waiting = call.platform.go_by(&cluster.name, Some(&parameters), &<_>::default())?;
+/// Applies a parameter group to a cluster and records whether its instances need a reboot.
+pub(crate) fn apply_parameters(
+    call: &mut ApiCall<'_>,
+    cluster: &DbCluster,
+    group: &str,
+) -> Result<(), ApiError> {
+    let parameters = call.metadata.parameters(group);
+    let waiting = call.platform.apply_parameters(&cluster.name, Some(&parameters), &<_>::default())?;
     for instance in &cluster.instances {
-        call.store.instances.entry(instance.name.clone()).or_default().waits_for_reboot = !waiting.is_empty();
+        call.metadata.instances.entry(instance.name.clone()).or_default().pending_reboot =
+            !waiting.is_empty();
     }
     Ok(())
 }
 
-pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
+pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
     let name = cluster.name.clone();
-    let known = call.store.clusters.get(&name).cloned().unwrap_or_default();
-    if known.said.get("DeletionProtection") == Some("true") {
+    let stored = call.metadata.clusters.get(&name).cloned().unwrap_or_default();
+    if stored.attributes.get("DeletionProtection") == Some("true") {
         let text = "Cannot delete protected Cluster, please disable deletion protection and try again.";
-        return Err(Fault::combination(text));
+        return Err(ApiError::invalid_combination(text));
     }
-    let stays = |instance: &crate::platform::Instance| instance.state != State::Deleting;
-    if cluster.instances.iter().any(stays) {
+    let is_not_deleting = |instance: &crate::platform::DbInstance| instance.state != ResourceState::Deleting;
+    if cluster.instances.iter().any(is_not_deleting) {
         let text = "Cluster cannot be deleted, it still contains DB instances in non-deleting state.";
-        return Err(Fault::cluster_state(text));
+        return Err(ApiError::invalid_cluster_state(text));
     }
     let final_snapshot = match (
         call.fields.flag("SkipFinalSnapshot")?,
@@ -396,94 +439,97 @@ pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
     ) {
         (Some(true), None) => None,
         (Some(true), Some(_)) => {
-            return Err(Fault::combination(
+            return Err(ApiError::invalid_combination(
                 "FinalDBSnapshotIdentifier can not be specified when deleting a cluster with SkipFinalSnapshot",
             ));
         }
         (_, None) => {
-            return Err(Fault::combination(
+            return Err(ApiError::invalid_combination(
                 "FinalDBSnapshotIdentifier is required unless SkipFinalSnapshot is specified.",
             ));
         }
         (_, Some(_)) => {
             let snapshot = call.fields.new_identifier("FinalDBSnapshotIdentifier")?;
-            crate::snapshots::take(call, &cluster, &snapshot)?;
+            crate::snapshots::start_snapshot(call, &cluster, &snapshot)?;
             Some(snapshot)
         }
     };
-    call.platform.delete(&name, final_snapshot.as_deref()).map_err(Fault::cluster_state)?;
-    let shown = shown(call, &Cluster { state: State::Deleting, ..cluster });
-    // With a final snapshot the deletion may yet stop, so the endpoints stay until the cluster is gone.
+    call.platform.delete(&name, final_snapshot.as_deref()).map_err(ApiError::invalid_cluster_state)?;
+    let rendered = render_cluster(call, &DbCluster { state: ResourceState::Deleting, ..cluster });
+    // With a final snapshot the deletion can still be aborted, so the endpoints are kept until the cluster is
+    // gone.
     if final_snapshot.is_none() {
-        call.store.endpoints.retain(|_, endpoint| endpoint.cluster != name);
+        call.metadata.endpoints.retain(|_, endpoint| endpoint.cluster != name);
     }
-    Ok(Xml::default().with("DBCluster", &shown))
+    Ok(Xml::default().element("DBCluster", &rendered))
 }
 
-pub(crate) fn fail_over(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
-    serving(&cluster)?;
+pub(crate) fn fail_over(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
+    require_available(&cluster)?;
     let to = match call.fields.get("TargetDBInstanceIdentifier") {
         Some(_) => Some(call.fields.identifier("TargetDBInstanceIdentifier")?),
         None => None,
     };
     if let Some(to) = &to {
         match cluster.instances.iter().find(|instance| instance.name == *to) {
-            None => return Err(Fault::no_instance(to)),
+            None => return Err(ApiError::instance_not_found(to)),
             Some(instance) if instance.writer => {
-                return Err(Fault::new(
+                return Err(ApiError::new(
                     "InvalidDBInstanceState",
                     format!("{to} is already the writer of the cluster"),
                 ));
             }
-            Some(instance) => refused(instance)?,
+            Some(instance) => require_instance_available(instance)?,
         }
     }
-    call.chronicle.ordered(call.now, &cluster);
-    if let Err(why) = call.platform.fail_over(&cluster.name, to.as_deref()) {
-        call.chronicle.refused(&cluster.name);
-        return Err(Fault::cluster_state(format!("Cannot fail over {}: {why}", cluster.name)));
+    call.event_tracker.record_failover_request(call.now, &cluster);
+    if let Err(reason) = call.platform.fail_over(&cluster.name, to.as_deref()) {
+        call.event_tracker.cancel_failover_request(&cluster.name);
+        return Err(ApiError::invalid_cluster_state(format!("Cannot fail over {}: {reason}", cluster.name)));
     }
-    answer(call, &cluster.name)
+    cluster_response(call, &cluster.name)
 }
 
-pub(crate) fn start(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
-    if cluster.state != State::Stopped {
+pub(crate) fn start(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
+    if cluster.state != ResourceState::Stopped {
         let text = format!(
             "DbCluster {} is in {} state and can not be started.",
             cluster.name,
-            cluster.state.word()
+            cluster.state.as_str()
         );
-        return Err(Fault::cluster_state(text));
+        return Err(ApiError::invalid_cluster_state(text));
     }
-    call.platform.start(&cluster.name).map_err(Fault::cluster_state)?;
-    answer(call, &cluster.name)
+    call.platform.start(&cluster.name).map_err(ApiError::invalid_cluster_state)?;
+    cluster_response(call, &cluster.name)
 }
 
-pub(crate) fn stop(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
-    serving(&cluster)?;
-    call.platform.stop(&cluster.name).map_err(Fault::cluster_state)?;
-    answer(call, &cluster.name)
+pub(crate) fn stop(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
+    require_available(&cluster)?;
+    call.platform.stop(&cluster.name).map_err(ApiError::invalid_cluster_state)?;
+    cluster_response(call, &cluster.name)
 }
 
 /// Restarts the writer; Aurora restarts its replicas only if they lag behind.
-pub(crate) fn reboot(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let cluster = call.named_cluster()?;
-    serving(&cluster)?;
+pub(crate) fn reboot(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let cluster = call.requested_cluster()?;
+    require_available(&cluster)?;
     for instance in cluster.instances.iter().filter(|instance| instance.writer) {
-        call.platform.restart_instance(&cluster.name, &instance.name).map_err(Fault::cluster_state)?;
+        call.platform
+            .restart_instance(&cluster.name, &instance.name)
+            .map_err(ApiError::invalid_cluster_state)?;
     }
-    answer(call, &cluster.name)
+    cluster_response(call, &cluster.name)
 }
 
-/// There are none.
-pub(crate) fn globals(call: &mut Call<'_>) -> Result<Xml, Fault> {
+/// Handles `DescribeGlobalClusters`. Global clusters are not supported, so the list is always empty.
+pub(crate) fn describe_global_clusters(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     match call.fields.get("GlobalClusterIdentifier") {
         Some(name) => {
-            Err(Fault::new("GlobalClusterNotFoundFault", format!("Global cluster {name} not found")))
+            Err(ApiError::new("GlobalClusterNotFoundFault", format!("Global cluster {name} not found")))
         }
-        None => call.page("GlobalClusters", "GlobalClusterMember", Vec::new()),
+        None => call.paginate("GlobalClusters", "GlobalClusterMember", Vec::new()),
     }
 }

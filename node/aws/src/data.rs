@@ -1,7 +1,8 @@
-//! The Data API: SQL by HTTP. It is a client of the cluster's writer, with a user and a password out of a secret.
+//! The RDS Data API, which runs SQL over HTTP. It connects to the cluster's writer with the user and password
+//! stored in a secret.
 //!
-//! A call without a transaction has a connection of its own. A transaction keeps one from call to call
-//! ([`transactions`]), and is rolled back when nobody goes on with it.
+//! A call outside a transaction uses its own connection. A transaction keeps its connection between calls
+//! ([`transactions`]) and is rolled back when it stays idle.
 
 mod connection;
 mod results;
@@ -15,55 +16,60 @@ use mysql::Conn;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::connection::{Login, Patience};
-use self::results::{ResultSetOptions, Wanted};
-use self::statement::{Parameter, Statement};
-use self::transactions::{Held, Transactions};
-use crate::call::Call;
-use crate::clusters::allows_http;
-use crate::fault::Fault;
-use crate::platform::State;
+use self::connection::{CallTimeout, WriterLogin};
+use self::results::{ResultOptions, ResultSetOptions};
+use self::statement::{ParameterizedStatement, SqlParameter};
+use self::transactions::{OpenTransaction, TransactionRegistry};
+use crate::call::ApiCall;
+use crate::clusters::is_data_api_enabled;
+use crate::error::ApiError;
+use crate::platform::ResourceState;
 use crate::secrets;
-use crate::service::Service;
+use crate::service::RdsService;
 
-/// Longest statement, in characters.
-const SQL_MAX: usize = 65_536;
+/// Maximum length of a statement, in characters.
+const MAX_SQL_CHARS: usize = 65_536;
 
 pub(crate) struct DataApi {
-    service: Arc<Service>,
-    transactions: Transactions,
-    patience: Patience,
+    service: Arc<RdsService>,
+    transactions: TransactionRegistry,
+    call_timeout: CallTimeout,
 }
 
-/// An operation, which has a path of its own.
-pub(crate) struct Operation {
+/// A Data API operation, identified by its URL path.
+pub(crate) struct DataApiOperation {
     pub(crate) name: &'static str,
     pub(crate) path: &'static str,
     pub(crate) remark: &'static str,
-    act: fn(&DataApi, &str, &[u8]) -> Result<Value, Fault>,
+    act: fn(&DataApi, &str, &[u8]) -> Result<Value, ApiError>,
 }
 
-pub(crate) const OPERATIONS: &[Operation] = &[
-    Operation {
+pub(crate) const OPERATIONS: &[DataApiOperation] = &[
+    DataApiOperation {
         name: "ExecuteStatement",
         path: "/Execute",
-        remark: "on the writer, as the user of a secret",
+        remark: "runs on the writer as the user stored in the secret",
         act: DataApi::execute,
     },
-    Operation {
+    DataApiOperation {
         name: "BatchExecuteStatement",
         path: "/BatchExecute",
-        remark: "runs once for each parameter set; outside of a transaction it is one by itself",
+        remark: "runs once per parameter set; outside a transaction, the batch runs in its own transaction",
         act: DataApi::execute_batch,
     },
-    Operation {
+    DataApiOperation {
         name: "BeginTransaction",
         path: "/BeginTransaction",
-        remark: "ends after 3 minutes without a call, or after 24 hours",
+        remark: "the transaction is rolled back after 3 minutes without a call, or after 24 hours",
         act: DataApi::begin,
     },
-    Operation { name: "CommitTransaction", path: "/CommitTransaction", remark: "", act: DataApi::commit },
-    Operation {
+    DataApiOperation {
+        name: "CommitTransaction",
+        path: "/CommitTransaction",
+        remark: "",
+        act: DataApi::commit,
+    },
+    DataApiOperation {
         name: "RollbackTransaction",
         path: "/RollbackTransaction",
         remark: "",
@@ -73,39 +79,39 @@ pub(crate) const OPERATIONS: &[Operation] = &[
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Execute {
+struct ExecuteRequest {
     resource_arn: String,
     secret_arn: String,
     sql: String,
     database: Option<String>,
     transaction_id: Option<String>,
     #[serde(default)]
-    parameters: Vec<Parameter>,
+    parameters: Vec<SqlParameter>,
     #[serde(default)]
     include_result_metadata: bool,
     #[serde(default)]
     continue_after_timeout: bool,
     #[serde(default)]
-    format_records_as: results::Format,
+    format_records_as: results::RecordsFormat,
     #[serde(default)]
     result_set_options: ResultSetOptions,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ExecuteBatch {
+struct BatchExecuteRequest {
     resource_arn: String,
     secret_arn: String,
     sql: String,
     database: Option<String>,
     transaction_id: Option<String>,
     #[serde(default)]
-    parameter_sets: Vec<Vec<Parameter>>,
+    parameter_sets: Vec<Vec<SqlParameter>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Begin {
+struct BeginTransactionRequest {
     resource_arn: String,
     secret_arn: String,
     database: Option<String>,
@@ -113,193 +119,213 @@ struct Begin {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct End {
+struct EndTransactionRequest {
     resource_arn: String,
     secret_arn: String,
     transaction_id: String,
 }
 
-fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Fault> {
-    serde_json::from_slice(body).map_err(|error| Fault::new("ValidationException", error.to_string()))
+fn parse_request<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(body).map_err(|error| ApiError::new("ValidationException", error.to_string()))
 }
 
-fn checked(sql: &str) -> Result<(), Fault> {
+fn validate_sql_length(sql: &str) -> Result<(), ApiError> {
     match sql.chars().count() {
-        0 => Err(Fault::new("ValidationException", "sql must not be empty")),
-        length if length > SQL_MAX => {
-            Err(Fault::new("ValidationException", format!("sql has more than {SQL_MAX} characters")))
+        0 => Err(ApiError::new("ValidationException", "sql must not be empty")),
+        length if length > MAX_SQL_CHARS => {
+            Err(ApiError::new("ValidationException", format!("sql has more than {MAX_SQL_CHARS} characters")))
         }
         _ => Ok(()),
     }
 }
 
 impl DataApi {
-    pub(crate) fn new(service: Arc<Service>) -> DataApi {
-        DataApi { service, transactions: Transactions::default(), patience: Patience::default() }
+    pub(crate) fn new(service: Arc<RdsService>) -> DataApi {
+        DataApi {
+            service,
+            transactions: TransactionRegistry::default(),
+            call_timeout: CallTimeout::default(),
+        }
     }
 
-    /// Carries out the operation of this path.
-    pub(crate) fn answer(&self, region: &str, path: &str, body: &[u8]) -> Result<Value, Fault> {
+    /// Runs the operation that the URL path names.
+    pub(crate) fn handle_request(&self, region: &str, path: &str, body: &[u8]) -> Result<Value, ApiError> {
         let operation = OPERATIONS.iter().find(|operation| operation.path == path);
-        let unknown = || Fault::new("UnknownOperationException", format!("{path} is not served here."));
+        let unknown =
+            || ApiError::new("UnknownOperationException", format!("The operation {path} is not supported."));
         (operation.ok_or_else(unknown)?.act)(self, region, body)
     }
 
-    /// Rolls back what nobody has gone on with.
-    pub(crate) fn expire(&self, now: Timestamp) {
+    /// Rolls back transactions that have timed out.
+    pub(crate) fn expire_transactions(&self, now: Timestamp) {
         self.transactions.expire(now);
     }
 
-    fn execute(&self, region: &str, body: &[u8]) -> Result<Value, Fault> {
-        let asked: Execute = read(body)?;
-        checked(&asked.sql)?;
-        let wanted = Wanted {
-            metadata: asked.include_result_metadata,
-            format: asked.format_records_as,
-            options: asked.result_set_options,
+    fn execute(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+        let request: ExecuteRequest = parse_request(body)?;
+        validate_sql_length(&request.sql)?;
+        let result_options = ResultOptions {
+            metadata: request.include_result_metadata,
+            format: request.format_records_as,
+            options: request.result_set_options,
         };
-        let (sql, parameters) = (asked.sql, asked.parameters);
-        let place = Place {
-            login: self.login(region, &asked.resource_arn, &asked.secret_arn)?,
-            database: asked.database,
-            transaction: asked.transaction_id,
-            goes_on: asked.continue_after_timeout,
+        let (sql, parameters) = (request.sql, request.parameters);
+        let target = ExecutionTarget {
+            login: self.resolve_login(region, &request.resource_arn, &request.secret_arn)?,
+            database: request.database,
+            transaction: request.transaction_id,
+            continue_after_timeout: request.continue_after_timeout,
         };
-        self.run(place, move |connection, login| {
-            let statement = Statement::parse(&sql, connection.no_backslash_escape())?;
-            let sql = statement.with(&parameters, connection.no_backslash_escape())?;
-            results::ask(connection, &sql, &wanted, login)
+        self.run_on_connection(target, move |connection, login| {
+            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape())?;
+            let sql = statement.bind(&parameters, connection.no_backslash_escape())?;
+            results::execute_statement(connection, &sql, &result_options, login)
         })
     }
 
-    fn execute_batch(&self, region: &str, body: &[u8]) -> Result<Value, Fault> {
-        let asked: ExecuteBatch = read(body)?;
-        checked(&asked.sql)?;
-        let (sql, sets) = (asked.sql, asked.parameter_sets);
-        let alone = asked.transaction_id.is_none();
-        let place = Place {
-            login: self.login(region, &asked.resource_arn, &asked.secret_arn)?,
-            database: asked.database,
-            transaction: asked.transaction_id,
-            goes_on: false,
+    fn execute_batch(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+        let request: BatchExecuteRequest = parse_request(body)?;
+        validate_sql_length(&request.sql)?;
+        let (sql, sets) = (request.sql, request.parameter_sets);
+        let needs_own_transaction = request.transaction_id.is_none();
+        let target = ExecutionTarget {
+            login: self.resolve_login(region, &request.resource_arn, &request.secret_arn)?,
+            database: request.database,
+            transaction: request.transaction_id,
+            continue_after_timeout: false,
         };
-        self.run(place, move |connection, login| {
-            let statement = Statement::parse(&sql, connection.no_backslash_escape())?;
-            if alone {
-                connection::begin(connection)?;
+        self.run_on_connection(target, move |connection, login| {
+            let statement = ParameterizedStatement::parse(&sql, connection.no_backslash_escape())?;
+            if needs_own_transaction {
+                connection::begin_transaction(connection)?;
             }
             let mut done = Vec::new();
             for set in sets {
-                let sql = statement.with(&set, connection.no_backslash_escape())?;
-                done.push(json!({"generatedFields": results::change(connection, &sql, login)?.generated}));
+                let sql = statement.bind(&set, connection.no_backslash_escape())?;
+                done.push(
+                    json!({"generatedFields": results::execute_update(connection, &sql, login)?.generated}),
+                );
             }
-            if alone {
-                connection::order(connection, "COMMIT")?;
+            if needs_own_transaction {
+                connection::execute(connection, "COMMIT")?;
             }
             Ok(json!({"updateResults": done}))
         })
     }
 
-    fn begin(&self, region: &str, body: &[u8]) -> Result<Value, Fault> {
-        let asked: Begin = read(body)?;
-        let login = self.login(region, &asked.resource_arn, &asked.secret_arn)?;
-        let mut connection = login.connect(asked.database.as_deref())?;
-        connection::begin(&mut connection)?;
+    fn begin(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+        let request: BeginTransactionRequest = parse_request(body)?;
+        let login = self.resolve_login(region, &request.resource_arn, &request.secret_arn)?;
+        let mut connection = login.connect(request.database.as_deref())?;
+        connection::begin_transaction(&mut connection)?;
         let now = Timestamp::now();
-        let held =
-            Held { connection, cluster: login.cluster, database: asked.database, began: now, used: now };
-        Ok(json!({"transactionId": self.transactions.begin(held)}))
+        let open_transaction = OpenTransaction {
+            connection,
+            cluster: login.cluster,
+            database: request.database,
+            started_at: now,
+            last_used_at: now,
+        };
+        Ok(json!({"transactionId": self.transactions.register(open_transaction)}))
     }
 
-    fn commit(&self, region: &str, body: &[u8]) -> Result<Value, Fault> {
-        self.end(region, body, "COMMIT", "Transaction Committed")
+    fn commit(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+        self.end_transaction(region, body, "COMMIT", "Transaction Committed")
     }
 
-    fn roll_back(&self, region: &str, body: &[u8]) -> Result<Value, Fault> {
-        self.end(region, body, "ROLLBACK", "Rollback Complete")
+    fn roll_back(&self, region: &str, body: &[u8]) -> Result<Value, ApiError> {
+        self.end_transaction(region, body, "ROLLBACK", "Rollback Complete")
     }
 
-    fn end(&self, region: &str, body: &[u8], order: &str, status: &str) -> Result<Value, Fault> {
-        let asked: End = read(body)?;
-        let login = self.login(region, &asked.resource_arn, &asked.secret_arn)?;
-        let mut held = self.transactions.take(&asked.transaction_id, &login.cluster, None)?;
-        let ended = connection::order(&mut held.connection, order);
-        self.transactions.forget(&asked.transaction_id);
+    fn end_transaction(&self, region: &str, body: &[u8], sql: &str, status: &str) -> Result<Value, ApiError> {
+        let request: EndTransactionRequest = parse_request(body)?;
+        let login = self.resolve_login(region, &request.resource_arn, &request.secret_arn)?;
+        let mut open_transaction =
+            self.transactions.check_out(&request.transaction_id, &login.cluster, None)?;
+        let ended = connection::execute(&mut open_transaction.connection, sql);
+        self.transactions.remove(&request.transaction_id);
         ended.map(|()| json!({"transactionStatus": status}))
     }
 
-    /// Has a connection do something, for as long as a call may take.
-    fn run(
+    /// Runs `work` on the transaction's connection or on a new one, subject to the call timeout.
+    fn run_on_connection(
         &self,
-        place: Place,
-        work: impl FnOnce(&mut Conn, &Login) -> Result<Value, Fault> + Send + 'static,
-    ) -> Result<Value, Fault> {
-        let Place { login, database, transaction, goes_on } = place;
+        target: ExecutionTarget,
+        work: impl FnOnce(&mut Conn, &WriterLogin) -> Result<Value, ApiError> + Send + 'static,
+    ) -> Result<Value, ApiError> {
+        let ExecutionTarget { login, database, transaction, continue_after_timeout } = target;
         let Some(id) = transaction else {
             let connection = login.connect(database.as_deref())?;
-            return self.patience.wait(connection, login, goes_on, work)?.1;
+            return self.call_timeout.run(connection, login, continue_after_timeout, work)?.1;
         };
-        let held = self.transactions.take(&id, &login.cluster, database.as_deref())?;
-        let Held { connection, cluster, database, began, .. } = held;
-        match self.patience.wait(connection, login, false, work) {
-            Ok((connection, Err(fault))) if connection::is_over(&fault) => {
-                self.transactions.forget(&id);
+        let open_transaction = self.transactions.check_out(&id, &login.cluster, database.as_deref())?;
+        let OpenTransaction { connection, cluster, database, started_at: began, .. } = open_transaction;
+        match self.call_timeout.run(connection, login, false, work) {
+            Ok((connection, Err(fault))) if connection::is_connection_unusable(&fault) => {
+                self.transactions.remove(&id);
                 drop(connection);
                 Err(fault)
             }
             Ok((connection, done)) => {
-                let held = Held { connection, cluster, database, began, used: Timestamp::now() };
-                self.transactions.give_back(id, held);
+                let open_transaction = OpenTransaction {
+                    connection,
+                    cluster,
+                    database,
+                    started_at: began,
+                    last_used_at: Timestamp::now(),
+                };
+                self.transactions.check_in(id, open_transaction);
                 done
             }
             Err(fault) => {
-                self.transactions.forget(&id);
+                self.transactions.remove(&id);
                 Err(fault)
             }
         }
     }
 
-    /// Who asks, and where the cluster's writer is.
-    fn login(&self, region: &str, resource: &str, secret: &str) -> Result<Login, Fault> {
-        self.service.ask(region, |call| login(call, resource, secret))
+    /// Resolves the caller's credentials and the address of the cluster's writer.
+    fn resolve_login(&self, region: &str, resource: &str, secret: &str) -> Result<WriterLogin, ApiError> {
+        self.service.with_call(region, |call| login(call, resource, secret))
     }
 }
 
-/// Where a statement is carried out.
-struct Place {
-    login: Login,
+/// The login, database and optional transaction in which a statement runs.
+struct ExecutionTarget {
+    login: WriterLogin,
     database: Option<String>,
     transaction: Option<String>,
-    /// A statement that takes too long is not ended.
-    goes_on: bool,
+    /// Whether a statement keeps running after the call times out.
+    continue_after_timeout: bool,
 }
 
-fn login(call: &Call<'_>, resource: &str, secret: &str) -> Result<Login, Fault> {
+fn login(call: &ApiCall<'_>, resource: &str, secret: &str) -> Result<WriterLogin, ApiError> {
     let clusters = call.platform.clusters();
     let cluster = clusters.iter().find(|cluster| call.arn("cluster", &cluster.name) == resource);
     let cluster = cluster.ok_or_else(|| {
-        Fault::new("DatabaseNotFoundException", format!("There is no DB cluster {resource}"))
+        ApiError::new("DatabaseNotFoundException", format!("DB cluster {resource} not found"))
     })?;
-    if !call.store.clusters.get(&cluster.name).is_some_and(allows_http) {
+    if !call.metadata.clusters.get(&cluster.name).is_some_and(is_data_api_enabled) {
         let text = format!("HttpEndpoint is not enabled for cluster {}", cluster.name);
-        return Err(Fault::new("HttpEndpointNotEnabledException", text));
+        return Err(ApiError::new("HttpEndpointNotEnabledException", text));
     }
     let text =
-        secrets::text(call, secret).map_err(|fault| Fault::new("SecretsErrorException", fault.message))?;
+        secrets::text(call, secret).map_err(|fault| ApiError::new("SecretsErrorException", fault.message))?;
     let text = text.and_then(|text| serde_json::from_str::<Value>(&text).ok()).unwrap_or_default();
     let [Some(user), Some(password)] = ["username", "password"].map(|name| text[name].as_str()) else {
         let text = "The secret must be JSON with a username and a password";
-        return Err(Fault::new("InvalidSecretException", text));
+        return Err(ApiError::new("InvalidSecretException", text));
     };
-    if matches!(cluster.state, State::Stopped | State::Stopping) {
-        let text = format!("The DB cluster {} is {}", cluster.name, cluster.state.word());
-        return Err(Fault::new("InvalidResourceStateException", text));
+    if matches!(cluster.state, ResourceState::Stopped | ResourceState::Stopping) {
+        let text = format!("The DB cluster {} is {}", cluster.name, cluster.state.as_str());
+        return Err(ApiError::new("InvalidResourceStateException", text));
     }
     if cluster.instances.is_empty() {
         let text = format!("The DB cluster {} doesn't have a DB instance", cluster.name);
-        return Err(Fault::new("DatabaseNotFoundException", text));
+        return Err(ApiError::new("DatabaseNotFoundException", text));
     }
-    let (host, port) = call.platform.writer(&cluster.name).ok_or_else(connection::no_writer)?;
+    let (host, port) =
+        call.platform.writer(&cluster.name).ok_or_else(connection::writer_unavailable_error)?;
     let (cluster, user, password) = (cluster.name.clone(), user.to_owned(), password.to_owned());
-    Ok(Login { cluster, host, port, user, password })
+    Ok(WriterLogin { cluster, host, port, user, password })
 }

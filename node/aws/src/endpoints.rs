@@ -1,52 +1,58 @@
-//! Endpoints of a cluster: the writer's, the readers', and custom ones, which lead to some instances.
+//! RDS actions on cluster endpoints: the writer endpoint, the reader endpoint, and custom endpoints, which
+//! route to a subset of the instances.
 
-use crate::call::Call;
-use crate::clusters::serving;
-use crate::fault::Fault;
-use crate::platform::{self, Cluster, State};
-use crate::store::CustomEndpoint;
+use crate::call::ApiCall;
+use crate::clusters::require_available;
+use crate::error::ApiError;
+use crate::metadata::CustomEndpointRecord;
+use crate::platform::{self, DbCluster, ResourceState};
 use crate::xml::Xml;
 
-fn shown(call: &Call<'_>, name: &str, endpoint: &CustomEndpoint, cluster: &Cluster) -> Xml {
-    let listens = cluster.customs.get(name);
+fn render_endpoint(
+    call: &ApiCall<'_>,
+    name: &str,
+    endpoint: &CustomEndpointRecord,
+    cluster: &DbCluster,
+) -> Xml {
+    let listens = cluster.custom_endpoints.get(name);
     let status = match (listens, cluster.state) {
         (Some(_), _) => "available",
-        (None, State::Available) => "creating",
-        (None, State::Deleting) => "deleting",
+        (None, ResourceState::Available) => "creating",
+        (None, ResourceState::Deleting) => "deleting",
         (None, _) => "inactive",
     };
     Xml::default()
-        .text("DBClusterEndpointIdentifier", name)
-        .text("DBClusterIdentifier", &endpoint.cluster)
-        .text("DBClusterEndpointArn", call.arn("cluster-endpoint", name))
-        .text("DBClusterEndpointResourceIdentifier", format!("cluster-endpoint-{name}"))
-        .text("EndpointType", "CUSTOM")
-        .text("CustomEndpointType", &endpoint.kind)
-        .text("Status", status)
-        .maybe("Endpoint", listens)
-        .texts("StaticMembers", "member", endpoint.members.iter().cloned())
-        .texts("ExcludedMembers", "member", endpoint.excluded.iter().cloned())
+        .text_element("DBClusterEndpointIdentifier", name)
+        .text_element("DBClusterIdentifier", &endpoint.cluster)
+        .text_element("DBClusterEndpointArn", call.arn("cluster-endpoint", name))
+        .text_element("DBClusterEndpointResourceIdentifier", format!("cluster-endpoint-{name}"))
+        .text_element("EndpointType", "CUSTOM")
+        .text_element("CustomEndpointType", &endpoint.kind)
+        .text_element("Status", status)
+        .optional_element("Endpoint", listens)
+        .string_list("StaticMembers", "member", endpoint.members.iter().cloned())
+        .string_list("ExcludedMembers", "member", endpoint.excluded.iter().cloned())
 }
 
-/// Learns what others have done, where they change endpoints as well.
-fn look(call: &mut Call<'_>) {
-    let Some(there) = call.platform.endpoints() else { return };
-    call.store.endpoints.clear();
-    for (cluster, endpoint) in there {
+/// Reloads the custom endpoints from the platform, if they can also be changed outside this API.
+fn sync_from_platform(call: &mut ApiCall<'_>) {
+    let Some(platform_endpoints) = call.platform.endpoints() else { return };
+    call.metadata.endpoints.clear();
+    for (cluster, endpoint) in platform_endpoints {
         let platform::CustomEndpoint { name, only_readers, instances, except } = endpoint;
-        let to_nobody = !except && instances.is_empty();
+        let has_no_members = !except && instances.is_empty();
         let (excluded, members) = if except { (instances, vec![]) } else { (vec![], instances) };
         let kind = if only_readers { "READER" } else { "ANY" }.to_owned();
-        // Of two clusters that both have one of this name, the first is heard.
-        let known = CustomEndpoint { cluster, kind, members, excluded, to_nobody };
-        call.store.endpoints.entry(name).or_insert(known);
+        // If two clusters have an endpoint of the same name, the first one wins.
+        let stored = CustomEndpointRecord { cluster, kind, members, excluded, has_no_members };
+        call.metadata.endpoints.entry(name).or_insert(stored);
     }
 }
 
-pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    look(call);
+pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    sync_from_platform(call);
     let clusters = match call.fields.get("DBClusterIdentifier") {
-        Some(_) => vec![call.named_cluster()?],
+        Some(_) => vec![call.requested_cluster()?],
         None => call.platform.clusters(),
     };
     let mut all: Vec<(String, String, Xml)> = Vec::new();
@@ -54,21 +60,22 @@ pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
         for (kind, host) in [("WRITER", &cluster.endpoint), ("READER", &cluster.reader)] {
             let Some(host) = host else { continue };
             let xml = Xml::default()
-                .text("DBClusterIdentifier", &cluster.name)
-                .text("Endpoint", call.host(host))
-                .text("Status", "available")
-                .text("EndpointType", kind);
+                .text_element("DBClusterIdentifier", &cluster.name)
+                .text_element("Endpoint", call.host(host))
+                .text_element("Status", "available")
+                .text_element("EndpointType", kind);
             all.push((kind.to_owned(), format!("{}:{kind}", cluster.name), xml));
         }
-        for (name, endpoint) in call.store.endpoints.iter().filter(|(_, one)| one.cluster == cluster.name) {
-            all.push(("CUSTOM".to_owned(), name.clone(), shown(call, name, endpoint, cluster)));
+        for (name, endpoint) in call.metadata.endpoints.iter().filter(|(_, one)| one.cluster == cluster.name)
+        {
+            all.push(("CUSTOM".to_owned(), name.clone(), render_endpoint(call, name, endpoint, cluster)));
         }
     }
     if call.fields.get("DBClusterEndpointIdentifier").is_some() {
-        let wanted = call.fields.identifier("DBClusterEndpointIdentifier")?;
-        all.retain(|(_, name, _)| *name == wanted);
+        let requested = call.fields.identifier("DBClusterEndpointIdentifier")?;
+        all.retain(|(_, name, _)| *name == requested);
     }
-    let all = call.filtered(
+    let all = call.apply_filters(
         all,
         &[
             ("db-cluster-endpoint-type", |(kind, ..)| kind.clone()),
@@ -76,39 +83,48 @@ pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
         ],
     )?;
     let all = all.into_iter().map(|(_, key, xml)| (key, xml)).collect();
-    call.page("DBClusterEndpoints", "DBClusterEndpointList", all)
+    call.paginate("DBClusterEndpoints", "DBClusterEndpointList", all)
 }
 
-/// Whom it leads to, as the request says it; what it does not say is as before.
-fn change(call: &Call<'_>, cluster: &Cluster, before: CustomEndpoint) -> Result<CustomEndpoint, Fault> {
+/// Applies the request's endpoint type and members to `before`. Fields that the request omits keep their
+/// values.
+fn merge_request(
+    call: &ApiCall<'_>,
+    cluster: &DbCluster,
+    before: CustomEndpointRecord,
+) -> Result<CustomEndpointRecord, ApiError> {
     let (members, excluded) =
-        (call.fields.texts("StaticMembers.member"), call.fields.texts("ExcludedMembers.member"));
+        (call.fields.string_list("StaticMembers.member"), call.fields.string_list("ExcludedMembers.member"));
     if !members.is_empty() && !excluded.is_empty() {
-        return Err(Fault::combination("StaticMembers and ExcludedMembers cannot both be specified"));
+        return Err(ApiError::invalid_combination(
+            "StaticMembers and ExcludedMembers cannot both be specified",
+        ));
     }
-    let there = |name: &&String| cluster.instances.iter().any(|instance| instance.name == **name);
-    if let Some(unknown) = members.iter().chain(&excluded).find(|name| !there(name)) {
-        return Err(Fault::no_instance(unknown));
+    let instance_exists = |name: &&String| cluster.instances.iter().any(|instance| instance.name == **name);
+    if let Some(unknown) = members.iter().chain(&excluded).find(|name| !instance_exists(name)) {
+        return Err(ApiError::instance_not_found(unknown));
     }
     let kind = match call.fields.get("EndpointType") {
         None => before.kind,
         Some(kind @ ("ANY" | "READER")) => kind.to_owned(),
         Some(other) => {
-            return Err(Fault::value(format!("Invalid endpoint type {other}: it is ANY or READER")));
+            return Err(ApiError::invalid_value(format!(
+                "Invalid endpoint type {other}. Must be ANY or READER."
+            )));
         }
     };
     let cluster = cluster.name.clone();
     match members.is_empty() && excluded.is_empty() {
-        true => Ok(CustomEndpoint { cluster, kind, ..before }),
-        false => Ok(CustomEndpoint { cluster, kind, members, excluded, to_nobody: false }),
+        true => Ok(CustomEndpointRecord { cluster, kind, ..before }),
+        false => Ok(CustomEndpointRecord { cluster, kind, members, excluded, has_no_members: false }),
     }
 }
 
-/// Has the cluster's custom endpoints listen, of which this one has changed.
-pub(crate) fn apply(call: &Call<'_>, cluster: &str, changed: &str) -> Result<(), Fault> {
-    let own = call.store.endpoints.iter().filter(|(_, endpoint)| endpoint.cluster == cluster);
-    let wanted = own.map(|(name, endpoint)| {
-        let except = endpoint.members.is_empty() && !endpoint.to_nobody;
+/// Sends all of a cluster's custom endpoints to the platform. `changed` names the one that changed.
+pub(crate) fn apply_to_platform(call: &ApiCall<'_>, cluster: &str, changed: &str) -> Result<(), ApiError> {
+    let own = call.metadata.endpoints.iter().filter(|(_, endpoint)| endpoint.cluster == cluster);
+    let requested = own.map(|(name, endpoint)| {
+        let except = endpoint.members.is_empty() && !endpoint.has_no_members;
         platform::CustomEndpoint {
             name: name.clone(),
             only_readers: endpoint.kind == "READER",
@@ -116,62 +132,68 @@ pub(crate) fn apply(call: &Call<'_>, cluster: &str, changed: &str) -> Result<(),
             except,
         }
     });
-    call.platform.set_endpoints(cluster, wanted.collect(), changed).map_err(Fault::cluster_state)
+    call.platform
+        .set_endpoints(cluster, requested.collect(), changed)
+        .map_err(ApiError::invalid_cluster_state)
 }
 
-fn put(call: &mut Call<'_>, name: &str, endpoint: CustomEndpoint) -> Result<Xml, Fault> {
-    let of = endpoint.cluster.clone();
-    let before = call.store.endpoints.insert(name.to_owned(), endpoint.clone());
-    if let Err(fault) = apply(call, &of, name) {
+fn save_endpoint(
+    call: &mut ApiCall<'_>,
+    name: &str,
+    endpoint: CustomEndpointRecord,
+) -> Result<Xml, ApiError> {
+    let cluster_name = endpoint.cluster.clone();
+    let before = call.metadata.endpoints.insert(name.to_owned(), endpoint.clone());
+    if let Err(fault) = apply_to_platform(call, &cluster_name, name) {
         match before {
-            Some(before) => call.store.endpoints.insert(name.to_owned(), before),
-            None => call.store.endpoints.remove(name),
+            Some(before) => call.metadata.endpoints.insert(name.to_owned(), before),
+            None => call.metadata.endpoints.remove(name),
         };
         return Err(fault);
     }
-    let cluster = call.cluster(&of)?;
-    Ok(shown(call, name, &endpoint, &cluster))
+    let cluster = call.cluster(&cluster_name)?;
+    Ok(render_endpoint(call, name, &endpoint, &cluster))
 }
 
-pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBClusterEndpointIdentifier")?;
-    let cluster = call.named_cluster()?;
+    let cluster = call.requested_cluster()?;
     call.fields.required("EndpointType")?;
-    look(call);
-    if call.store.endpoints.contains_key(&name) {
+    sync_from_platform(call);
+    if call.metadata.endpoints.contains_key(&name) {
         let text = format!("DB Cluster Endpoint {name} already exists");
-        return Err(Fault::new("DBClusterEndpointAlreadyExistsFault", text));
+        return Err(ApiError::new("DBClusterEndpointAlreadyExistsFault", text));
     }
-    serving(&cluster)?;
-    let endpoint = change(call, &cluster, CustomEndpoint::default())?;
-    call.tag("cluster-endpoint", &name);
-    put(call, &name, endpoint)
+    require_available(&cluster)?;
+    let endpoint = merge_request(call, &cluster, CustomEndpointRecord::default())?;
+    call.store_request_tags("cluster-endpoint", &name);
+    save_endpoint(call, &name, endpoint)
 }
 
-/// The endpoint that the request names.
-fn named(call: &mut Call<'_>) -> Result<(String, CustomEndpoint), Fault> {
-    look(call);
+/// Returns the custom endpoint named by the request's `DBClusterEndpointIdentifier`.
+fn requested_endpoint(call: &mut ApiCall<'_>) -> Result<(String, CustomEndpointRecord), ApiError> {
+    sync_from_platform(call);
     let name = call.fields.identifier("DBClusterEndpointIdentifier")?;
-    let endpoint = call.store.endpoints.get(&name).cloned();
+    let endpoint = call.metadata.endpoints.get(&name).cloned();
     let missing =
-        || Fault::new("DBClusterEndpointNotFoundFault", format!("DB Cluster Endpoint {name} not found"));
+        || ApiError::new("DBClusterEndpointNotFoundFault", format!("DB Cluster Endpoint {name} not found"));
     Ok((name.clone(), endpoint.ok_or_else(missing)?))
 }
 
-pub(crate) fn modify(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, before) = named(call)?;
+pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, before) = requested_endpoint(call)?;
     let cluster = call.cluster(&before.cluster)?;
-    serving(&cluster)?;
-    let endpoint = change(call, &cluster, before)?;
-    put(call, &name, endpoint)
+    require_available(&cluster)?;
+    let endpoint = merge_request(call, &cluster, before)?;
+    save_endpoint(call, &name, endpoint)
 }
 
-pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, endpoint) = named(call)?;
+pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, endpoint) = requested_endpoint(call)?;
     let cluster = call.cluster(&endpoint.cluster)?;
-    call.store.endpoints.remove(&name);
-    call.store.tags.remove(&format!("cluster-endpoint:{name}"));
-    apply(call, &cluster.name, &name)?;
-    let gone = Cluster { customs: <_>::default(), state: State::Deleting, ..cluster };
-    Ok(shown(call, &name, &endpoint, &gone))
+    call.metadata.endpoints.remove(&name);
+    call.metadata.tags.remove(&format!("cluster-endpoint:{name}"));
+    apply_to_platform(call, &cluster.name, &name)?;
+    let gone = DbCluster { custom_endpoints: <_>::default(), state: ResourceState::Deleting, ..cluster };
+    Ok(render_endpoint(call, &name, &endpoint, &gone))
 }

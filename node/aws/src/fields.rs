@@ -1,5 +1,5 @@
-//! The fields of a request: names with dots, in which lists have numbers (`Tags.Tag.1.Key`). What a cluster was made with is kept
-//! in the same form.
+//! Request fields in the AWS Query format: dotted names with numbered list members (`Tags.Tag.1.Key`). The
+//! stored attributes of clusters and instances use the same format.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,38 +7,40 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::fault::Fault;
+use crate::error::ApiError;
 
-/// Longest name of a cluster or an instance.
-const IDENTIFIER_MAX: usize = 63;
+/// Maximum length of a cluster or instance identifier.
+const MAX_IDENTIFIER_LENGTH: usize = 63;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Fields(BTreeMap<String, String>);
+pub(crate) struct RequestFields(BTreeMap<String, String>);
 
-impl Fields {
-    pub(crate) fn of_form(body: &[u8]) -> Fields {
-        Fields(form_urlencoded::parse(body).into_owned().collect())
+impl RequestFields {
+    pub(crate) fn from_form(body: &[u8]) -> RequestFields {
+        RequestFields(form_urlencoded::parse(body).into_owned().collect())
     }
 
-    /// JSON in the same form. The members of a list are numbered from 1, as in a form.
-    pub(crate) fn of_json(value: &Value) -> Fields {
-        let mut fields = Fields::default();
-        fields.add(String::new(), value);
+    /// Flattens a JSON request into the same format. List members are numbered from 1, as in a form.
+    pub(crate) fn from_json(value: &Value) -> RequestFields {
+        let mut fields = RequestFields::default();
+        fields.flatten_json(String::new(), value);
         fields
     }
 
-    fn add(&mut self, name: String, value: &Value) {
+    fn flatten_json(&mut self, name: String, value: &Value) {
         let inner = |part: &str| if name.is_empty() { part.to_owned() } else { format!("{name}.{part}") };
         match value {
             Value::Null => {}
             Value::Bool(_) | Value::Number(_) => self.set(&name, &value.to_string()),
             Value::String(text) => self.set(&name, text),
             Value::Array(members) => {
-                (1..).zip(members).for_each(|(number, member)| self.add(inner(&number.to_string()), member));
+                (1..)
+                    .zip(members)
+                    .for_each(|(number, member)| self.flatten_json(inner(&number.to_string()), member));
             }
             Value::Object(members) => {
-                members.iter().for_each(|(part, member)| self.add(inner(part), member));
+                members.iter().for_each(|(part, member)| self.flatten_json(inner(part), member));
             }
         }
     }
@@ -47,66 +49,71 @@ impl Fields {
         self.0.insert(name.to_owned(), value.to_owned());
     }
 
-    /// The value, if it is not empty.
+    /// Returns a field's value. An empty value counts as absent.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    pub(crate) fn required(&self, name: &str) -> Result<&str, Fault> {
+    pub(crate) fn required(&self, name: &str) -> Result<&str, ApiError> {
         let missing =
-            || Fault::new("MissingParameter", format!("The request must contain the parameter {name}"));
+            || ApiError::new("MissingParameter", format!("The request must contain the parameter {name}"));
         self.get(name).ok_or_else(missing)
     }
 
-    pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, Fault> {
+    pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
         match self.get(name) {
             None => Ok(None),
             Some("true") => Ok(Some(true)),
             Some("false") => Ok(Some(false)),
-            Some(value) => Err(Fault::value(format!("{name} must be true or false, not {value}"))),
+            Some(value) => Err(ApiError::invalid_value(format!("{name} must be true or false, not {value}"))),
         }
     }
 
-    pub(crate) fn number(&self, name: &str, from: u32, to: u32) -> Result<Option<u32>, Fault> {
+    pub(crate) fn number(&self, name: &str, from: u32, to: u32) -> Result<Option<u32>, ApiError> {
         let Some(value) = self.get(name) else { return Ok(None) };
-        let fitting = value.parse().ok().filter(|number| (from..=to).contains(number));
-        let wrong =
-            || Fault::value(format!("Invalid value {value} for {name}. Must be between {from} and {to}"));
-        fitting.map(Some).ok_or_else(wrong)
+        let in_range = value.parse().ok().filter(|number| (from..=to).contains(number));
+        let invalid = || {
+            ApiError::invalid_value(format!(
+                "Invalid value {value} for {name}. Must be between {from} and {to}"
+            ))
+        };
+        in_range.map(Some).ok_or_else(invalid)
     }
 
-    pub(crate) fn time(&self, name: &str) -> Result<Option<Timestamp>, Fault> {
+    pub(crate) fn time(&self, name: &str) -> Result<Option<Timestamp>, ApiError> {
         let Some(text) = self.get(name) else { return Ok(None) };
-        text.parse().map(Some).map_err(|_| Fault::value(format!("{name} is not a time: {text}")))
+        text.parse()
+            .map(Some)
+            .map_err(|_| ApiError::invalid_value(format!("{name} is not a valid timestamp: {text}")))
     }
 
-    /// A name as it is kept, in lower case; also out of an ARN.
-    pub(crate) fn identifier(&self, name: &str) -> Result<String, Fault> {
-        let given = self.required(name)?;
-        let own = given.strip_prefix("arn:").and_then(|arn| arn.splitn(6, ':').last()).unwrap_or(given);
-        Ok(own.to_ascii_lowercase())
+    /// Returns a required identifier in lower case. The field may also hold an ARN.
+    pub(crate) fn identifier(&self, name: &str) -> Result<String, ApiError> {
+        let raw = self.required(name)?;
+        let bare_name = raw.strip_prefix("arn:").and_then(|arn| arn.splitn(6, ':').last()).unwrap_or(raw);
+        Ok(bare_name.to_ascii_lowercase())
     }
 
-    /// The name of something new.
-    pub(crate) fn new_identifier(&self, name: &str) -> Result<String, Fault> {
-        let given = self.required(name)?.to_ascii_lowercase();
+    /// Returns the identifier for a new resource, after checking it against the RDS naming rules.
+    pub(crate) fn new_identifier(&self, name: &str) -> Result<String, ApiError> {
+        let raw = self.required(name)?.to_ascii_lowercase();
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-        let good = given.len() <= IDENTIFIER_MAX
-            && given.bytes().all(allowed)
-            && given.starts_with(|first: char| first.is_ascii_lowercase())
-            && !given.ends_with('-')
-            && !given.contains("--");
-        good.then_some(given).ok_or_else(|| {
-            Fault::value(format!(
+        let is_valid = raw.len() <= MAX_IDENTIFIER_LENGTH
+            && raw.bytes().all(allowed)
+            && raw.starts_with(|first: char| first.is_ascii_lowercase())
+            && !raw.ends_with('-')
+            && !raw.contains("--");
+        is_valid.then_some(raw).ok_or_else(|| {
+            ApiError::invalid_value(format!(
                 "The parameter {name} is not a valid identifier. Identifiers must begin with a letter; must contain only ASCII letters, digits, and hyphens; and must not end with a hyphen or contain two consecutive hyphens."
             ))
         })
     }
 
-    /// The fields of each member of a list, in order: of `Tags.Tag` those after `Tags.Tag.1.`. A member that is a text has it
-    /// under the empty name.
-    pub(crate) fn members(&self, list: &str) -> Vec<Fields> {
-        let mut all: BTreeMap<u32, Fields> = BTreeMap::new();
+    /// Returns the fields of each list member, in order. For `Tags.Tag`, the first member has the fields
+    /// under `Tags.Tag.1.`. A plain string member is stored under the empty name.
+    pub(crate) fn members(&self, list: &str) -> Vec<RequestFields> {
+        let mut all: BTreeMap<u32, RequestFields> = BTreeMap::new();
         for (name, value) in &self.0 {
             let Some(rest) = name.strip_prefix(list).and_then(|rest| rest.strip_prefix('.')) else {
                 continue;
@@ -119,25 +126,31 @@ impl Fields {
         all.into_values().collect()
     }
 
-    /// A list of texts.
-    pub(crate) fn texts(&self, list: &str) -> Vec<String> {
+    /// Returns the members of a list of strings.
+    pub(crate) fn string_list(&self, list: &str) -> Vec<String> {
         self.members(list).iter().filter_map(|member| member.get("").map(str::to_owned)).collect()
     }
 
-    /// What the request is about: the first words of its fields.
-    pub(crate) fn topics(&self) -> BTreeSet<&str> {
-        let said = self.0.iter().filter(|(_, value)| !matches!(value.as_str(), "" | "false" | "0"));
-        said.map(|(name, _)| name.split('.').next().unwrap_or(name)).collect()
+    /// Returns the first name component of every field that is not empty, `false` or `0`.
+    pub(crate) fn top_level_names(&self) -> BTreeSet<&str> {
+        let present = self.0.iter().filter(|(_, value)| !matches!(value.as_str(), "" | "false" | "0"));
+        present.map(|(name, _)| name.split('.').next().unwrap_or(name)).collect()
     }
 
-    /// Takes those fields over whose first word is one of these. A list replaces the one before.
-    pub(crate) fn take(&mut self, from: &Fields, topics: &[&str]) {
-        let topic = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
-        let said: BTreeSet<String> = from.0.keys().map(|name| topic(name)).collect();
-        let wanted = |name: &str| topics.contains(&topic(name).as_str()) && said.contains(&topic(name));
-        self.0.retain(|name, _| !wanted(name));
+    /// Copies the fields whose first name component is in `names_to_merge`. A list replaces the previous list
+    /// entirely.
+    pub(crate) fn merge_from(&mut self, from: &RequestFields, names_to_merge: &[&str]) {
+        let top_level_name = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
+        let present: BTreeSet<String> = from.0.keys().map(|name| top_level_name(name)).collect();
+        let is_replaced = |name: &str| {
+            names_to_merge.contains(&top_level_name(name).as_str()) && present.contains(&top_level_name(name))
+        };
+        self.0.retain(|name, _| !is_replaced(name));
         self.0.extend(
-            from.0.iter().filter(|(name, _)| wanted(name)).map(|(name, value)| (name.clone(), value.clone())),
+            from.0
+                .iter()
+                .filter(|(name, _)| is_replaced(name))
+                .map(|(name, value)| (name.clone(), value.clone())),
         );
     }
 }
@@ -147,26 +160,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_keep_the_order_of_their_numbers() {
-        let form =
-            Fields::of_form(b"Tags.Tag.10.Key=c&Tags.Tag.2.Key=b%26&S.m.1=x&S.m.2=y&Tags.Tag.2.Value=1");
+    fn list_members_are_ordered_by_index() {
+        let form = RequestFields::from_form(
+            b"Tags.Tag.10.Key=c&Tags.Tag.2.Key=b%26&S.m.1=x&S.m.2=y&Tags.Tag.2.Value=1",
+        );
         let tags = form.members("Tags.Tag");
         assert_eq!(tags.iter().map(|tag| tag.get("Key")).collect::<Vec<_>>(), [Some("b&"), Some("c")]);
-        assert_eq!(form.texts("S.m"), ["x", "y"]);
-        assert_eq!(form.topics().into_iter().collect::<Vec<_>>(), ["S", "Tags"]);
+        assert_eq!(form.string_list("S.m"), ["x", "y"]);
+        assert_eq!(form.top_level_names().into_iter().collect::<Vec<_>>(), ["S", "Tags"]);
     }
 
     #[test]
-    fn json_is_read_as_a_form_would_be() {
+    fn json_is_flattened_like_a_form() {
         let json = serde_json::json!({"Name": "a", "Days": 7, "Force": true, "None": null, "Tags": [{"Key": "k"}, {"Key": "l"}]});
-        let fields = Fields::of_json(&json);
-        assert_eq!(fields, Fields::of_form(b"Name=a&Days=7&Force=true&Tags.1.Key=k&Tags.2.Key=l"));
+        let fields = RequestFields::from_json(&json);
+        assert_eq!(fields, RequestFields::from_form(b"Name=a&Days=7&Force=true&Tags.1.Key=k&Tags.2.Key=l"));
         assert_eq!(fields.members("Tags").len(), 2);
     }
 
     #[test]
-    fn names_are_kept_in_lower_case_and_found_by_their_arn() {
-        let form = Fields::of_form(b"a=Shop&b=arn:aws:rds:eu-west-1:000000000000:cluster:shop&c=-x&d=a--b");
+    fn identifiers_are_lowercased_and_extracted_from_arns() {
+        let form =
+            RequestFields::from_form(b"a=Shop&b=arn:aws:rds:eu-west-1:000000000000:cluster:shop&c=-x&d=a--b");
         assert_eq!(form.identifier("a").expect("a name"), "shop");
         assert_eq!(form.identifier("b").expect("a name"), "shop");
         assert_eq!(form.new_identifier("a").expect("a name"), "shop");
@@ -177,9 +192,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_changed_replaces_whole_lists() {
-        let mut kept = Fields::of_form(b"L.m.1=a&L.m.2=b&One=1&Other=x");
-        kept.take(&Fields::of_form(b"L.m.1=c&Other=y"), &["L", "One"]);
-        assert_eq!(kept, Fields::of_form(b"L.m.1=c&One=1&Other=x"));
+    fn merge_replaces_entire_lists() {
+        let mut kept = RequestFields::from_form(b"L.m.1=a&L.m.2=b&One=1&Other=x");
+        kept.merge_from(&RequestFields::from_form(b"L.m.1=c&Other=y"), &["L", "One"]);
+        assert_eq!(kept, RequestFields::from_form(b"L.m.1=c&One=1&Other=x"));
     }
 }

@@ -1,262 +1,272 @@
-//! Parameter groups of clusters, and subnet groups.
+//! RDS actions on cluster parameter groups and subnet groups.
 
-use crate::call::Call;
-use crate::clusters::{DEFAULT_GROUP, apply_parameters, group_of};
-use crate::fault::Fault;
-use crate::store::{Parameter, ParameterGroup, SubnetGroup};
+use crate::call::ApiCall;
+use crate::clusters::{DEFAULT_GROUP, apply_parameters, parameter_group_name};
+use crate::error::ApiError;
+use crate::metadata::{GroupParameter, ParameterGroup, SubnetGroup};
 use crate::xml::Xml;
 
 const FAMILY: &str = "aurora-mysql8.0";
-/// Parameters of one request.
-const PARAMETERS_MAX: usize = 20;
+const MAX_PARAMETERS_PER_REQUEST: usize = 20;
 
-fn no_group(name: &str) -> Fault {
-    Fault::new("DBParameterGroupNotFound", format!("DBClusterParameterGroup not found: {name}"))
+fn parameter_group_not_found(name: &str) -> ApiError {
+    ApiError::new("DBParameterGroupNotFound", format!("DBClusterParameterGroup not found: {name}"))
 }
 
-/// Groups come under their names, the default one included.
-fn group(call: &Call<'_>, name: &str) -> Result<ParameterGroup, Fault> {
+/// Looks up a parameter group by name, including the default group.
+fn group(call: &ApiCall<'_>, name: &str) -> Result<ParameterGroup, ApiError> {
     let default = || ParameterGroup {
         family: FAMILY.to_owned(),
         description: format!("Default cluster parameter group for {FAMILY}"),
         parameters: <_>::default(),
     };
-    let found = call.store.parameter_groups.get(name).cloned();
-    found.or_else(|| (name == DEFAULT_GROUP).then(default)).ok_or_else(|| no_group(name))
+    let found = call.metadata.parameter_groups.get(name).cloned();
+    found.or_else(|| (name == DEFAULT_GROUP).then(default)).ok_or_else(|| parameter_group_not_found(name))
 }
 
-/// The name of a group that the request names; default ones have a dot.
-fn named(call: &Call<'_>) -> Result<String, Fault> {
+/// Returns the parameter group name in the request. The names of default groups contain a dot.
+fn requested_group_name(call: &ApiCall<'_>) -> Result<String, ApiError> {
     call.fields.identifier("DBClusterParameterGroupName")
 }
 
-fn shown(call: &Call<'_>, name: &str, group: &ParameterGroup) -> Xml {
+fn render_parameter_group(call: &ApiCall<'_>, name: &str, group: &ParameterGroup) -> Xml {
     Xml::default()
-        .text("DBClusterParameterGroupName", name)
-        .text("DBParameterGroupFamily", &group.family)
-        .text("Description", &group.description)
-        .text("DBClusterParameterGroupArn", call.arn("cluster-pg", name))
+        .text_element("DBClusterParameterGroupName", name)
+        .text_element("DBParameterGroupFamily", &group.family)
+        .text_element("Description", &group.description)
+        .text_element("DBClusterParameterGroupArn", call.arn("cluster-pg", name))
 }
 
-pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBClusterParameterGroupName")?;
     let family = call.fields.required("DBParameterGroupFamily")?.to_owned();
     let description = call.fields.required("Description")?.to_owned();
     if family != FAMILY {
-        return Err(Fault::value(format!(
+        return Err(ApiError::invalid_value(format!(
             "ParameterGroupFamily {family} is not a valid parameter group family"
         )));
     }
-    if call.store.parameter_groups.contains_key(&name) {
-        return Err(Fault::new(
+    if call.metadata.parameter_groups.contains_key(&name) {
+        return Err(ApiError::new(
             "DBParameterGroupAlreadyExists",
             format!("Parameter group {name} already exists"),
         ));
     }
     let group = ParameterGroup { family, description, parameters: <_>::default() };
-    let shown = shown(call, &name, &group);
-    call.store.parameter_groups.insert(name.clone(), group);
-    call.tag("cluster-pg", &name);
-    Ok(Xml::default().with("DBClusterParameterGroup", &shown))
+    let rendered = render_parameter_group(call, &name, &group);
+    call.metadata.parameter_groups.insert(name.clone(), group);
+    call.store_request_tags("cluster-pg", &name);
+    Ok(Xml::default().element("DBClusterParameterGroup", &rendered))
 }
 
-pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let mut names: Vec<String> = call.store.parameter_groups.keys().cloned().collect();
+pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let mut names: Vec<String> = call.metadata.parameter_groups.keys().cloned().collect();
     names.push(DEFAULT_GROUP.to_owned());
     names.sort();
     if call.fields.get("DBClusterParameterGroupName").is_some() {
-        names = vec![named(call)?];
+        names = vec![requested_group_name(call)?];
     }
-    let shown = |name: String| {
+    let render_named = |name: String| {
         let group = group(call, &name)?;
-        let xml = shown(call, &name, &group);
+        let xml = render_parameter_group(call, &name, &group);
         Ok((name, xml))
     };
-    let all = names.into_iter().map(shown).collect::<Result<_, Fault>>()?;
-    call.page("DBClusterParameterGroups", "DBClusterParameterGroup", all)
+    let all = names.into_iter().map(render_named).collect::<Result<_, ApiError>>()?;
+    call.paginate("DBClusterParameterGroups", "DBClusterParameterGroup", all)
 }
 
-/// Only what somebody has set: what servers have otherwise is theirs to say.
-pub(crate) fn parameters(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let group = group(call, &named(call)?)?;
-    let wanted = matches!(call.fields.get("Source"), None | Some("user"));
-    let shown = |(name, parameter): (&String, &Parameter)| {
+/// Lists only the parameters that a user has set. Server defaults are not listed.
+pub(crate) fn describe_parameters(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let group = group(call, &requested_group_name(call)?)?;
+    let include_user_values = matches!(call.fields.get("Source"), None | Some("user"));
+    let render_parameter = |(name, parameter): (&String, &GroupParameter)| {
         let xml = Xml::default()
-            .text("ParameterName", name)
-            .text("ParameterValue", &parameter.value)
-            .text("Source", "user")
-            .text("ApplyType", if parameter.method == "immediate" { "dynamic" } else { "static" })
-            .text("DataType", "string")
-            .text("IsModifiable", true)
-            .text("ApplyMethod", &parameter.method);
+            .text_element("ParameterName", name)
+            .text_element("ParameterValue", &parameter.value)
+            .text_element("Source", "user")
+            .text_element("ApplyType", if parameter.method == "immediate" { "dynamic" } else { "static" })
+            .text_element("DataType", "string")
+            .text_element("IsModifiable", true)
+            .text_element("ApplyMethod", &parameter.method);
         (name.clone(), xml)
     };
-    let all = group.parameters.iter().filter(|_| wanted).map(shown).collect();
-    call.page("Parameters", "Parameter", all)
+    let all = group.parameters.iter().filter(|_| include_user_values).map(render_parameter).collect();
+    call.paginate("Parameters", "Parameter", all)
 }
 
-/// A group that can be changed.
-fn changeable(call: &Call<'_>) -> Result<(String, ParameterGroup), Fault> {
-    let name = named(call)?;
+/// Returns the requested parameter group, or fails if it is the default group, which cannot be modified.
+fn requested_modifiable_group(call: &ApiCall<'_>) -> Result<(String, ParameterGroup), ApiError> {
+    let name = requested_group_name(call)?;
     let group = group(call, &name)?;
     if name == DEFAULT_GROUP {
         let text = format!("Default DBClusterParameterGroup cannot be modified or deleted: {name}");
-        return Err(Fault::new("InvalidDBParameterGroupState", text));
+        return Err(ApiError::new("InvalidDBParameterGroupState", text));
     }
     Ok((name, group))
 }
 
-pub(crate) fn modify(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, mut group) = changeable(call)?;
-    let given = call.fields.members("Parameters.Parameter");
-    if given.is_empty() || given.len() > PARAMETERS_MAX {
-        return Err(Fault::value(format!(
-            "1 to {PARAMETERS_MAX} parameters can be modified in a single request"
+pub(crate) fn modify(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, mut group) = requested_modifiable_group(call)?;
+    let requested = call.fields.members("Parameters.Parameter");
+    if requested.is_empty() || requested.len() > MAX_PARAMETERS_PER_REQUEST {
+        return Err(ApiError::invalid_value(format!(
+            "1 to {MAX_PARAMETERS_PER_REQUEST} parameters can be modified in a single request"
         )));
     }
-    for one in given {
+    for one in requested {
         let (parameter, value) =
             (one.required("ParameterName")?, one.get("ParameterValue").unwrap_or_default());
         let method = one.get("ApplyMethod").unwrap_or("immediate");
         if !matches!(method, "immediate" | "pending-reboot") {
-            return Err(Fault::value(format!("Invalid apply method: {method}")));
+            return Err(ApiError::invalid_value(format!("Invalid apply method: {method}")));
         }
-        call.platform.check_parameter(parameter, value).map_err(Fault::value)?;
+        call.platform.check_parameter(parameter, value).map_err(ApiError::invalid_value)?;
         let (value, method) = (value.to_owned(), method.to_owned());
-        group.parameters.insert(parameter.to_owned(), Parameter { value, method });
+        group.parameters.insert(parameter.to_owned(), GroupParameter { value, method });
     }
-    replace(call, name, group)
+    replace_and_apply(call, name, group)
 }
 
-pub(crate) fn reset(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, mut group) = changeable(call)?;
-    let given = call.fields.members("Parameters.Parameter");
-    match (call.fields.flag("ResetAllParameters")?, given.is_empty()) {
+pub(crate) fn reset(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, mut group) = requested_modifiable_group(call)?;
+    let requested = call.fields.members("Parameters.Parameter");
+    match (call.fields.flag("ResetAllParameters")?, requested.is_empty()) {
         (Some(true), true) => group.parameters.clear(),
         (None | Some(false), false) => {
-            for one in given {
+            for one in requested {
                 group.parameters.remove(one.required("ParameterName")?);
             }
         }
-        _ => return Err(Fault::combination("Either ResetAllParameters or a list of Parameters is needed")),
+        _ => {
+            return Err(ApiError::invalid_combination(
+                "Either ResetAllParameters or a list of Parameters is needed",
+            ));
+        }
     }
-    replace(call, name, group)
+    replace_and_apply(call, name, group)
 }
 
-/// The clusters of the group go by it at once. If one of them cannot, the group stays as it was.
-fn replace(call: &mut Call<'_>, name: String, group: ParameterGroup) -> Result<Xml, Fault> {
-    let before = call.store.parameter_groups.insert(name.clone(), group);
+/// Stores a parameter group and applies it immediately to the clusters that use it. If one of them rejects
+/// it, the previous group is restored.
+fn replace_and_apply(call: &mut ApiCall<'_>, name: String, group: ParameterGroup) -> Result<Xml, ApiError> {
+    let before = call.metadata.parameter_groups.insert(name.clone(), group);
     for cluster in call.platform.clusters() {
-        let uses = call.store.clusters.get(&cluster.name).is_some_and(|known| group_of(known) == name);
+        let uses = call
+            .metadata
+            .clusters
+            .get(&cluster.name)
+            .is_some_and(|stored| parameter_group_name(stored) == name);
         if uses && let Err(fault) = apply_parameters(call, &cluster, &name) {
-            call.store.parameter_groups.extend(before.map(|before| (name, before)));
+            call.metadata.parameter_groups.extend(before.map(|before| (name, before)));
             return Err(fault);
         }
     }
-    Ok(Xml::default().text("DBClusterParameterGroupName", name))
+    Ok(Xml::default().text_element("DBClusterParameterGroupName", name))
 }
 
-pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, _) = changeable(call)?;
+pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, _) = requested_modifiable_group(call)?;
     let clusters = call.platform.clusters();
-    let uses = |name: &str| call.store.clusters.get(name).map(group_of);
+    let uses = |name: &str| call.metadata.clusters.get(name).map(parameter_group_name);
     if let Some(user) = clusters.iter().find(|cluster| uses(&cluster.name).as_ref() == Some(&name)) {
         let text = format!(
             "One or more database clusters are still members of this parameter group {name}: {}",
             user.name
         );
-        return Err(Fault::new("InvalidDBParameterGroupState", text));
+        return Err(ApiError::new("InvalidDBParameterGroupState", text));
     }
-    call.store.parameter_groups.remove(&name);
-    call.store.tags.remove(&format!("cluster-pg:{name}"));
+    call.metadata.parameter_groups.remove(&name);
+    call.metadata.tags.remove(&format!("cluster-pg:{name}"));
     Ok(Xml::default())
 }
 
-pub(crate) fn no_subnets(name: &str) -> Fault {
-    Fault::new("DBSubnetGroupNotFoundFault", format!("DB subnet group '{name}' does not exist."))
+pub(crate) fn subnet_group_not_found(name: &str) -> ApiError {
+    ApiError::new("DBSubnetGroupNotFoundFault", format!("DB subnet group '{name}' does not exist."))
 }
 
-fn shown_subnets(call: &Call<'_>, name: &str, group: &SubnetGroup) -> Xml {
-    let subnet = |(place, id): (usize, &String)| {
-        let zone = u8::try_from(place % 3).expect("it is below 3");
-        let zone = Xml::default().text("Name", crate::clusters::zone_name(call, zone));
+fn render_subnet_group(call: &ApiCall<'_>, name: &str, group: &SubnetGroup) -> Xml {
+    let subnet = |(index, id): (usize, &String)| {
+        let zone = u8::try_from(index % 3).expect("it is below 3");
+        let zone = Xml::default().text_element("Name", crate::clusters::zone_name(call, zone));
         Xml::default()
-            .text("SubnetIdentifier", id)
-            .with("SubnetAvailabilityZone", &zone)
-            .text("SubnetStatus", "Active")
+            .text_element("SubnetIdentifier", id)
+            .element("SubnetAvailabilityZone", &zone)
+            .text_element("SubnetStatus", "Active")
     };
     Xml::default()
-        .text("DBSubnetGroupName", name)
-        .text("DBSubnetGroupDescription", &group.description)
-        .text("VpcId", "vpc-00000000")
-        .text("SubnetGroupStatus", "Complete")
+        .text_element("DBSubnetGroupName", name)
+        .text_element("DBSubnetGroupDescription", &group.description)
+        .text_element("VpcId", "vpc-00000000")
+        .text_element("SubnetGroupStatus", "Complete")
         .list("Subnets", "Subnet", group.subnets.iter().enumerate().map(subnet))
-        .text("DBSubnetGroupArn", call.arn("subgrp", name))
-        .texts("SupportedNetworkTypes", "member", ["IPV4".to_owned()])
+        .text_element("DBSubnetGroupArn", call.arn("subgrp", name))
+        .string_list("SupportedNetworkTypes", "member", ["IPV4".to_owned()])
 }
 
-pub(crate) fn create_subnets(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn create_subnet_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.required("DBSubnetGroupName")?.to_ascii_lowercase();
     let allowed = |letter: char| letter.is_ascii_alphanumeric() || "._ -".contains(letter);
     if name.len() > 255 || !name.chars().all(allowed) {
         let text = "DBSubnetGroupName must have at most 255 letters, digits, periods, underscores, spaces or hyphens.";
-        return Err(Fault::value(text));
+        return Err(ApiError::invalid_value(text));
     }
-    if name == "default" || call.store.subnet_groups.contains_key(&name) {
-        return Err(Fault::new(
+    if name == "default" || call.metadata.subnet_groups.contains_key(&name) {
+        return Err(ApiError::new(
             "DBSubnetGroupAlreadyExists",
             format!("The DB subnet group '{name}' already exists."),
         ));
     }
     let description = call.fields.required("DBSubnetGroupDescription")?.to_owned();
-    call.tag("subgrp", &name);
-    put_subnets(call, name, description)
+    call.store_request_tags("subgrp", &name);
+    save_subnet_group(call, name, description)
 }
 
-fn put_subnets(call: &mut Call<'_>, name: String, description: String) -> Result<Xml, Fault> {
-    let subnets = call.fields.texts("SubnetIds.SubnetIdentifier");
+fn save_subnet_group(call: &mut ApiCall<'_>, name: String, description: String) -> Result<Xml, ApiError> {
+    let subnets = call.fields.string_list("SubnetIds.SubnetIdentifier");
     if subnets.is_empty() {
-        return Err(Fault::new("MissingParameter", "The request must contain the parameter SubnetIds"));
+        return Err(ApiError::new("MissingParameter", "The request must contain the parameter SubnetIds"));
     }
     let group = SubnetGroup { description, subnets };
-    let shown = shown_subnets(call, &name, &group);
-    call.store.subnet_groups.insert(name, group);
-    Ok(Xml::default().with("DBSubnetGroup", &shown))
+    let rendered = render_subnet_group(call, &name, &group);
+    call.metadata.subnet_groups.insert(name, group);
+    Ok(Xml::default().element("DBSubnetGroup", &rendered))
 }
 
-pub(crate) fn modify_subnets(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn modify_subnet_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.identifier("DBSubnetGroupName")?;
-    let group = call.store.subnet_groups.get(&name).ok_or_else(|| no_subnets(&name))?;
+    let group = call.metadata.subnet_groups.get(&name).ok_or_else(|| subnet_group_not_found(&name))?;
     let description = call.fields.get("DBSubnetGroupDescription").unwrap_or(&group.description).to_owned();
-    put_subnets(call, name, description)
+    save_subnet_group(call, name, description)
 }
 
-pub(crate) fn describe_subnets(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let mut groups: Vec<_> = call.store.subnet_groups.iter().collect();
+pub(crate) fn describe_subnet_groups(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let mut groups: Vec<_> = call.metadata.subnet_groups.iter().collect();
     if call.fields.get("DBSubnetGroupName").is_some() {
         let name = call.fields.identifier("DBSubnetGroupName")?;
-        groups.retain(|(known, _)| **known == name);
+        groups.retain(|(stored, _)| **stored == name);
         if groups.is_empty() {
-            return Err(no_subnets(&name));
+            return Err(subnet_group_not_found(&name));
         }
     }
-    let all = groups.into_iter().map(|(name, group)| (name.clone(), shown_subnets(call, name, group)));
-    call.page("DBSubnetGroups", "DBSubnetGroup", all.collect())
+    let all = groups.into_iter().map(|(name, group)| (name.clone(), render_subnet_group(call, name, group)));
+    call.paginate("DBSubnetGroups", "DBSubnetGroup", all.collect())
 }
 
-pub(crate) fn delete_subnets(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn delete_subnet_group(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.identifier("DBSubnetGroupName")?;
-    let uses = |cluster: &crate::platform::Cluster| {
-        let known = call.store.clusters.get(&cluster.name);
-        known.and_then(|known| known.said.get("DBSubnetGroupName")).is_some_and(|group| *group == *name)
+    let uses = |cluster: &crate::platform::DbCluster| {
+        let stored = call.metadata.clusters.get(&cluster.name);
+        stored
+            .and_then(|stored| stored.attributes.get("DBSubnetGroupName"))
+            .is_some_and(|group| *group == *name)
     };
     if call.platform.clusters().iter().any(uses) {
         let text = format!(
             "Cannot delete the subnet group '{name}' because at least one database cluster is still using it."
         );
-        return Err(Fault::new("InvalidDBSubnetGroupStateFault", text));
+        return Err(ApiError::new("InvalidDBSubnetGroupStateFault", text));
     }
-    call.store.subnet_groups.remove(&name).ok_or_else(|| no_subnets(&name))?;
-    call.store.tags.remove(&format!("subgrp:{name}"));
+    call.metadata.subnet_groups.remove(&name).ok_or_else(|| subnet_group_not_found(&name))?;
+    call.metadata.tags.remove(&format!("subgrp:{name}"));
     Ok(Xml::default())
 }

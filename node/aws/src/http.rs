@@ -1,4 +1,4 @@
-//! Requests and answers as they travel: forms and XML for RDS, JSON for Secrets Manager and the Data API.
+//! The HTTP layer: form requests and XML responses for RDS, JSON for Secrets Manager and the Data API.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,84 +17,98 @@ use serde_json::{Value, json};
 
 use crate::actions::SECRETS;
 use crate::data::DataApi;
-use crate::fault::Fault;
-use crate::fields::Fields;
-use crate::service::Service;
+use crate::error::ApiError;
+use crate::fields::RequestFields;
+use crate::random;
+use crate::service::RdsService;
 use crate::signature::ALGORITHM;
-use crate::unique;
 use crate::xml::Xml;
 
-/// Largest request, in bytes.
+/// Maximum size of a request body.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// Answers that are kept for clients that ask again.
-const ANSWERS_MAX: usize = 256;
-/// Between two looks for transactions that nobody goes on with.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+/// Number of responses cached for clients that retry a request.
+const MAX_CACHED_RESPONSES: usize = 256;
+/// Interval between checks for expired Data API transactions.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
-pub(crate) struct Served {
-    service: Arc<Service>,
+pub(crate) struct ApiState {
+    service: Arc<RdsService>,
     data: Arc<DataApi>,
-    /// By the client's own number of the call.
-    answers: Arc<Mutex<VecDeque<(String, Answer)>>>,
+    /// Recent responses, keyed by the SDK's invocation ID.
+    cached_responses: Arc<Mutex<VecDeque<(String, ApiResponse)>>>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     pub(crate) status: u16,
     pub(crate) text: String,
-    /// XML otherwise.
-    pub(crate) json: bool,
-    /// The name of what went wrong, where a header has it.
-    pub(crate) fault: Option<&'static str>,
+    /// Whether the body is JSON rather than XML.
+    pub(crate) is_json: bool,
+    /// Error code for the `x-amzn-errortype` header.
+    pub(crate) error_code: Option<&'static str>,
 }
 
-/// Serves the API until it is dropped.
+/// Serves the API until the future is dropped.
 ///
 /// # Errors
 ///
-/// The port cannot be listened on any more.
-pub async fn serve(listener: TcpListener, service: Arc<Service>) -> io::Result<()> {
+/// Fails if the listener fails.
+pub async fn serve(listener: TcpListener, service: Arc<RdsService>) -> io::Result<()> {
     listener.set_nonblocking(true)?;
-    let served = Served::new(service);
-    let data = served.data.clone();
+    let state = ApiState::new(service);
+    let data = state.data.clone();
     let router = Router::new()
-        .route("/", post(answer))
-        .route("/{operation}", post(answer))
+        .route("/", post(handle_http_request))
+        .route("/{operation}", post(handle_http_request))
         .layer(DefaultBodyLimit::max(REQUEST_BYTES_MAX))
-        .with_state(served);
+        .with_state(state);
     let expiring = async {
         loop {
-            tokio::time::sleep(LOOK_AGAIN).await;
-            data.expire(Timestamp::now());
+            tokio::time::sleep(EXPIRY_CHECK_INTERVAL).await;
+            data.expire_transactions(Timestamp::now());
         }
     };
     tokio::select! {
-        served = axum::serve(tokio::net::TcpListener::from_std(listener)?, router) => served,
+        state = axum::serve(tokio::net::TcpListener::from_std(listener)?, router) => state,
         () = expiring => Ok(()),
     }
 }
 
-/// For whom the request is signed: the service and the region.
-fn scope(headers: &HeaderMap) -> Result<(String, String), Fault> {
+/// Returns the service and region from the request's signature.
+fn signing_scope(headers: &HeaderMap) -> Result<(String, String), ApiError> {
     let text = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let Some(signed) = text.strip_prefix(ALGORITHM) else {
-        return Err(Fault::new("MissingAuthenticationToken", "Request is missing Authentication Token"));
+        return Err(ApiError::new("MissingAuthenticationToken", "Request is missing Authentication Token"));
     };
     let credential = signed.split(',').find_map(|part| part.trim().strip_prefix("Credential="));
     let parts: Vec<&str> = credential.unwrap_or_default().rsplitn(5, '/').collect();
     match parts[..] {
         ["aws4_request", service, region, _, _] => Ok((service.to_owned(), region.to_owned())),
-        _ => Err(Fault::new("IncompleteSignature", "The credential names no region and service")),
+        _ => Err(ApiError::new(
+            "IncompleteSignature",
+            "The credential scope must include a region and a service",
+        )),
     }
 }
 
-async fn answer(State(served): State<Served>, uri: Uri, headers: HeaderMap, body: Bytes) -> Response {
-    let acted = tokio::task::spawn_blocking(move || served.answer_at(uri.path(), &headers, &body)).await;
-    let Answer { status, text, json, fault } = acted.unwrap_or_else(|_| {
-        failed(&Fault::new("InternalFailure", "The action failed: the log says why"), "none")
+async fn handle_http_request(
+    State(state): State<ApiState>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    let acted = tokio::task::spawn_blocking(move || state.dispatch(uri.path(), &headers, &body)).await;
+    let ApiResponse { status, text, is_json: json, error_code: fault } = acted.unwrap_or_else(|_| {
+        xml_error_response(
+            &ApiError::new(
+                "InternalFailure",
+                "The request failed because of an internal error. See the server log.",
+            ),
+            "none",
+        )
     });
-    let status = StatusCode::from_u16(status).expect("a status of HTTP");
+    let status = StatusCode::from_u16(status).expect("API errors use valid HTTP status codes");
     let kind = if json { "application/json" } else { "text/xml" };
     let mut response = (status, [(header::CONTENT_TYPE, kind)], text).into_response();
     if let Some(fault) = fault {
@@ -103,111 +117,123 @@ async fn answer(State(served): State<Served>, uri: Uri, headers: HeaderMap, body
     response
 }
 
-impl Served {
-    pub(crate) fn new(service: Arc<Service>) -> Served {
+impl ApiState {
+    pub(crate) fn new(service: Arc<RdsService>) -> ApiState {
         let data = Arc::new(DataApi::new(service.clone()));
-        Served { service, data, answers: Arc::default() }
+        ApiState { service, data, cached_responses: Arc::default() }
     }
 
-    /// The Data API has paths, all others have `/`.
-    pub(crate) fn answer_at(&self, path: &str, headers: &HeaderMap, body: &[u8]) -> Answer {
-        let (service, region) = match scope(headers) {
-            Ok(scope) => scope,
-            Err(fault) => return failed(&fault, &unique::uuid()),
+    /// Routes a request to its service. Only the Data API uses URL paths; the other services use `/`.
+    pub(crate) fn dispatch(&self, path: &str, headers: &HeaderMap, body: &[u8]) -> ApiResponse {
+        let (service, region) = match signing_scope(headers) {
+            Ok(signing_scope) => signing_scope,
+            Err(fault) => return xml_error_response(&fault, &random::uuid()),
         };
-        let checked =
-            self.service.keys.as_ref().map(|keys| keys.check(path, headers, body, Timestamp::now()));
+        let checked = self
+            .service
+            .keys
+            .as_ref()
+            .map(|keys| keys.verify_signature(path, headers, body, Timestamp::now()));
         match (service.as_str(), checked.unwrap_or(Ok(()))) {
-            ("rds-data" | "secretsmanager", Err(fault)) => told(Err(fault)),
-            (_, Err(fault)) => failed(&fault, &unique::uuid()),
-            ("rds-data", Ok(())) => told(self.data.answer(&region, path, body)),
-            ("secretsmanager", Ok(())) => self.secrets(&region, headers, body),
-            (_, Ok(())) => self.query(&service, &region, headers, body),
+            ("rds-data" | "secretsmanager", Err(fault)) => json_response(Err(fault)),
+            (_, Err(fault)) => xml_error_response(&fault, &random::uuid()),
+            ("rds-data", Ok(())) => json_response(self.data.handle_request(&region, path, body)),
+            ("secretsmanager", Ok(())) => self.handle_secrets_manager(&region, headers, body),
+            (_, Ok(())) => self.handle_query(&service, &region, headers, body),
         }
     }
 
-    fn query(&self, service: &str, region: &str, headers: &HeaderMap, body: &[u8]) -> Answer {
-        let (request, fields) = (unique::uuid(), Fields::of_form(body));
-        let found = match Service::find(service, &fields) {
+    fn handle_query(&self, service: &str, region: &str, headers: &HeaderMap, body: &[u8]) -> ApiResponse {
+        let (request, fields) = (random::uuid(), RequestFields::from_form(body));
+        let found = match RdsService::find_query_action(service, &fields) {
             Ok(found) => found,
-            Err(fault) => return failed(&fault, &request),
+            Err(fault) => return xml_error_response(&fault, &request),
         };
         let host = headers.get(header::HOST).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        // Without the port; an address of IPv6 has brackets.
+        // Strip the port. An IPv6 address is enclosed in brackets.
         let host =
             host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(host, _)| host);
-        self.once(headers, found.action.only_looks(), || {
-            match self.service.act(found.action, (region, host), &fields) {
-                Ok(result) => done(found.action.name, found.namespace, &result, &request),
-                Err(fault) => failed(&fault, &request),
+        self.run_idempotently(headers, found.action.is_read_only(), || {
+            match self.service.execute(found.action, (region, host), &fields) {
+                Ok(result) => xml_response(found.action.name, found.namespace, &result, &request),
+                Err(fault) => xml_error_response(&fault, &request),
             }
         })
     }
 
-    fn secrets(&self, region: &str, headers: &HeaderMap, body: &[u8]) -> Answer {
+    fn handle_secrets_manager(&self, region: &str, headers: &HeaderMap, body: &[u8]) -> ApiResponse {
         let target = headers.get("x-amz-target").and_then(|value| value.to_str().ok()).unwrap_or_default();
         let name = target.rsplit('.').next().unwrap_or_default();
         let json = serde_json::from_slice(body)
-            .map_err(|error| Fault::new("SerializationException", error.to_string()));
+            .map_err(|error| ApiError::new("SerializationException", error.to_string()));
         let found = json.and_then(|json| {
-            let fields = Fields::of_json(&json);
-            Ok((Service::action(SECRETS, "secretsmanager", name, &fields)?, fields))
+            let fields = RequestFields::from_json(&json);
+            Ok((RdsService::find_action(SECRETS, "secretsmanager", name, &fields)?, fields))
         });
         match found {
-            Ok((action, fields)) => self
-                .once(headers, action.only_looks(), || told(self.service.act(action, (region, ""), &fields))),
-            Err(fault) => told(Err(fault)),
+            Ok((action, fields)) => self.run_idempotently(headers, action.is_read_only(), || {
+                json_response(self.service.execute(action, (region, ""), &fields))
+            }),
+            Err(fault) => json_response(Err(fault)),
         }
     }
 
-    /// Acts, unless the client has had the answer and asks again.
-    fn once(&self, headers: &HeaderMap, only_looks: bool, act: impl FnOnce() -> Answer) -> Answer {
+    /// Runs an action once per SDK invocation ID. A retried request gets the cached response.
+    fn run_idempotently(
+        &self,
+        headers: &HeaderMap,
+        is_read_only: bool,
+        act: impl FnOnce() -> ApiResponse,
+    ) -> ApiResponse {
         let call = headers.get("amz-sdk-invocation-id").and_then(|value| value.to_str().ok());
-        let Some(call) = call.filter(|_| !only_looks) else { return act() };
-        // Held meanwhile, so that a second request waits for the answer to the first.
-        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, known)) = answers.iter().find(|(known, _)| known == call) {
-            return known.clone();
+        let Some(call) = call.filter(|_| !is_read_only) else { return act() };
+        // Hold the lock while the action runs, so that a retry waits for the first response.
+        let mut cached_responses = self.cached_responses.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, cached)) = cached_responses.iter().find(|(cached, _)| cached == call) {
+            return cached.clone();
         }
-        let answer = act();
-        // What was refused may go well the next time.
-        if answer.status == 200 {
-            answers.push_back((call.to_owned(), answer.clone()));
-            if answers.len() > ANSWERS_MAX {
-                answers.pop_front();
+        let response = act();
+        // Errors are not cached, because a retry may succeed.
+        if response.status == 200 {
+            cached_responses.push_back((call.to_owned(), response.clone()));
+            if cached_responses.len() > MAX_CACHED_RESPONSES {
+                cached_responses.pop_front();
             }
         }
-        answer
+        response
     }
 }
 
-/// An answer of the services that speak JSON.
-fn told(done: Result<Value, Fault>) -> Answer {
-    match done {
-        Ok(value) => Answer { status: 200, text: value.to_string(), json: true, fault: None },
-        Err(Fault { code, status, message }) => {
+/// Builds a response for the services that use JSON.
+fn json_response(result: Result<Value, ApiError>) -> ApiResponse {
+    match result {
+        Ok(value) => ApiResponse { status: 200, text: value.to_string(), is_json: true, error_code: None },
+        Err(ApiError { code, status, message }) => {
             let text = json!({"__type": code, "message": message}).to_string();
-            Answer { status, text, json: true, fault: Some(code) }
+            ApiResponse { status, text, is_json: true, error_code: Some(code) }
         }
     }
 }
 
-fn done(action: &str, namespace: &str, result: &Xml, request: &str) -> Answer {
-    let metadata = Xml::default().text("RequestId", request);
+fn xml_response(action: &str, namespace: &str, result: &Xml, request: &str) -> ApiResponse {
+    let metadata = Xml::default().text_element("RequestId", request);
     let mut inner = Xml::default();
     if *result != Xml::default() {
-        inner = inner.with(&format!("{action}Result"), result);
+        inner = inner.element(&format!("{action}Result"), result);
     }
-    let inner = inner.with("ResponseMetadata", &metadata);
+    let inner = inner.element("ResponseMetadata", &metadata);
     let inner = inner.as_str();
     let text = format!("<{action}Response xmlns=\"{namespace}\">{inner}</{action}Response>");
-    Answer { status: 200, text, json: false, fault: None }
+    ApiResponse { status: 200, text, is_json: false, error_code: None }
 }
 
-fn failed(fault: &Fault, request: &str) -> Answer {
+fn xml_error_response(fault: &ApiError, request: &str) -> ApiResponse {
     let kind = if fault.status < 500 { "Sender" } else { "Receiver" };
-    let error = Xml::default().text("Type", kind).text("Code", fault.code).text("Message", &fault.message);
-    let xml = Xml::default().with("Error", &error).text("RequestId", request);
-    let xml = Xml::default().with("ErrorResponse", &xml);
-    Answer { status: fault.status, text: xml.as_str().to_owned(), json: false, fault: None }
+    let error = Xml::default()
+        .text_element("Type", kind)
+        .text_element("Code", fault.code)
+        .text_element("Message", &fault.message);
+    let xml = Xml::default().element("Error", &error).text_element("RequestId", request);
+    let xml = Xml::default().element("ErrorResponse", &xml);
+    ApiResponse { status: fault.status, text: xml.as_str().to_owned(), is_json: false, error_code: None }
 }

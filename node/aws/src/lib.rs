@@ -1,45 +1,48 @@
-//! The API of Amazon RDS, as `aws rds`, the SDKs and Terraform speak it, on clusters that really run.
+//! An implementation of the Amazon RDS API, as used by `aws rds`, the AWS SDKs and Terraform, backed by real
+//! clusters.
 //!
-//! A request is a form (`fields`), an answer XML (`xml`), an error has a code that clients act on (`fault`). `actions` is the
-//! table of what is served. Whoever runs clusters does what it says ([`platform`]); what they know nothing of, such as tags, is
-//! kept on a shelf (`store`), say in a file. `events` tells what happens to them.
+//! A request is a form (`fields`), a response is XML (`xml`), and an error has a code that clients act on
+//! (`error`). `actions` lists the supported actions. A [`platform`] runs the clusters. Data that the platform
+//! does not know about, such as tags, is persisted separately (`metadata`), for example in a file. `events`
+//! derives RDS events from changes to the clusters.
 //!
 //! Invariants:
-//! - A field that an action does not know is refused, never passed over.
-//! - One action is carried out at a time, and its outcome is on the shelf before it is answered.
-//! - A request that a client sends again is answered as the first time, and carried out once.
+//! - A field that an action does not support is rejected, never ignored.
+//! - Actions run one at a time, and their changes are persisted before the response is sent.
+//! - A retried request is executed once and gets the same response.
 //!
-//! Signatures are checked where there are keys (`signature`). Without any there is nobody to keep out who could reach the port:
-//! that a request has one keeps out the pages that a browser on this machine shows.
+//! Signatures are verified if access keys are configured (`signature`). Without keys, any client that can
+//! reach the port is trusted. A signature header is still required, which keeps out web pages open in a local
+//! browser.
 
-#![allow(missing_docs, reason = "comments say what names and types do not")]
+#![allow(missing_docs, reason = "only items whose name and type are not self-explanatory are documented")]
 
 mod actions;
 mod backtrack;
 mod call;
-mod catalogue;
 mod clusters;
 mod data;
+mod describe;
 mod endpoints;
+mod error;
 mod events;
-mod fault;
 mod fields;
 mod groups;
 mod http;
 mod instances;
+pub mod metadata;
 pub mod platform;
+mod random;
 mod secrets;
 mod service;
 mod signature;
 mod snapshots;
-pub mod store;
 mod tags;
 #[cfg(test)]
 mod tests;
-mod unique;
 mod xml;
 
-pub use actions::table;
+pub use actions::actions_markdown_table;
 pub use http::serve;
-pub use service::Service;
-pub use signature::Keys;
+pub use service::RdsService;
+pub use signature::AccessKeys;

@@ -1,98 +1,103 @@
-//! What runs the clusters: a playground, say.
+//! The interface between the RDS API and the system that runs the clusters: the playground or Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-/// What came of an order; if nothing, a sentence that says why.
-pub type Done = Result<(), String>;
+/// The result of a platform operation. The error is a message for the client.
+pub type PlatformResult = Result<(), String>;
 
-/// Why a cluster cannot go by something.
+/// The reason why parameters could not be applied to a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refused {
-    /// It is in no state for it.
-    Now(String),
-    /// No server would.
-    Ever(String),
+pub enum ParameterRejection {
+    /// The cluster's current state does not allow the change.
+    InvalidState(String),
+    /// No server would accept the parameters.
+    InvalidValue(String),
 }
 
-impl From<String> for Refused {
-    fn from(why: String) -> Refused {
-        Refused::Now(why)
+impl From<String> for ParameterRejection {
+    fn from(reason: String) -> ParameterRejection {
+        ParameterRejection::InvalidState(reason)
     }
 }
 
-/// Runs clusters. Everything here answers soon: what takes longer goes on by itself, and shows in [`Platform::clusters`].
+/// Runs clusters on behalf of the API. All methods return promptly. Long operations continue in the
+/// background, and [`Platform::clusters`] shows their progress.
 pub trait Platform: Send + Sync + 'static {
-    /// All clusters as they are now.
-    fn clusters(&self) -> Vec<Cluster>;
-    /// Where this process reaches the instance that writes: a host and a port. None while there is no such instance.
+    /// Returns the current state of all clusters.
+    fn clusters(&self) -> Vec<DbCluster>;
+    /// Returns the host and port at which this process can reach the writer, or `None` while there is no
+    /// writer.
     fn writer(&self, cluster: &str) -> Option<(String, u16)>;
-    /// Begins a cluster without instances.
-    fn create(&self, new: NewCluster) -> Done;
-    /// Ends a cluster and removes its data. `final_snapshot` has just been ordered: unless it succeeds, the cluster must stay.
-    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> Done;
-    fn start(&self, cluster: &str) -> Done;
-    fn stop(&self, cluster: &str) -> Done;
-    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> Done;
-    fn remove_instance(&self, cluster: &str, name: &str) -> Done;
-    fn restart_instance(&self, cluster: &str, name: &str) -> Done;
-    /// The writer hands over, to this instance or to the best one.
-    fn fail_over(&self, cluster: &str, to: Option<&str>) -> Done;
-    /// Takes the cluster to another moment, in place.
-    fn backtrack(&self, cluster: &str, to: Timestamp) -> Done;
-    /// Server variables, where they change, and promotion tiers by the instances' names. Which variables wait for a restart.
-    fn go_by(
+    /// Creates a cluster without instances.
+    fn create(&self, new: NewCluster) -> PlatformResult;
+    /// Stops a cluster and deletes its data. If `final_snapshot` is set, that snapshot has just been
+    /// requested, and the cluster must be kept unless it succeeds.
+    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> PlatformResult;
+    fn start(&self, cluster: &str) -> PlatformResult;
+    fn stop(&self, cluster: &str) -> PlatformResult;
+    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> PlatformResult;
+    fn remove_instance(&self, cluster: &str, name: &str) -> PlatformResult;
+    fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult;
+    /// Switches the writer role over to the named instance, or to the best candidate.
+    fn fail_over(&self, cluster: &str, to: Option<&str>) -> PlatformResult;
+    /// Rewinds the cluster in place to another point in time.
+    fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult;
+    /// Applies server variables, if given, and promotion tiers by instance name. Returns the variables that
+    /// take effect only after a restart.
+    fn apply_parameters(
         &self,
         cluster: &str,
-        parameters: Option<&Parameters>,
+        parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, Refused>;
-    fn change_password(&self, cluster: &str, password: &str) -> Done;
-    /// All custom endpoints of a cluster, after this one has changed or is gone.
-    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, changed: &str) -> Done;
-    /// All that there are, with their clusters, where others change them as well. `None`: only this API knows them.
+    ) -> Result<Vec<String>, ParameterRejection>;
+    fn change_password(&self, cluster: &str, password: &str) -> PlatformResult;
+    /// Sets all custom endpoints of a cluster. `changed` names the one that was created, modified or deleted.
+    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, changed: &str) -> PlatformResult;
+    /// Returns all custom endpoints with their cluster names, if they can also be changed outside this API.
+    /// Returns `None` if only this API manages them.
     fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
         None
     }
-    /// Whether a server can have this variable.
-    fn check_parameter(&self, name: &str, value: &str) -> Done;
-    /// Keeps what the cluster has now.
-    fn take_snapshot(&self, cluster: &str, name: &str) -> Done;
-    fn delete_snapshot(&self, name: &str) -> Done;
-    fn snapshots(&self) -> Snapshots;
+    /// Checks that the server supports this variable and value.
+    fn check_parameter(&self, name: &str, value: &str) -> PlatformResult;
+    /// Starts a snapshot of the cluster's current state.
+    fn take_snapshot(&self, cluster: &str, name: &str) -> PlatformResult;
+    fn delete_snapshot(&self, name: &str) -> PlatformResult;
+    fn snapshots(&self) -> SnapshotListing;
 }
 
-/// What is known of the snapshots.
+/// The platform's knowledge of the snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Snapshots {
-    /// The state of those that this API has ordered. One that is in neither set has failed.
-    Ordered { complete: BTreeSet<String>, creating: BTreeSet<String> },
-    /// All that there are: others make and remove them as well.
-    All(Vec<Snapshot>),
-    /// Whoever knows does not answer: none is forgotten, and none can be used.
+pub enum SnapshotListing {
+    /// The state of the snapshots requested through this API. A snapshot in neither set has failed.
+    RequestedOnly { complete: BTreeSet<String>, creating: BTreeSet<String> },
+    /// All snapshots, on a platform where they can also be created and deleted outside this API.
+    All(Vec<DbSnapshot>),
+    /// The snapshots cannot be listed right now. Their records are kept, but none can be used.
     Unknown,
 }
 
-/// A snapshot that there is, or will be.
+/// A snapshot that is complete or being created.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Snapshot {
-    /// Begins with [`AUTOMATED`] where a schedule has made it.
+pub struct DbSnapshot {
+    /// The name starts with [`AUTOMATED_SNAPSHOT_PREFIX`] for a scheduled snapshot.
     pub name: String,
     pub cluster: String,
-    pub taken: Timestamp,
+    pub created_at: Timestamp,
     pub complete: bool,
 }
 
-/// What the names of snapshots begin with that nobody has ordered.
-pub const AUTOMATED: &str = "rds:";
+/// Name prefix of scheduled snapshots.
+pub const AUTOMATED_SNAPSHOT_PREFIX: &str = "rds:";
 
 /// The server variables of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Parameters {
+pub struct ClusterParameters {
     pub values: BTreeMap<String, String>,
-    /// A running server keeps these as they are until it starts again.
-    pub at_restart: BTreeSet<String>,
+    /// Variables whose new values take effect only when an instance restarts.
+    pub pending_reboot: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,15 +109,15 @@ pub struct NewCluster {
     pub database: Option<String>,
     pub parameters: BTreeMap<String, String>,
     pub port: Option<u16>,
-    /// How far it can go back, in seconds.
+    /// Backtrack window in seconds.
     pub backtrack_window: u32,
-    /// It begins with what is in there, and with the password of its cluster.
-    pub from: Option<Origin>,
+    /// The source of the initial data. The cluster also inherits the source's password.
+    pub from: Option<RestoreSource>,
 }
 
 impl NewCluster {
-    /// How far it can go back, as manifests say it: minutes go as far as 999.
-    pub fn window(&self) -> Option<String> {
+    /// Formats the backtrack window for a manifest: in minutes up to 999, otherwise in hours.
+    pub fn backtrack_window_spec(&self) -> Option<String> {
         match self.backtrack_window.div_ceil(60) {
             0 => None,
             minutes @ 1..1_000 => Some(format!("{minutes}m")),
@@ -121,55 +126,55 @@ impl NewCluster {
     }
 }
 
-/// Where a new cluster has its rows from.
+/// The source of a new cluster's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
-    Snapshot(String),
-    /// What that cluster has now.
-    Cluster(String),
-    /// What it had then.
-    Moment(String, Timestamp),
+pub enum RestoreSource {
+    DbSnapshot(String),
+    /// The current state of the named cluster.
+    LatestState(String),
+    /// The state of the named cluster at a point in time.
+    PointInTime(String, Timestamp),
 }
 
-/// A cluster at one moment.
+/// The observed state of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cluster {
+pub struct DbCluster {
     pub name: String,
-    pub state: State,
+    pub state: ResourceState,
     pub multi_master: bool,
     pub user: String,
-    /// Of all endpoints.
+    /// The port shared by all endpoints.
     pub port: u16,
-    /// Names or addresses of the cluster endpoint and the reader endpoint; none in multi-master mode. Here and below an empty one
-    /// stands for the host where the client has found this API.
+    /// Host of the cluster endpoint. Multi-master clusters have neither a cluster endpoint nor a reader
+    /// endpoint. In all host fields, an empty string means the host that the client used to reach this API.
     pub endpoint: Option<String>,
     pub reader: Option<String>,
-    /// The same of custom endpoints, by their names.
-    pub customs: BTreeMap<String, String>,
-    pub instances: Vec<Instance>,
-    /// The first and the last moment to which it can go back, if it can.
-    pub restorable: Option<(Timestamp, Timestamp)>,
-    /// The last time it did not get there.
+    /// Hosts of the custom endpoints, by endpoint name.
+    pub custom_endpoints: BTreeMap<String, String>,
+    pub instances: Vec<DbInstance>,
+    /// The earliest and latest restorable times, if backtracking is enabled.
+    pub restorable_range: Option<(Timestamp, Timestamp)>,
+    /// Whether the most recent backtrack failed.
     pub backtrack_failed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Instance {
+pub struct DbInstance {
     pub name: String,
-    pub state: State,
+    pub state: ResourceState,
     pub writer: bool,
     pub host: String,
     pub port: u16,
-    /// From 0.
+    /// Zero-based index of the availability zone.
     pub zone: u8,
     pub tier: u8,
-    /// Another one after each start.
-    pub run: u64,
+    /// Changes each time the instance starts.
+    pub incarnation: u64,
 }
 
-/// What a cluster or an instance is doing, in the words of the RDS API.
+/// The state of a cluster or an instance, as the RDS API names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum ResourceState {
     Creating,
     Available,
     Rebooting,
@@ -181,29 +186,29 @@ pub enum State {
     Failed,
 }
 
-impl State {
-    pub(crate) fn word(self) -> &'static str {
+impl ResourceState {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
-            State::Creating => "creating",
-            State::Available => "available",
-            State::Rebooting => "rebooting",
-            State::Backtracking => "backtracking",
-            State::Starting => "starting",
-            State::Stopping => "stopping",
-            State::Stopped => "stopped",
-            State::Deleting => "deleting",
-            State::Failed => "failed",
+            ResourceState::Creating => "creating",
+            ResourceState::Available => "available",
+            ResourceState::Rebooting => "rebooting",
+            ResourceState::Backtracking => "backtracking",
+            ResourceState::Starting => "starting",
+            ResourceState::Stopping => "stopping",
+            ResourceState::Stopped => "stopped",
+            ResourceState::Deleting => "deleting",
+            ResourceState::Failed => "failed",
         }
     }
 }
 
-/// An endpoint that leads to some instances.
+/// An endpoint that routes to a subset of the instances.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CustomEndpoint {
     pub name: String,
-    /// It never leads to the writer.
+    /// Whether the writer is excluded.
     pub only_readers: bool,
-    /// The instances that it leads to, or with `except` all but those.
+    /// The instances to route to or, if `except` is set, the instances to exclude.
     pub instances: Vec<String>,
     pub except: bool,
 }

@@ -1,161 +1,185 @@
-//! Carries out one action after the other.
+//! Executes API actions one at a time and persists their changes.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 
-use crate::actions::{Action, RDS, STS};
-use crate::call::Call;
+use crate::actions::{ApiAction, RDS, STS};
+use crate::call::ApiCall;
 use crate::endpoints;
-use crate::events::Chronicle;
-use crate::fault::Fault;
-use crate::fields::Fields;
+use crate::error::ApiError;
+use crate::events::EventTracker;
+use crate::fields::RequestFields;
+use crate::metadata::{ApiMetadata, MetadataStore};
 use crate::platform::Platform;
-use crate::signature::Keys;
-use crate::store::{Shelf, Store};
+use crate::signature::AccessKeys;
 
-/// What is served, on the clusters of a platform.
-pub struct Service {
+/// The RDS API service for the clusters of one platform.
+pub struct RdsService {
     platform: Arc<dyn Platform>,
-    shelf: Box<dyn Shelf>,
-    /// Requests must be signed with one of these; without any they are believed.
-    pub(crate) keys: Option<Keys>,
-    state: Mutex<(Store, Chronicle)>,
+    metadata_store: Box<dyn MetadataStore>,
+    /// Access keys that requests must be signed with. If `None`, signatures are not verified.
+    pub(crate) keys: Option<AccessKeys>,
+    state: Mutex<(ApiMetadata, EventTracker)>,
 }
 
-/// An action that was found.
-pub(crate) struct Found {
-    pub(crate) action: &'static Action,
-    /// The XML namespace of its answer.
+/// An action of the AWS Query protocol, resolved from a request.
+pub(crate) struct QueryAction {
+    pub(crate) action: &'static ApiAction,
+    /// XML namespace of the response.
     pub(crate) namespace: &'static str,
 }
 
-impl Service {
-    /// Goes on with what is on the shelf. Where there are `keys`, requests must be signed with one of them.
+impl RdsService {
+    /// Loads the persisted metadata and creates the service. If `keys` is set, requests must be signed with
+    /// one of them.
     ///
     /// # Errors
     ///
-    /// The shelf cannot be read, or what is there is damaged.
-    pub fn open(platform: Arc<dyn Platform>, shelf: impl Shelf, keys: Option<Keys>) -> io::Result<Service> {
-        let store = Store::open(&shelf)?;
-        let mut chronicle = Chronicle::default();
-        chronicle.begin(platform.clusters());
-        Ok(Service { platform, shelf: Box::new(shelf), keys, state: Mutex::new((store, chronicle)) })
+    /// Fails if the metadata cannot be read or is corrupt.
+    pub fn open(
+        platform: Arc<dyn Platform>,
+        metadata_store: impl MetadataStore,
+        keys: Option<AccessKeys>,
+    ) -> io::Result<RdsService> {
+        let metadata = ApiMetadata::load(&metadata_store)?;
+        let mut event_tracker = EventTracker::default();
+        event_tracker.set_baseline(platform.clusters());
+        Ok(RdsService {
+            platform,
+            metadata_store: Box::new(metadata_store),
+            keys,
+            state: Mutex::new((metadata, event_tracker)),
+        })
     }
 
-    fn state(&self) -> MutexGuard<'_, (Store, Chronicle)> {
-        // An action that panicked has not kept anything, and what it changed is whole.
+    fn state(&self) -> MutexGuard<'_, (ApiMetadata, EventTracker)> {
+        // Poisoning is harmless: an action that panicked has persisted nothing, and its in-memory changes are
+        // consistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// To be called whenever something has changed about the clusters: it is told as events, and what is gone is forgotten.
-    pub fn look(&self) {
+    /// Records events for changes to the clusters and drops the metadata of deleted resources. Call it
+    /// whenever a cluster changes.
+    pub fn observe_clusters(&self) {
         let mut state = self.state();
-        let (store, chronicle) = &mut *state;
+        let (metadata, event_tracker) = &mut *state;
         let clusters = self.platform.clusters();
-        let events = chronicle.see(Timestamp::now(), clusters.clone());
+        let events = event_tracker.observe(Timestamp::now(), clusters.clone());
         if events.is_empty() {
             return;
         }
         for event in events.iter().filter(|event| event.message == "DB instance restarted") {
-            store.instances.entry(event.name.clone()).or_default().waits_for_reboot = false;
+            metadata.instances.entry(event.name.clone()).or_default().pending_reboot = false;
         }
-        store.add_events(events);
+        metadata.add_events(events);
         let instances: Vec<&str> =
             clusters.iter().flat_map(|cluster| &cluster.instances).map(|one| one.name.as_str()).collect();
-        store.instances.retain(|name, _| instances.contains(&name.as_str()));
-        store.clusters.retain(|name, _| clusters.iter().any(|cluster| cluster.name == *name));
-        let there = |name: &String| clusters.iter().any(|cluster| cluster.name == *name);
-        store.secrets.retain(|_, secret| secret.cluster.as_ref().is_none_or(there));
-        store.backtracks.retain(|name, _| there(name));
-        store.endpoints.retain(|_, endpoint| there(&endpoint.cluster));
-        store.tags.retain(|key, _| match key.split_once(':') {
+        metadata.instances.retain(|name, _| instances.contains(&name.as_str()));
+        metadata.clusters.retain(|name, _| clusters.iter().any(|cluster| cluster.name == *name));
+        let cluster_exists = |name: &String| clusters.iter().any(|cluster| cluster.name == *name);
+        metadata.secrets.retain(|_, secret| secret.cluster.as_ref().is_none_or(cluster_exists));
+        metadata.backtracks.retain(|name, _| cluster_exists(name));
+        metadata.endpoints.retain(|_, endpoint| cluster_exists(&endpoint.cluster));
+        metadata.tags.retain(|key, _| match key.split_once(':') {
             Some(("cluster", name)) => clusters.iter().any(|cluster| cluster.name == name),
             Some(("db", name)) => instances.contains(&name),
             _ => true,
         });
-        if let Err(error) = store.keep(self.shelf.as_ref()) {
-            tracing::warn!(%error, "events and tags cannot be kept");
+        if let Err(error) = metadata.save(self.metadata_store.as_ref()) {
+            tracing::warn!(%error, "failed to persist RDS events and tags");
         }
     }
 
-    /// What a cluster that has started again is to know: its custom endpoints.
-    pub fn started(&self, cluster: &str) {
+    /// Reapplies a cluster's custom endpoints after it has restarted.
+    pub fn on_cluster_started(&self, cluster: &str) {
         let mut state = self.state();
-        let (store, chronicle) = &mut *state;
-        let (fields, now) = (Fields::default(), Timestamp::now());
+        let (metadata, event_tracker) = &mut *state;
+        let (fields, now) = (RequestFields::default(), Timestamp::now());
         let platform = self.platform.as_ref();
-        let call = Call { fields: &fields, region: "", host: "", store, chronicle, platform, now };
-        if call.store.endpoints.values().any(|endpoint| endpoint.cluster == cluster)
-            && let Err(fault) = endpoints::apply(&call, cluster, "")
+        let call = ApiCall { fields: &fields, region: "", host: "", metadata, event_tracker, platform, now };
+        if call.metadata.endpoints.values().any(|endpoint| endpoint.cluster == cluster)
+            && let Err(fault) = endpoints::apply_to_platform(&call, cluster, "")
         {
-            tracing::warn!(cluster, %fault, "custom endpoints do not listen");
+            tracing::warn!(cluster, %fault, "failed to start custom endpoints");
         }
     }
 
-    /// Looks something up, for a client of this region.
-    pub(crate) fn ask<T>(
+    /// Runs a read-only closure in the context of a call from the given region.
+    pub(crate) fn with_call<T>(
         &self,
         region: &str,
-        look: impl FnOnce(&Call<'_>) -> Result<T, Fault>,
-    ) -> Result<T, Fault> {
+        read: impl FnOnce(&ApiCall<'_>) -> Result<T, ApiError>,
+    ) -> Result<T, ApiError> {
         let mut state = self.state();
-        let (store, chronicle) = &mut *state;
-        let (fields, platform) = (Fields::default(), self.platform.as_ref());
-        look(&Call { fields: &fields, region, host: "", store, chronicle, platform, now: Timestamp::now() })
+        let (metadata, event_tracker) = &mut *state;
+        let (fields, platform) = (RequestFields::default(), self.platform.as_ref());
+        read(&ApiCall {
+            fields: &fields,
+            region,
+            host: "",
+            metadata,
+            event_tracker,
+            platform,
+            now: Timestamp::now(),
+        })
     }
 
-    /// The action that a request names, of the Query protocol.
-    pub(crate) fn find(service: &str, fields: &Fields) -> Result<Found, Fault> {
+    /// Resolves the Query protocol action that a request names.
+    pub(crate) fn find_query_action(service: &str, fields: &RequestFields) -> Result<QueryAction, ApiError> {
         let (actions, namespace) = match service {
             "rds" => (RDS, "http://rds.amazonaws.com/doc/2014-10-31/"),
             "sts" => (STS, "https://sts.amazonaws.com/doc/2011-06-15/"),
             other => {
-                return Err(Fault::new("InvalidAction", format!("The service {other} is not served here.")));
+                return Err(ApiError::new("InvalidAction", format!("The service {other} is not supported.")));
             }
         };
         let name = fields.get("Action").unwrap_or_default();
-        Ok(Found { action: Service::action(actions, service, name, fields)?, namespace })
+        Ok(QueryAction { action: RdsService::find_action(actions, service, name, fields)?, namespace })
     }
 
-    /// The action of that name, if it knows all fields.
-    pub(crate) fn action<T>(
-        actions: &'static [Action<T>],
+    /// Finds an action by name and checks that it supports all fields of the request.
+    pub(crate) fn find_action<T>(
+        actions: &'static [ApiAction<T>],
         service: &str,
         name: &str,
-        fields: &Fields,
-    ) -> Result<&'static Action<T>, Fault> {
+        fields: &RequestFields,
+    ) -> Result<&'static ApiAction<T>, ApiError> {
         let action = actions.iter().find(|action| action.name == name);
-        let action = action
-            .ok_or_else(|| Fault::new("InvalidAction", format!("{service}:{name} is not served here.")))?;
-        let known = |topic: &&str| {
+        let action = action.ok_or_else(|| {
+            ApiError::new("InvalidAction", format!("The action {service}:{name} is not supported."))
+        })?;
+        let is_supported = |topic: &&str| {
             matches!(*topic, "Action" | "Version") || action.fields.split(' ').any(|one| one == *topic)
         };
-        match fields.topics().into_iter().find(|topic| !known(topic)) {
-            Some(unknown) => Err(Fault::combination(format!("{name} does not support {unknown} here."))),
+        match fields.top_level_names().into_iter().find(|topic| !is_supported(topic)) {
+            Some(unknown) => Err(ApiError::invalid_combination(format!(
+                "{name} does not support the parameter {unknown} in Borealis."
+            ))),
             None => Ok(action),
         }
     }
 
-    /// Does what the request says.
-    pub(crate) fn act<T>(
+    /// Runs an action and, unless it is read-only, persists the metadata.
+    pub(crate) fn execute<T>(
         &self,
-        action: &Action<T>,
+        action: &ApiAction<T>,
         (region, host): (&str, &str),
-        fields: &Fields,
-    ) -> Result<T, Fault> {
+        fields: &RequestFields,
+    ) -> Result<T, ApiError> {
         let mut state = self.state();
-        let (store, chronicle) = &mut *state;
+        let (metadata, event_tracker) = &mut *state;
         let platform = self.platform.as_ref();
-        let mut call = Call { fields, region, host, store, chronicle, platform, now: Timestamp::now() };
-        let answer = (action.act)(&mut call)?;
-        if !action.only_looks() {
-            store.keep(self.shelf.as_ref()).map_err(|error| {
-                tracing::error!(%error, "what was changed cannot be kept");
-                Fault::new("InternalFailure", format!("What was changed cannot be kept: {error}"))
+        let mut call =
+            ApiCall { fields, region, host, metadata, event_tracker, platform, now: Timestamp::now() };
+        let response = (action.act)(&mut call)?;
+        if !action.is_read_only() {
+            metadata.save(self.metadata_store.as_ref()).map_err(|error| {
+                tracing::error!(%error, "failed to persist RDS API metadata");
+                ApiError::new("InternalFailure", format!("The change could not be saved: {error}"))
             })?;
         }
-        Ok(answer)
+        Ok(response)
     }
 }

@@ -1,16 +1,16 @@
-//! Snapshots of clusters, and clusters that begin from one or from what another cluster has now.
+//! RDS actions that create, list and delete cluster snapshots, and that restore or clone a cluster.
 
 use std::collections::BTreeMap;
 
-use crate::call::Call;
-use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, serving};
-use crate::fault::Fault;
-use crate::platform::{AUTOMATED, Cluster, Origin, Snapshots};
-use crate::store::Snapshot;
+use crate::call::ApiCall;
+use crate::clusters::{ENGINE, ENGINE_VERSION, create_from, require_available};
+use crate::error::ApiError;
+use crate::metadata::SnapshotRecord;
+use crate::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbCluster, RestoreSource, SnapshotListing};
 use crate::xml::Xml;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Status {
+enum SnapshotState {
     Creating,
     Available,
     Failed,
@@ -18,207 +18,235 @@ enum Status {
 
 /// The status of each snapshot, by name.
 #[derive(Default)]
-struct Statuses(BTreeMap<String, Status>);
+struct SnapshotStates(BTreeMap<String, SnapshotState>);
 
-impl Statuses {
-    /// A snapshot that the platform says nothing about counts as being created, so it cannot be used.
-    fn of(&self, name: &str) -> Status {
-        self.0.get(name).copied().unwrap_or(Status::Creating)
+impl SnapshotStates {
+    /// Returns a snapshot's state. A snapshot that the platform does not report counts as being created, so
+    /// it cannot be used.
+    fn get(&self, name: &str) -> SnapshotState {
+        self.0.get(name).copied().unwrap_or(SnapshotState::Creating)
     }
 }
 
-/// Learns what others have done, where they make and remove snapshots as well.
-fn look(call: &mut Call<'_>) -> Statuses {
-    let there = match call.platform.snapshots() {
-        Snapshots::Ordered { complete, creating } => {
+/// Returns the state of each snapshot, after importing any that were created or deleted outside this API.
+fn sync_from_platform(call: &mut ApiCall<'_>) -> SnapshotStates {
+    let platform_snapshots = match call.platform.snapshots() {
+        SnapshotListing::RequestedOnly { complete, creating } => {
             let status = |name: &String| match (complete.contains(name), creating.contains(name)) {
-                (true, _) => Status::Available,
-                (false, true) => Status::Creating,
-                (false, false) => Status::Failed,
+                (true, _) => SnapshotState::Available,
+                (false, true) => SnapshotState::Creating,
+                (false, false) => SnapshotState::Failed,
             };
-            return Statuses(call.store.snapshots.keys().map(|name| (name.clone(), status(name))).collect());
+            return SnapshotStates(
+                call.metadata.snapshots.keys().map(|name| (name.clone(), status(name))).collect(),
+            );
         }
-        Snapshots::Unknown => return Statuses::default(),
-        Snapshots::All(there) => there,
+        SnapshotListing::Unknown => return SnapshotStates::default(),
+        SnapshotListing::All(platform_snapshots) => platform_snapshots,
     };
-    let known =
-        |name: &String, of: &Snapshot| there.iter().any(|one| one.name == *name && one.cluster == of.cluster);
-    call.store.snapshots.retain(|name, snapshot| known(name, snapshot));
+    let known = |name: &String, cluster_metadata: &SnapshotRecord| {
+        platform_snapshots.iter().any(|one| one.name == *name && one.cluster == cluster_metadata.cluster)
+    };
+    call.metadata.snapshots.retain(|name, snapshot| known(name, snapshot));
     let clusters = call.platform.clusters();
-    let mut statuses = Statuses::default();
-    for one in there {
+    let mut statuses = SnapshotStates::default();
+    for one in platform_snapshots {
         let cluster = clusters.iter().find(|cluster| cluster.name == one.cluster);
         let user = cluster.map(|cluster| cluster.user.clone()).unwrap_or_default();
-        let of = call.store.clusters.get(&one.cluster).cloned().unwrap_or_default();
-        let new = Snapshot { cluster: one.cluster.clone(), created: one.taken, of, user };
-        let known = call.store.snapshots.entry(one.name.clone()).or_insert(new);
+        let cluster_metadata = call.metadata.clusters.get(&one.cluster).cloned().unwrap_or_default();
+        let new =
+            SnapshotRecord { cluster: one.cluster.clone(), created: one.created_at, cluster_metadata, user };
+        let known = call.metadata.snapshots.entry(one.name.clone()).or_insert(new);
         if one.complete && known.cluster == one.cluster {
-            statuses.0.insert(one.name, Status::Available);
+            statuses.0.insert(one.name, SnapshotState::Available);
         }
     }
     statuses
 }
 
-fn kind(name: &str) -> &'static str {
-    if name.starts_with(AUTOMATED) { "automated" } else { "manual" }
+fn snapshot_type(name: &str) -> &'static str {
+    if name.starts_with(AUTOMATED_SNAPSHOT_PREFIX) { "automated" } else { "manual" }
 }
 
-fn shown(call: &Call<'_>, name: &str, snapshot: &Snapshot, statuses: &Statuses) -> Xml {
-    let (status, percent) = match statuses.of(name) {
-        Status::Creating => ("creating", 0),
-        Status::Available => ("available", 100),
-        Status::Failed => ("failed", 0),
+fn render_snapshot(
+    call: &ApiCall<'_>,
+    name: &str,
+    snapshot: &SnapshotRecord,
+    statuses: &SnapshotStates,
+) -> Xml {
+    let (status, percent) = match statuses.get(name) {
+        SnapshotState::Creating => ("creating", 0),
+        SnapshotState::Available => ("available", 100),
+        SnapshotState::Failed => ("failed", 0),
     };
     Xml::default()
-        .text("DBClusterSnapshotIdentifier", name)
-        .text("DBClusterSnapshotArn", call.arn("cluster-snapshot", name))
-        .text("DBClusterIdentifier", &snapshot.cluster)
-        .text("Status", status)
-        .text("PercentProgress", percent)
-        .text("SnapshotType", kind(name))
-        .text("Engine", ENGINE)
-        .text("EngineMode", "provisioned")
-        .text("EngineVersion", snapshot.of.said.get("EngineVersion").unwrap_or(ENGINE_VERSION))
-        .text("MasterUsername", &snapshot.user)
-        .text("SnapshotCreateTime", snapshot.created)
-        .text("ClusterCreateTime", snapshot.of.created)
-        .text("StorageEncrypted", snapshot.of.said.get("StorageEncrypted").unwrap_or("false"))
-        .text("AllocatedStorage", 1)
-        .and(&call.tags("cluster-snapshot", name))
+        .text_element("DBClusterSnapshotIdentifier", name)
+        .text_element("DBClusterSnapshotArn", call.arn("cluster-snapshot", name))
+        .text_element("DBClusterIdentifier", &snapshot.cluster)
+        .text_element("Status", status)
+        .text_element("PercentProgress", percent)
+        .text_element("SnapshotType", snapshot_type(name))
+        .text_element("Engine", ENGINE)
+        .text_element("EngineMode", "provisioned")
+        .text_element(
+            "EngineVersion",
+            snapshot.cluster_metadata.attributes.get("EngineVersion").unwrap_or(ENGINE_VERSION),
+        )
+        .text_element("MasterUsername", &snapshot.user)
+        .text_element("SnapshotCreateTime", snapshot.created)
+        .text_element("ClusterCreateTime", snapshot.cluster_metadata.created)
+        .text_element(
+            "StorageEncrypted",
+            snapshot.cluster_metadata.attributes.get("StorageEncrypted").unwrap_or("false"),
+        )
+        .text_element("AllocatedStorage", 1)
+        .append(&call.render_tags("cluster-snapshot", name))
 }
 
-/// Begins a snapshot.
-pub(crate) fn take(call: &mut Call<'_>, cluster: &Cluster, name: &str) -> Result<(), Fault> {
-    look(call);
-    if call.store.snapshots.contains_key(name) {
+/// Starts a snapshot of the cluster and stores its metadata.
+pub(crate) fn start_snapshot(
+    call: &mut ApiCall<'_>,
+    cluster: &DbCluster,
+    name: &str,
+) -> Result<(), ApiError> {
+    sync_from_platform(call);
+    if call.metadata.snapshots.contains_key(name) {
         let text = format!(
             "Cannot create the cluster snapshot because one with the identifier {name} already exists."
         );
-        return Err(Fault::new("DBClusterSnapshotAlreadyExistsFault", text));
+        return Err(ApiError::new("DBClusterSnapshotAlreadyExistsFault", text));
     }
-    serving(cluster)?;
-    call.platform.take_snapshot(&cluster.name, name).map_err(Fault::cluster_state)?;
-    let of = call.store.clusters.get(&cluster.name).cloned().unwrap_or_default();
+    require_available(cluster)?;
+    call.platform.take_snapshot(&cluster.name, name).map_err(ApiError::invalid_cluster_state)?;
+    let cluster_metadata = call.metadata.clusters.get(&cluster.name).cloned().unwrap_or_default();
     let (cluster, user) = (cluster.name.clone(), cluster.user.clone());
-    call.store.snapshots.insert(name.to_owned(), Snapshot { cluster, created: call.now, of, user });
-    call.tag("cluster-snapshot", name);
+    call.metadata
+        .snapshots
+        .insert(name.to_owned(), SnapshotRecord { cluster, created: call.now, cluster_metadata, user });
+    call.store_request_tags("cluster-snapshot", name);
     Ok(())
 }
 
-fn no_snapshot(name: &str) -> Fault {
-    Fault::new("DBClusterSnapshotNotFoundFault", format!("DBClusterSnapshot {name} not found."))
+fn snapshot_not_found(name: &str) -> ApiError {
+    ApiError::new("DBClusterSnapshotNotFoundFault", format!("DBClusterSnapshot {name} not found."))
 }
 
-fn named(call: &mut Call<'_>, field: &str) -> Result<(String, Snapshot, Statuses), Fault> {
-    let statuses = look(call);
+fn requested_snapshot(
+    call: &mut ApiCall<'_>,
+    field: &str,
+) -> Result<(String, SnapshotRecord, SnapshotStates), ApiError> {
+    let statuses = sync_from_platform(call);
     let name = call.fields.identifier(field)?;
-    let snapshot = call.store.snapshots.get(&name).cloned().ok_or_else(|| no_snapshot(&name))?;
+    let snapshot = call.metadata.snapshots.get(&name).cloned().ok_or_else(|| snapshot_not_found(&name))?;
     Ok((name, snapshot, statuses))
 }
 
-pub(crate) fn create(call: &mut Call<'_>) -> Result<Xml, Fault> {
+pub(crate) fn create(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let name = call.fields.new_identifier("DBClusterSnapshotIdentifier")?;
-    let cluster = call.named_cluster()?;
-    take(call, &cluster, &name)?;
-    let snapshot = call.store.snapshots[&name].clone();
-    Ok(Xml::default().with("DBClusterSnapshot", &shown(call, &name, &snapshot, &Statuses::default())))
+    let cluster = call.requested_cluster()?;
+    start_snapshot(call, &cluster, &name)?;
+    let snapshot = call.metadata.snapshots[&name].clone();
+    Ok(Xml::default()
+        .element("DBClusterSnapshot", &render_snapshot(call, &name, &snapshot, &SnapshotStates::default())))
 }
 
-pub(crate) fn describe(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (mut all, statuses): (Vec<(String, Snapshot)>, _) =
+pub(crate) fn describe(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (mut all, statuses): (Vec<(String, SnapshotRecord)>, _) =
         match call.fields.get("DBClusterSnapshotIdentifier") {
             Some(_) => {
-                let (name, snapshot, statuses) = named(call, "DBClusterSnapshotIdentifier")?;
+                let (name, snapshot, statuses) = requested_snapshot(call, "DBClusterSnapshotIdentifier")?;
                 (vec![(name, snapshot)], statuses)
             }
             None => {
-                let statuses = look(call);
-                (call.store.snapshots.clone().into_iter().collect(), statuses)
+                let statuses = sync_from_platform(call);
+                (call.metadata.snapshots.clone().into_iter().collect(), statuses)
             }
         };
     if call.fields.get("DBClusterIdentifier").is_some() {
         let cluster = call.fields.identifier("DBClusterIdentifier")?;
         all.retain(|(_, snapshot)| snapshot.cluster == cluster);
     }
-    if let Some(wanted) = call.fields.get("SnapshotType") {
-        all.retain(|(name, _)| kind(name) == wanted);
+    if let Some(requested_type) = call.fields.get("SnapshotType") {
+        all.retain(|(name, _)| snapshot_type(name) == requested_type);
     }
-    let all = call.filtered(
+    let all = call.apply_filters(
         all,
         &[
             ("db-cluster-id", |(_, snapshot)| snapshot.cluster.clone()),
             ("db-cluster-snapshot-id", |(name, _)| name.clone()),
-            ("snapshot-type", |(name, _)| kind(name).to_owned()),
+            ("snapshot-type", |(name, _)| snapshot_type(name).to_owned()),
             ("engine", |_| ENGINE.to_owned()),
         ],
     )?;
-    let shown =
-        |(name, snapshot): &(String, Snapshot)| (name.clone(), shown(call, name, snapshot, &statuses));
-    let all = all.iter().map(shown).collect();
-    call.page("DBClusterSnapshots", "DBClusterSnapshot", all)
+    let render_named = |(name, snapshot): &(String, SnapshotRecord)| {
+        (name.clone(), render_snapshot(call, name, snapshot, &statuses))
+    };
+    let all = all.iter().map(render_named).collect();
+    call.paginate("DBClusterSnapshots", "DBClusterSnapshot", all)
 }
 
-/// Nobody else can restore it.
-pub(crate) fn attributes(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, ..) = named(call, "DBClusterSnapshotIdentifier")?;
+/// Handles `DescribeDBClusterSnapshotAttributes`. Snapshots are never shared with other accounts.
+pub(crate) fn describe_attributes(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, ..) = requested_snapshot(call, "DBClusterSnapshotIdentifier")?;
     let restore =
-        Xml::default().text("AttributeName", "restore").list("AttributeValues", "AttributeValue", []);
-    let result = Xml::default().text("DBClusterSnapshotIdentifier", name).list(
+        Xml::default().text_element("AttributeName", "restore").list("AttributeValues", "AttributeValue", []);
+    let result = Xml::default().text_element("DBClusterSnapshotIdentifier", name).list(
         "DBClusterSnapshotAttributes",
         "DBClusterSnapshotAttribute",
         [restore],
     );
-    Ok(Xml::default().with("DBClusterSnapshotAttributesResult", &result))
+    Ok(Xml::default().element("DBClusterSnapshotAttributesResult", &result))
 }
 
-pub(crate) fn delete(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot, statuses) = named(call, "DBClusterSnapshotIdentifier")?;
-    let shown = shown(call, &name, &snapshot, &statuses);
-    let refused = |why: String| Fault::new("InvalidDBClusterSnapshotStateFault", why);
-    if kind(&name) == "automated" {
-        return Err(refused("Only manual snapshots may be deleted.".to_owned()));
+pub(crate) fn delete(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, snapshot, statuses) = requested_snapshot(call, "DBClusterSnapshotIdentifier")?;
+    let rendered = render_snapshot(call, &name, &snapshot, &statuses);
+    let invalid_state = |reason: String| ApiError::new("InvalidDBClusterSnapshotStateFault", reason);
+    if snapshot_type(&name) == "automated" {
+        return Err(invalid_state("Only manual snapshots may be deleted.".to_owned()));
     }
-    call.platform.delete_snapshot(&name).map_err(refused)?;
-    call.store.snapshots.remove(&name);
-    call.store.tags.remove(&format!("cluster-snapshot:{name}"));
-    Ok(Xml::default().with("DBClusterSnapshot", &shown))
+    call.platform.delete_snapshot(&name).map_err(invalid_state)?;
+    call.metadata.snapshots.remove(&name);
+    call.metadata.tags.remove(&format!("cluster-snapshot:{name}"));
+    Ok(Xml::default().element("DBClusterSnapshot", &rendered))
 }
 
-pub(crate) fn restore(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (name, snapshot, statuses) = named(call, "SnapshotIdentifier")?;
-    if statuses.of(&name) != Status::Available {
+pub(crate) fn restore(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (name, snapshot, statuses) = requested_snapshot(call, "SnapshotIdentifier")?;
+    if statuses.get(&name) != SnapshotState::Available {
         let text = format!("DBClusterSnapshot {name} is not in the available state.");
-        return Err(Fault::new("InvalidDBClusterSnapshotStateFault", text));
+        return Err(ApiError::new("InvalidDBClusterSnapshotStateFault", text));
     }
-    create_from(call, Origin::Snapshot(name), snapshot.of, snapshot.user)
+    create_from(call, RestoreSource::DbSnapshot(name), snapshot.cluster_metadata, snapshot.user)
 }
 
-/// A clone, or a copy: here both share their files until one of them writes.
-pub(crate) fn restore_to_time(call: &mut Call<'_>) -> Result<Xml, Fault> {
+/// Handles `RestoreDBClusterToPointInTime`. Both restore types share files with the source until one of the
+/// clusters writes.
+pub(crate) fn restore_to_point_in_time(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
     let source = call.cluster(&call.fields.identifier("SourceDBClusterIdentifier")?)?;
     match call.fields.get("RestoreType") {
         None | Some("full-copy" | "copy-on-write") => {}
-        Some(other) => return Err(Fault::value(format!("Invalid restore type: {other}"))),
+        Some(other) => return Err(ApiError::invalid_value(format!("Invalid restore type: {other}"))),
     }
     let latest = call.fields.flag("UseLatestRestorableTime")? == Some(true);
     let origin = match (latest, call.fields.time("RestoreToTime")?) {
-        (true, None) => Origin::Cluster(source.name.clone()),
+        (true, None) => RestoreSource::LatestState(source.name.clone()),
         (false, Some(_)) if call.fields.get("RestoreType") == Some("copy-on-write") => {
-            return Err(Fault::combination(
+            return Err(ApiError::invalid_combination(
                 "RestoreToTime cannot be specified with RestoreType copy-on-write",
             ));
         }
-        (false, Some(_)) if source.restorable.is_none() => {
-            let text = "Only UseLatestRestorableTime is possible for a cluster without a BacktrackWindow";
-            return Err(Fault::combination(text));
+        (false, Some(_)) if source.restorable_range.is_none() => {
+            let text = "RestoreToTime requires a cluster with a BacktrackWindow. Specify UseLatestRestorableTime instead.";
+            return Err(ApiError::invalid_combination(text));
         }
-        (false, Some(moment)) => Origin::Moment(source.name.clone(), moment),
+        (false, Some(target_time)) => RestoreSource::PointInTime(source.name.clone(), target_time),
         (true, Some(_)) | (false, None) => {
             let text = "Either RestoreToTime or UseLatestRestorableTime must be specified";
-            return Err(Fault::combination(text));
+            return Err(ApiError::invalid_combination(text));
         }
     };
-    serving(&source)?;
-    let known = call.store.clusters.get(&source.name).cloned().unwrap_or_default();
-    create_from(call, origin, known, source.user)
+    require_available(&source)?;
+    let source_metadata = call.metadata.clusters.get(&source.name).cloned().unwrap_or_default();
+    create_from(call, origin, source_metadata, source.user)
 }

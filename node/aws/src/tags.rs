@@ -1,26 +1,26 @@
-//! Tags of whatever has an ARN.
+//! RDS actions on resource tags.
 
-use crate::call::Call;
+use crate::call::ApiCall;
 use crate::clusters::DEFAULT_GROUP;
-use crate::fault::Fault;
+use crate::error::ApiError;
 use crate::xml::Xml;
 
-/// Kind and name of what the request's ARN names, which must be there.
-fn resource(call: &Call<'_>) -> Result<(String, String), Fault> {
+/// Returns the type and name of the resource that the request's ARN names. Fails if it does not exist.
+fn requested_resource(call: &ApiCall<'_>) -> Result<(String, String), ApiError> {
     let arn = call.fields.required("ResourceName")?;
     let parts: Vec<&str> = arn.splitn(7, ':').collect();
     let [_, _, "rds", _, _, kind, name] = parts[..] else {
-        return Err(Fault::value(format!("Invalid resource name: {arn}")));
+        return Err(ApiError::invalid_value(format!("Invalid resource name: {arn}")));
     };
-    let store = &call.store;
-    let there = match kind {
+    let metadata = &call.metadata;
+    let exists = match kind {
         "cluster" => call.cluster(name).map(|_| true)?,
         "db" => call.instance(name).map(|_| true)?,
-        "cluster-pg" => name == DEFAULT_GROUP || store.parameter_groups.contains_key(name),
-        "subgrp" => store.subnet_groups.contains_key(name),
-        "cluster-endpoint" => store.endpoints.contains_key(name),
-        "cluster-snapshot" => store.snapshots.contains_key(name),
-        _ => return Err(Fault::value(format!("Invalid resource name: {arn}"))),
+        "cluster-pg" => name == DEFAULT_GROUP || metadata.parameter_groups.contains_key(name),
+        "subgrp" => metadata.subnet_groups.contains_key(name),
+        "cluster-endpoint" => metadata.endpoints.contains_key(name),
+        "cluster-snapshot" => metadata.snapshots.contains_key(name),
+        _ => return Err(ApiError::invalid_value(format!("Invalid resource name: {arn}"))),
     };
     let code = match kind {
         "cluster-pg" => "DBParameterGroupNotFound",
@@ -28,29 +28,29 @@ fn resource(call: &Call<'_>) -> Result<(String, String), Fault> {
         "cluster-endpoint" => "DBClusterEndpointNotFoundFault",
         _ => "DBClusterSnapshotNotFoundFault",
     };
-    there
+    exists
         .then(|| (kind.to_owned(), name.to_owned()))
-        .ok_or_else(|| Fault::new(code, format!("{name} not found.")))
+        .ok_or_else(|| ApiError::new(code, format!("{name} not found.")))
 }
 
-pub(crate) fn list(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (kind, name) = resource(call)?;
-    Ok(call.tags(&kind, &name))
+pub(crate) fn list(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (kind, name) = requested_resource(call)?;
+    Ok(call.render_tags(&kind, &name))
 }
 
-pub(crate) fn add(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (kind, name) = resource(call)?;
-    let mut before = call.store.tags.remove(&format!("{kind}:{name}")).unwrap_or_default();
-    call.tag(&kind, &name);
-    let now = call.store.tags.entry(format!("{kind}:{name}")).or_default();
+pub(crate) fn add(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (kind, name) = requested_resource(call)?;
+    let mut before = call.metadata.tags.remove(&format!("{kind}:{name}")).unwrap_or_default();
+    call.store_request_tags(&kind, &name);
+    let now = call.metadata.tags.entry(format!("{kind}:{name}")).or_default();
     before.append(now);
     *now = before;
     Ok(Xml::default())
 }
 
-pub(crate) fn remove(call: &mut Call<'_>) -> Result<Xml, Fault> {
-    let (kind, name) = resource(call)?;
-    let keys = call.fields.texts("TagKeys.member");
-    call.store.tags.entry(format!("{kind}:{name}")).or_default().retain(|key, _| !keys.contains(key));
+pub(crate) fn remove(call: &mut ApiCall<'_>) -> Result<Xml, ApiError> {
+    let (kind, name) = requested_resource(call)?;
+    let keys = call.fields.string_list("TagKeys.member");
+    call.metadata.tags.entry(format!("{kind}:{name}")).or_default().retain(|key, _| !keys.contains(key));
     Ok(Xml::default())
 }

@@ -1,44 +1,50 @@
-//! The form of answers: elements in elements, with text in the innermost.
+//! A minimal XML builder for API responses.
 
 use std::fmt::{Display, Write};
 
-/// Elements, one after the other.
+/// A sequence of serialized XML elements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Xml(String);
 
 impl Xml {
-    pub(crate) fn text(mut self, name: &str, value: impl Display) -> Xml {
-        let value = escaped(&value.to_string());
+    pub(crate) fn text_element(mut self, name: &str, value: impl Display) -> Xml {
+        let value = escape_text(&value.to_string());
         write!(self.0, "<{name}>{value}</{name}>").expect("writing to a string cannot fail");
         self
     }
 
-    /// Nothing where there is no value.
-    pub(crate) fn maybe(self, name: &str, value: Option<impl Display>) -> Xml {
+    /// Appends a text element if there is a value.
+    pub(crate) fn optional_element(self, name: &str, value: Option<impl Display>) -> Xml {
         match value {
-            Some(value) => self.text(name, value),
+            Some(value) => self.text_element(name, value),
             None => self,
         }
     }
 
-    pub(crate) fn with(mut self, name: &str, inner: &Xml) -> Xml {
+    pub(crate) fn element(mut self, name: &str, inner: &Xml) -> Xml {
         write!(self.0, "<{name}>{}</{name}>", inner.0).expect("writing to a string cannot fail");
         self
     }
 
-    /// A list, whose members are called `of`.
-    pub(crate) fn list(self, name: &str, of: &str, members: impl IntoIterator<Item = Xml>) -> Xml {
-        let inner = members.into_iter().fold(Xml::default(), |all, member| all.with(of, &member));
-        self.with(name, &inner)
+    /// Appends a list whose members are elements named `member_name`.
+    pub(crate) fn list(self, name: &str, member_name: &str, members: impl IntoIterator<Item = Xml>) -> Xml {
+        let inner = members.into_iter().fold(Xml::default(), |all, member| all.element(member_name, &member));
+        self.element(name, &inner)
     }
 
-    /// A list of texts.
-    pub(crate) fn texts(self, name: &str, of: &str, members: impl IntoIterator<Item = String>) -> Xml {
-        let inner = members.into_iter().fold(Xml::default(), |all, member| all.text(of, member));
-        self.with(name, &inner)
+    /// Appends a list of strings.
+    pub(crate) fn string_list(
+        self,
+        name: &str,
+        member_name: &str,
+        members: impl IntoIterator<Item = String>,
+    ) -> Xml {
+        let inner =
+            members.into_iter().fold(Xml::default(), |all, member| all.text_element(member_name, member));
+        self.element(name, &inner)
     }
 
-    pub(crate) fn and(mut self, more: &Xml) -> Xml {
+    pub(crate) fn append(mut self, more: &Xml) -> Xml {
         self.0.push_str(&more.0);
         self
     }
@@ -48,20 +54,20 @@ impl Xml {
     }
 }
 
-fn escaped(text: &str) -> String {
+fn escape_text(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '&' => safe.push_str("&amp;"),
             '<' => safe.push_str("&lt;"),
             '>' => safe.push_str("&gt;"),
-            // A parser would read a space, or the end of a line that is none.
+            // An XML parser would normalize a literal carriage return.
             '\r' => safe.push_str("&#13;"),
-            // XML has no way to say these.
+            // XML cannot represent these characters.
             '\0'..='\x08' | '\x0b' | '\x0c' | '\x0e'..='\x1f' | '\u{fffe}' | '\u{ffff}' => {
                 safe.push('\u{fffd}')
             }
-            letter => safe.push(letter),
+            character => safe.push(character),
         }
     }
     safe
@@ -72,8 +78,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_like_an_element_stays_text() {
-        let inner = Xml::default().text("Value", "a<b>&\u{1}").maybe("None", None::<u8>);
+    fn markup_in_text_is_escaped() {
+        let inner = Xml::default().text_element("Value", "a<b>&\u{1}").optional_element("None", None::<u8>);
         let all = Xml::default().list("TagList", "Tag", [inner]);
         assert_eq!(all.as_str(), "<TagList><Tag><Value>a&lt;b&gt;&amp;\u{fffd}</Value></Tag></TagList>");
     }

@@ -1,4 +1,4 @@
-//! Files of seeds: shared, copied, compared.
+//! File operations for base backups: hard-linking, copying and checksum verification.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,90 +10,92 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::{Part, SeedError};
+use crate::{BackupFile, BaseBackupError};
 
 const READ_BYTES: usize = 1 << 20;
-/// Threads that compare checksums.
-const READERS: usize = 4;
+/// Number of threads that verify checksums in parallel.
+const VERIFY_THREADS: usize = 4;
 
-/// For `map_err`: what was tried, and on which file.
-pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> SeedError {
+/// Returns a `map_err` adapter that records the failed action and the file.
+pub(crate) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> BaseBackupError {
     move |source| {
         let path = path.to_owned();
         match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                SeedError::Full { action, path, source }
+                BaseBackupError::DiskFull { action, path, source }
             }
-            _ => SeedError::File { action, path, source },
+            _ => BaseBackupError::File { action, path, source },
         }
     }
 }
 
-/// Creates an empty file. An existing name is unlinked, never truncated: it may be a hard link to a live table.
-pub(crate) fn create(path: &Path) -> Result<File, SeedError> {
+/// Creates an empty file. An existing file is unlinked, never truncated, because it may be a hard link to a
+/// live SSTable.
+pub(crate) fn create(path: &Path) -> Result<File, BaseBackupError> {
     unlink(path)?;
-    File::create_new(path).map_err(failed("write", path))
+    File::create_new(path).map_err(file_error("write", path))
 }
 
-/// Removes a name if it exists.
-pub(crate) fn unlink(path: &Path) -> Result<(), SeedError> {
+/// Removes a file if it exists.
+pub(crate) fn unlink(path: &Path) -> Result<(), BaseBackupError> {
     match fs::remove_file(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed("replace", path)(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(file_error("replace", path)(error)),
         _ => Ok(()),
     }
 }
 
-/// Whether both paths exist and name the same file or directory.
-pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
+/// Returns whether both paths exist and refer to the same file or directory.
+pub(crate) fn is_same_file(one: &Path, other: &Path) -> bool {
     let identity = |path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
     identity(one).is_some_and(|one| Some(one) == identity(other))
 }
 
-/// Makes `to` a hard link to `from` (true) or, where the file system cannot, a verified copy (false).
-pub(crate) fn link_or_copy(from: &Path, to: &Path, checksum: u128) -> Result<bool, SeedError> {
-    if is_same(from, to) {
+/// Hard-links `from` to `to` and returns true. If linking fails, makes a verified copy and returns false.
+pub(crate) fn link_or_copy(from: &Path, to: &Path, checksum: u128) -> Result<bool, BaseBackupError> {
+    if is_same_file(from, to) {
         return Ok(true);
     }
     unlink(to)?;
-    // If the cause of a failed link matters, the copy fails with it too.
-    fs::hard_link(from, to).map(|()| true).or_else(|_| copy(from, to, checksum).map(|()| false))
+    // The link error can be ignored: if its cause matters, the copy fails too.
+    fs::hard_link(from, to).map(|()| true).or_else(|_| copy_verified(from, to, checksum).map(|()| false))
 }
 
-/// Copies a file and compares its checksum on the way.
-pub(crate) fn copy(from: &Path, to: &Path, checksum: u128) -> Result<(), SeedError> {
-    let mut source = File::open(from).map_err(failed("read", from))?;
+/// Copies a file and verifies its checksum while copying.
+pub(crate) fn copy_verified(from: &Path, to: &Path, checksum: u128) -> Result<(), BaseBackupError> {
+    let mut source = File::open(from).map_err(file_error("read", from))?;
     let mut target = create(to)?;
-    let sum = digest(&mut source, |piece| target.write_all(piece)).map_err(failed("copy to", to))?;
-    compare(from, sum, checksum)
+    let sum = stream_with_checksum(&mut source, |block| target.write_all(block))
+        .map_err(file_error("copy to", to))?;
+    check_checksum(from, sum, checksum)
 }
 
 /// Reports the file as damaged unless the checksums are equal.
-pub(crate) fn compare(path: &Path, actual: u128, expected: u128) -> Result<(), SeedError> {
+pub(crate) fn check_checksum(path: &Path, actual: u128, expected: u128) -> Result<(), BaseBackupError> {
     match actual == expected {
         true => Ok(()),
         false => {
-            Err(SeedError::Damaged { path: path.to_owned(), reason: "its checksum is wrong".to_owned() })
+            Err(BaseBackupError::Damaged { path: path.to_owned(), reason: "checksum mismatch".to_owned() })
         }
     }
 }
 
-/// Makes the directories of all files, which are given back, inner ones behind outer ones.
-pub(crate) fn directories(into: &Path, files: &[Part]) -> Result<Vec<PathBuf>, SeedError> {
+/// Creates the parent directories of all files and returns them, parents before children.
+pub(crate) fn create_directories(into: &Path, files: &[BackupFile]) -> Result<Vec<PathBuf>, BaseBackupError> {
     let mut all = BTreeSet::from([into.to_owned()]);
     for part in files {
         let inner = Path::new(&part.path).ancestors().skip(1);
         all.extend(inner.filter(|inner| !inner.as_os_str().is_empty()).map(|inner| into.join(inner)));
     }
     for dir in &all {
-        fs::create_dir_all(dir).map_err(failed("make", dir))?;
+        fs::create_dir_all(dir).map_err(file_error("create", dir))?;
     }
     Ok(all.into_iter().collect())
 }
 
 /// Makes files and directories durable.
-pub(crate) fn sync_all(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), SeedError> {
+pub(crate) fn sync_all(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), BaseBackupError> {
     for path in paths {
-        File::open(&path).and_then(|file| file.sync_all()).map_err(failed("write", &path))?;
+        File::open(&path).and_then(|file| file.sync_all()).map_err(file_error("write", &path))?;
     }
     Ok(())
 }
@@ -102,41 +104,41 @@ pub(crate) fn checksum(bytes: &[u8]) -> u128 {
     xxhash_rust::xxh3::xxh3_128(bytes)
 }
 
-/// Gives a file's content away piece by piece. Its checksum.
-pub(crate) fn digest(
+/// Passes the content to `consume` block by block and returns its checksum.
+pub(crate) fn stream_with_checksum(
     from: &mut impl Read,
-    mut take: impl FnMut(&[u8]) -> io::Result<()>,
+    mut consume: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<u128> {
-    let (mut hasher, mut piece) = (Xxh3Default::new(), vec![0; READ_BYTES]);
+    let (mut hasher, mut block) = (Xxh3Default::new(), vec![0; READ_BYTES]);
     loop {
-        let count = from.read(&mut piece)?;
+        let count = from.read(&mut block)?;
         if count == 0 {
             return Ok(hasher.digest128());
         }
-        hasher.update(&piece[..count]);
-        take(&piece[..count])?;
+        hasher.update(&block[..count]);
+        consume(&block[..count])?;
     }
 }
 
-/// Compares the checksums of all files.
-pub(crate) fn verify(dir: &Path, files: &[Part]) -> Result<(), SeedError> {
+/// Verifies the checksums of all files in parallel.
+pub(crate) fn verify(dir: &Path, files: &[BackupFile]) -> Result<(), BaseBackupError> {
     let (next, found) = (AtomicUsize::new(0), Mutex::new(Ok(())));
-    let verify_one = |part: &Part| {
+    let verify_one = |part: &BackupFile| {
         let path = dir.join(&part.path);
-        let sum = File::open(&path).and_then(|mut file| digest(&mut file, |_| Ok(())));
-        compare(&path, sum.map_err(failed("read", &path))?, part.checksum)
+        let sum = File::open(&path).and_then(|mut file| stream_with_checksum(&mut file, |_| Ok(())));
+        check_checksum(&path, sum.map_err(file_error("read", &path))?, part.checksum)
     };
     std::thread::scope(|scope| {
-        for _ in 0..READERS {
+        for _ in 0..VERIFY_THREADS {
             scope.spawn(|| {
                 while let Some(part) = files.get(next.fetch_add(1, Ordering::Relaxed)) {
                     if let Err(error) = verify_one(part) {
                         next.store(files.len(), Ordering::Relaxed);
-                        *found.lock().expect("nobody panics while holding it") = Err(error);
+                        *found.lock().expect("no thread panics while holding the lock") = Err(error);
                     }
                 }
             });
         }
     });
-    found.into_inner().expect("nobody panicked while holding it")
+    found.into_inner().expect("no thread panicked while holding the lock")
 }

@@ -1,90 +1,100 @@
-//! A seed as one file: a line that says what it is and how long its `seed.json` is, then that, then all files, one after
-//! the other and without anything between them.
+//! The single-file form of a base backup: a header line with a magic string and the manifest's length, then
+//! the manifest, then all files concatenated.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 
-use crate::files::{self, digest, failed, sync_all};
-use crate::{ABOUT, About, Seed, SeedError};
+use crate::files::{self, file_error, stream_with_checksum, sync_all};
+use crate::{BackupManifest, BaseBackup, BaseBackupError, MANIFEST_FILE};
 
-const NAME: &str = "borealis snapshot ";
-const HEAD_BYTES: usize = NAME.len() + 12 + 1;
-/// No `seed.json` is longer.
-const ABOUT_BYTES_MAX: u64 = 256 << 20;
+const MAGIC: &str = "borealis snapshot ";
+const HEADER_BYTES: usize = MAGIC.len() + 12 + 1;
+/// Maximum accepted size of a manifest.
+const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 
-impl Seed {
-    /// Writes it as one file. Each checksum is compared on the way: nobody is given what is damaged.
-    pub fn pack(&self, path: &Path, to: &mut impl Write) -> Result<(), SeedError> {
-        let about = self.about.text();
-        let head = format!("{NAME}{:>12}\n", about.len());
-        to.write_all(head.as_bytes()).and_then(|()| to.write_all(&about)).map_err(failed("write", path))?;
-        for part in &self.about.files {
+impl BaseBackup {
+    /// Writes the base backup as a single file. Checksums are verified while writing, so damaged data is
+    /// never exported successfully.
+    pub fn pack(&self, path: &Path, to: &mut impl Write) -> Result<(), BaseBackupError> {
+        let manifest = self.manifest.encode();
+        let head = format!("{MAGIC}{:>12}\n", manifest.len());
+        to.write_all(head.as_bytes())
+            .and_then(|()| to.write_all(&manifest))
+            .map_err(file_error("write", path))?;
+        for part in &self.manifest.files {
             let from = self.dir.join(&part.path);
-            let mut file = File::open(&from).map_err(failed("read", &from))?;
-            let sum = digest(&mut file, |piece| to.write_all(piece)).map_err(failed("write", path))?;
-            files::compare(&from, sum, part.checksum)?;
+            let mut file = File::open(&from).map_err(file_error("read", &from))?;
+            let sum = stream_with_checksum(&mut file, |block| to.write_all(block))
+                .map_err(file_error("write", path))?;
+            files::check_checksum(&from, sum, part.checksum)?;
         }
-        to.flush().map_err(failed("write", path))
+        to.flush().map_err(file_error("write", path))
     }
 
-    /// What one that is a file says of itself.
-    pub fn look(path: &Path) -> Result<About, SeedError> {
-        let mut from = File::open(path).map_err(failed("read", path))?;
-        Seed::about_in(path, &mut from)
+    /// Reads the manifest of a packed base backup file.
+    pub fn read_packed_manifest(path: &Path) -> Result<BackupManifest, BaseBackupError> {
+        let mut from = File::open(path).map_err(file_error("read", path))?;
+        BaseBackup::parse_packed_manifest(path, &mut from)
     }
 
-    fn about_in(path: &Path, from: &mut impl Read) -> Result<About, SeedError> {
-        let text = read_about(from);
-        let text =
-            text.map_err(|error| SeedError::Damaged { path: path.to_owned(), reason: error.to_string() })?;
-        About::read(path, &text)
+    fn parse_packed_manifest(path: &Path, from: &mut impl Read) -> Result<BackupManifest, BaseBackupError> {
+        let text = read_manifest_bytes(from);
+        let text = text
+            .map_err(|error| BaseBackupError::Damaged { path: path.to_owned(), reason: error.to_string() })?;
+        BackupManifest::parse(path, &text)
     }
 
-    /// Reads one that is a file, and puts it into a directory, which is made. After an error that may hold a part of it.
-    pub fn unpack(path: &Path, into: &Path) -> Result<Seed, SeedError> {
-        Seed::receive(path, &mut File::open(path).map_err(failed("read", path))?, into)
+    /// Unpacks a base backup file into a directory, which is created if necessary. After an error, the
+    /// directory may hold some of the files.
+    pub fn unpack(path: &Path, into: &Path) -> Result<BaseBackup, BaseBackupError> {
+        BaseBackup::unpack_from(path, &mut File::open(path).map_err(file_error("read", path))?, into)
     }
 
-    /// The same with one that comes from elsewhere; `path` is for errors.
-    pub fn receive(path: &Path, from: &mut impl Read, into: &Path) -> Result<Seed, SeedError> {
-        let damaged = |reason: &str| SeedError::Damaged { path: path.to_owned(), reason: reason.to_owned() };
-        let about = Seed::about_in(path, from)?;
-        let mut synced = files::directories(into, &about.files)?;
-        files::unlink(&into.join(ABOUT))?;
-        for part in &about.files {
-            let place = into.join(&part.path);
-            let mut file = files::create(&place)?;
+    /// Like [`BaseBackup::unpack`], but reads from a stream. `path` is used only in error messages.
+    pub fn unpack_from(
+        path: &Path,
+        from: &mut impl Read,
+        into: &Path,
+    ) -> Result<BaseBackup, BaseBackupError> {
+        let damaged =
+            |reason: &str| BaseBackupError::Damaged { path: path.to_owned(), reason: reason.to_owned() };
+        let manifest = BaseBackup::parse_packed_manifest(path, from)?;
+        let mut synced = files::create_directories(into, &manifest.files)?;
+        files::unlink(&into.join(MANIFEST_FILE))?;
+        for part in &manifest.files {
+            let target = into.join(&part.path);
+            let mut file = files::create(&target)?;
             let mut bytes = 0;
-            let sum = digest(&mut from.by_ref().take(part.bytes), |piece| {
-                bytes += piece.len() as u64;
-                file.write_all(piece)
+            let sum = stream_with_checksum(&mut from.by_ref().take(part.bytes), |block| {
+                bytes += block.len() as u64;
+                file.write_all(block)
             });
-            let sum = sum.map_err(failed("write", &place))?;
+            let sum = sum.map_err(file_error("write", &target))?;
             if bytes != part.bytes {
-                return Err(damaged(&format!("its end is missing, from {} on", part.path)));
+                return Err(damaged(&format!("the file is truncated at {}", part.path)));
             }
             if sum != part.checksum {
                 return Err(damaged(&format!("the checksum of {} is wrong", part.path)));
             }
-            synced.push(place);
+            synced.push(target);
         }
         synced.reverse();
         sync_all(synced)?;
-        about.write(into)?;
-        Ok(Seed { dir: into.to_owned(), about })
+        manifest.write(into)?;
+        Ok(BaseBackup { dir: into.to_owned(), manifest })
     }
 }
 
-/// The text of `seed.json`.
-fn read_about(from: &mut impl Read) -> io::Result<Vec<u8>> {
-    let strange = || io::Error::other("it is no snapshot of Borealis");
-    let mut head = [0; HEAD_BYTES];
-    from.read_exact(&mut head).map_err(|_| strange())?;
+/// Reads the header line and returns the raw manifest that follows it.
+fn read_manifest_bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
+    let invalid_header = || io::Error::other("not a Borealis snapshot file");
+    let mut head = [0; HEADER_BYTES];
+    from.read_exact(&mut head).map_err(|_| invalid_header())?;
     let length =
-        |head: &str| head.strip_prefix(NAME)?.strip_suffix('\n')?.trim_start_matches(' ').parse().ok();
+        |head: &str| head.strip_prefix(MAGIC)?.strip_suffix('\n')?.trim_start_matches(' ').parse().ok();
     let length = str::from_utf8(&head).ok().and_then(length);
-    let length: u64 = length.filter(|length| *length <= ABOUT_BYTES_MAX).ok_or_else(strange)?;
+    let length: u64 = length.filter(|length| *length <= MANIFEST_BYTES_MAX).ok_or_else(invalid_header)?;
     let mut text = Vec::new();
     from.take(length).read_to_end(&mut text)?;
     Ok(text)

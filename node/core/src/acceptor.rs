@@ -1,30 +1,34 @@
-//! A storage node's side of the protocol: votes, promises, fences, decisions.
+//! The acceptor: a storage node's side of the commit protocol (votes, promises, fences and decisions).
 //!
-//! Rules: `docs/rfcs/0001-commit-protocol.md`, sections 3 to 5, 8 and 9 with part two. In short:
+//! The rules are in `docs/rfcs/0001-commit-protocol.md`, sections 3 to 5, 8 and 9, and part two. In short:
 //!
-//! - A vote is durable before it is sent and never changes. An accepted transaction *holds* the slots it
-//!   writes and checks until it is decided, and for nothing else.
-//! - In single-master mode nobody competes: the writer proposes nothing that overlaps with what is undecided of its
-//!   own, and older epochs are closed before it begins. So nobody looks for other versions of the keys.
-//! - Nothing is accepted in a fast vote that the rows cannot take ([`crate::storable`]). A ballot says what other votes
-//!   have led to, and is not asked that.
-//! - Of a large transaction the node has the bulk record before it says that it accepts.
-//! - A proposal certifies its bases as committed, so a node that lags learns from it and does not reject it.
-//! - A promise or a classic accept ends fast voting for its transaction, and reserves its slots against fast
-//!   votes of others.
-//! - A COMMIT in any ballot is accepted only if no other holder conflicts with its *writes*.
-//! - A transaction that writes and checks a key *seals* it, as who deletes a row to which others may refer: it is not
-//!   accepted if somebody whom it has not seen has checked the key, in whatever version, and in no ballot are both.
-//! - Nothing is accepted in a fast vote that has not seen all that the rows may have purged ([`crate::purge`]).
-//! - A fence is a promise for every transaction of the seat's older epochs, known or not; an accepted
-//!   closing is an accepted ABORT for those that its list does not name.
+//! - A vote is durable before it is sent and never changes. An accepted transaction has a *write intent* on
+//!   the version slots that it writes and checks. Only its decision releases the intent.
+//! - In single-master mode there is no contention: the writer proposes nothing that overlaps its own
+//!   undecided transactions, and older epochs are closed before it starts. The acceptor therefore does not
+//!   look up key versions.
+//! - A fast vote never accepts what the row store cannot store ([`crate::storable`]). Classic ballots skip
+//!   this test, because they carry the result of other votes.
+//! - A node stores a large transaction's bulk payload before it accepts the transaction.
+//! - A proposal certifies that its bases are committed, so a lagging node learns from it instead of rejecting
+//!   it.
+//! - A promise or a classic accept ends fast voting for its transaction, and reserves its version slots
+//!   against fast votes for other transactions.
+//! - In any ballot, a COMMIT is accepted only if no other write intent conflicts with its *writes*.
+//! - A transaction that both writes and checks a key *seals* it, for example when it deletes a row that
+//!   others may reference. It is rejected if a transaction that it has not seen has checked any version of
+//!   the key, and no ballot accepts both.
+//! - A fast vote never accepts a transaction that has not seen everything the row store may have purged
+//!   ([`crate::purge`]).
+//! - A fence is a promise for every transaction of the writer slot's older epochs, known or not. An accepted
+//!   epoch closure is an accepted ABORT for the transactions that it does not list.
 //!
-//! Invariants: at most one undecided transaction holds a slot for writing; a settled transaction is never
-//! voted on again.
+//! Invariants: at most one undecided transaction has a write intent for writing a version slot; a settled
+//! transaction is never voted on again.
 //!
-//! [`Acceptor::handle`] and [`Acceptor::replay`] run the same code, so that what a restart rebuilds from
-//! the log is what was there. What must be durable first is an [`Action::Persist`]: every reply that comes
-//! after it in the list waits for it.
+//! [`Acceptor::handle`] and [`Acceptor::replay`] share their code, so a restart rebuilds the same state from
+//! the log. Every reply that follows an [`AcceptorAction::Persist`] in the action list waits until that
+//! record is durable.
 
 mod claims;
 mod fences;
@@ -34,138 +38,144 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use state::{Checkpoint, Record};
+pub use state::{AcceptorCheckpoint, LogRecord};
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use claims::{Claims, put_large, written};
+use claims::{ClaimTable, find_write, upsert_txn};
 
-pub(crate) use fences::{aborts, is_plausible, opens};
-pub(crate) use state::SeatState;
+pub(crate) use fences::{closure_aborts, is_plausible, opened_stream};
 use state::TxnState;
+pub(crate) use state::WriterSlotState;
 
 use crate::ids::{
-    Ballot, Epoch, Height, Key, KeyMap, Outcome, RecordId, RunId, Seat, Seq, StorageId, TxnId, Vector, Ver,
+    Ballot, BulkPayloadId, Epoch, Height, Incarnation, Key, KeyMap, KeyVersion, Seq, StorageId, TxnId,
+    TxnOutcome, VersionVector, WriterSlot,
 };
-use crate::membership::{Generation, Generations};
-use crate::mistakes::{self, Mistake};
-use crate::ordering::Ordering;
+use crate::injected_bugs::{self, InjectedBug};
+use crate::membership::{DiskGeneration, DiskGenerations};
+use crate::ordering::ApplyOrder;
 use crate::purge::is_floor;
-use crate::quorum::{Mode, Quorum};
+use crate::quorum::{ClusterMode, Quorum};
 use crate::storable;
 use crate::txn::{SharedTxn, Txn, Write};
-use crate::wire::{Closing, FeedItem, Promise, Reply, Request, SeatInfo, Settled, Vote};
+use crate::wire::{EpochClosure, FeedItem, Promise, Reply, Request, SettledOutcome, Vote, WriterSlotInfo};
 
-/// What the acceptor needs to know of what the node stores.
-pub trait Rows {
-    /// The newest version of the key among everything applied (tombstones count). One that a snapshot at `known` sees
-    /// need not be found: whoever asks knows of it.
-    fn latest(&mut self, key: &Key, known: &Vector) -> Option<Ver>;
-    /// How much of the bulk record is here; all of it only once that is durable.
-    fn held(&mut self, record: RecordId) -> u64;
-    /// A large transaction with what it claims; `None` if its record is not here.
-    fn whole(&mut self, txn: &SharedTxn) -> Option<SharedTxn>;
-    /// Whether the rows take what a bulk record holds, as [`storable::takes_all`] says of small transactions. Where nobody
-    /// knows, what cannot be applied is set aside later.
-    fn fits(&mut self, _record: RecordId) -> bool {
+/// The acceptor's read access to the node's row store and bulk payloads.
+pub trait RowLookup {
+    /// Returns the newest applied version of the key, including tombstones. A version that is visible at
+    /// `known` may be omitted, because the caller has already seen it.
+    fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion>;
+    /// Returns how many bytes of the bulk payload are stored here. The full length is reported only once the
+    /// payload is durable.
+    fn payload_bytes_stored(&mut self, record: BulkPayloadId) -> u64;
+    /// Returns a large transaction with its writes and read checks loaded, or `None` if its bulk payload is
+    /// not stored here.
+    fn load_large_txn(&mut self, txn: &SharedTxn) -> Option<SharedTxn>;
+    /// Returns whether the row store can store the bulk payload's writes, like [`storable::are_storable`] for
+    /// small transactions. If that is unknown, writes that cannot be applied are quarantined later.
+    fn is_payload_storable(&mut self, _record: BulkPayloadId) -> bool {
         true
     }
-    /// What has been applied that a snapshot at `known` does not see, if all of it is at hand. Then nobody has to ask for
-    /// every key of a large transaction; and who seals keys can do it only then.
-    fn since(&mut self, _known: &Vector) -> Option<Vec<SharedTxn>> {
+    /// Returns the applied transactions that are not visible at `known`, or `None` if some are unavailable.
+    /// This avoids a lookup for every key of a large transaction, and is required to accept a transaction
+    /// that seals keys.
+    fn applied_since(&mut self, _known: &VersionVector) -> Option<Vec<SharedTxn>> {
         None
     }
-    /// Tombstones that this vector sees may be gone, so that [`Rows::latest`] does not find them.
-    fn purged(&mut self) -> Vector {
-        Vector::new()
+    /// Returns the purge horizon. Tombstones visible at this vector may have been removed, so
+    /// [`RowLookup::latest_version`] may not find them.
+    fn purge_horizon(&mut self) -> VersionVector {
+        VersionVector::new()
     }
 }
 
-/// What the node has to do, in this order.
+/// An effect that the storage node must perform. Actions are performed in the order given.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Append to the log and make durable before any later [`Action::Reply`] is sent.
-    Persist(Record),
-    /// Append to the log; need not be durable before anything.
-    Note(Record),
-    /// Send to whoever asked.
+pub enum AcceptorAction {
+    /// Append the record to the log and make it durable before any later [`AcceptorAction::Reply`] is sent.
+    Persist(LogRecord),
+    /// Append the record to the log. No reply waits for it to be durable.
+    PersistLazily(LogRecord),
+    /// Send the reply to the requester.
     Reply(Reply),
-    /// Decided, in an order in which it can be applied: to the rows and to every subscriber.
+    /// Deliver decided transactions, in apply order, to the row store and to every subscriber.
     Feed(Vec<FeedItem>),
-    /// Somebody says the opposite of what was decided. What is known here stands.
-    Contradicted(TxnId),
-    /// A seat changed hands: tell every instance.
-    SeatsChanged,
-    /// A new disk took a storage node's number: tell everybody connected ([`Reply::Generations`]) before any
-    /// later reply.
+    /// A message contradicted this transaction's decision. The locally known outcome is kept.
+    ContradictoryDecision(TxnId),
+    /// A writer slot changed its holder: notify every instance.
+    WriterSlotsChanged,
+    /// A storage node's disk was replaced: send [`Reply::Generations`] on every connection before any later
+    /// reply.
     GenerationsChanged,
 }
 
-/// A bulk record that is not here.
-struct Wanted {
+/// A bulk payload that this node needs and must fetch from a peer.
+struct MissingPayload {
     txn: TxnId,
     bytes: u64,
-    /// How many peers do not have it either.
+    /// Number of peers that reported not having the payload.
     misses: usize,
 }
 
 pub struct Acceptor {
     pub(crate) quorum: Quorum,
     txns: BTreeMap<TxnId, TxnState>,
-    holds: Claims,
-    reserves: Claims,
-    newer: KeyMap<Ver>,
-    /// Large transactions that are committed and not in the rows yet: versions of these are looked for in them.
+    write_intents: ClaimTable,
+    reservations: ClaimTable,
+    newer_versions: KeyMap<KeyVersion>,
+    /// Committed large transactions that are not in the row store yet. Version lookups search their writes.
     newer_large: Vec<SharedTxn>,
     unapplied: VecDeque<SharedTxn>,
-    seats: BTreeMap<Seat, SeatState>,
-    generations: Generations,
-    pub(crate) ordering: Ordering,
-    /// Bulk records that somebody named, and that are needed here: to be fetched from peers.
-    wanted: BTreeMap<RecordId, Wanted>,
-    /// True once a record was replayed: later checkpoints repeat what is known then.
+    writer_slots: BTreeMap<WriterSlot, WriterSlotState>,
+    generations: DiskGenerations,
+    pub(crate) ordering: ApplyOrder,
+    /// Referenced bulk payloads that are needed here and must be fetched from peers.
+    missing_payload: BTreeMap<BulkPayloadId, MissingPayload>,
+    /// Set once a log record has been replayed. Later checkpoints only repeat known state and are skipped.
     replayed: bool,
 }
 
 impl Acceptor {
-    /// A member of a new volume.
+    /// Creates the acceptor for a member of a new volume.
     pub fn new(quorum: Quorum) -> Acceptor {
         Acceptor {
             quorum,
             txns: BTreeMap::new(),
-            holds: Claims::default(),
-            reserves: Claims::default(),
-            newer: KeyMap::default(),
+            write_intents: ClaimTable::default(),
+            reservations: ClaimTable::default(),
+            newer_versions: KeyMap::default(),
             newer_large: Vec::new(),
             unapplied: VecDeque::new(),
-            seats: BTreeMap::new(),
-            generations: Generations::default(),
-            ordering: Ordering::default(),
-            wanted: BTreeMap::new(),
+            writer_slots: BTreeMap::new(),
+            generations: DiskGenerations::default(),
+            ordering: ApplyOrder::default(),
+            missing_payload: BTreeMap::new(),
             replayed: false,
         }
     }
-    /// What is ordered, and what is missing for more.
-    pub fn ordering(&self) -> &Ordering {
+    /// Returns the apply order of decided transactions, including its gaps.
+    pub fn ordering(&self) -> &ApplyOrder {
         &self.ordering
     }
-    /// The disks behind the storage nodes' numbers, as far as this node knows.
-    pub fn generations(&self) -> Generations {
+    /// Returns the newest disk generations known to this node.
+    pub fn generations(&self) -> DiskGenerations {
         self.generations
     }
-    /// True if an undecided transaction has a record here: a vote, a promise or an accepted value.
+    /// Returns whether an undecided transaction has a vote, a promise or an accepted value here.
     pub(crate) fn has_state(&self, txn: TxnId) -> bool {
         self.txns.contains_key(&txn)
     }
-    /// How many undecided transactions have a record here.
-    pub fn undecided(&self) -> usize {
+    /// Returns the number of undecided transactions with state on this node.
+    pub fn undecided_count(&self) -> usize {
         self.txns.len()
     }
-    /// A bulk record that this node lacks and needs, and how much of it is here.
-    pub(crate) fn wanted(&mut self, rows: &mut dyn Rows) -> Option<(RecordId, u64)> {
-        while let Some(wanted) = self.wanted.first_entry() {
-            let (record, held) = (*wanted.key(), rows.held(*wanted.key()));
-            let aborted = self.ordering.outcome(wanted.get().txn) == Some(Settled::Decided(Outcome::Abort));
+    /// Returns the next bulk payload to fetch, and how many of its bytes are already stored.
+    pub(crate) fn missing_payload(&mut self, rows: &mut dyn RowLookup) -> Option<(BulkPayloadId, u64)> {
+        while let Some(wanted) = self.missing_payload.first_entry() {
+            let (record, held) = (*wanted.key(), rows.payload_bytes_stored(*wanted.key()));
+            let aborted =
+                self.ordering.outcome(wanted.get().txn) == Some(SettledOutcome::Decided(TxnOutcome::Abort));
             if held < wanted.get().bytes && !aborted {
                 return Some((record, held));
             }
@@ -173,319 +183,356 @@ impl Acceptor {
         }
         None
     }
-    /// A peer does not have the record. If none has, it is given up until somebody names it again.
-    pub(crate) fn not_found(&mut self, record: RecordId) {
-        let Some(wanted) = self.wanted.get_mut(&record) else { return };
+    /// Records that a peer lacks the payload. If every peer lacks it, fetching stops until a message
+    /// references it again.
+    pub(crate) fn record_payload_miss(&mut self, record: BulkPayloadId) {
+        let Some(wanted) = self.missing_payload.get_mut(&record) else { return };
         wanted.misses += 1;
         if wanted.misses + 1 >= self.quorum.nodes() {
-            self.wanted.remove(&record);
+            self.missing_payload.remove(&record);
         }
     }
-    /// Bulk records that undecided transactions name, and committed ones that are not in the rows' queue yet.
-    pub fn bulk_records(&self) -> BTreeSet<RecordId> {
+    /// Returns the bulk payloads referenced by undecided transactions and by committed ones that are not yet
+    /// queued for the row store.
+    pub fn referenced_payloads(&self) -> BTreeSet<BulkPayloadId> {
         let record = |body: &SharedTxn| Some(body.bulk.as_ref()?.record);
         let undecided = self.txns.values().filter_map(|state| record(state.body.as_ref()?));
         undecided.chain(self.ordering.ahead().filter_map(|(.., body)| record(&body?))).collect()
     }
-    /// Whether transactions of different writers can be undecided at once.
-    fn contended(&self) -> bool {
-        self.quorum.mode() == Mode::MultiMaster
+    /// Returns whether transactions of different writers can be undecided at the same time.
+    fn is_multi_master(&self) -> bool {
+        self.quorum.mode() == ClusterMode::MultiMaster
     }
-    /// A transaction as this node can keep it, with its changes if it has to look at them; `None` if that needs a
-    /// bulk record that is not here.
-    fn received(&self, txn: SharedTxn, rows: &mut dyn Rows) -> Option<SharedTxn> {
+    /// Returns the transaction in the form this node keeps, with its writes loaded if conflict detection
+    /// needs them. Returns `None` if a required bulk payload is not stored here.
+    fn attach_payload(&self, txn: SharedTxn, rows: &mut dyn RowLookup) -> Option<SharedTxn> {
         match &txn.bulk {
-            // Its record is looked at once, however often it is named.
-            Some(_) if self.ordering.complete(txn.id) => Some(txn),
-            Some(bulk) if txn.writes.is_empty() => match self.contended() {
+            // Load the payload only once, however many messages reference it.
+            Some(_) if self.ordering.is_complete(txn.id) => Some(txn),
+            Some(bulk) if txn.writes.is_empty() => match self.is_multi_master() {
                 true => {
                     let known = self.txns.get(&txn.id).and_then(|state| state.body.clone());
-                    known.filter(|known| !known.writes.is_empty()).or_else(|| rows.whole(&txn))
+                    known.filter(|known| !known.writes.is_empty()).or_else(|| rows.load_large_txn(&txn))
                 }
-                false => (rows.held(bulk.record) >= bulk.bytes).then_some(txn),
+                false => (rows.payload_bytes_stored(bulk.record) >= bulk.bytes).then_some(txn),
             },
             Some(_) | None => Some(txn),
         }
     }
-    /// The same for a record that came along with something else: what is not here is fetched.
-    fn received_along(&mut self, body: Option<SharedTxn>, rows: &mut dyn Rows) -> Option<SharedTxn> {
+    /// Like [`Acceptor::attach_payload`], for an optional body inside another message. A missing payload is
+    /// scheduled for fetching.
+    fn attach_or_fetch_payload(
+        &mut self,
+        body: Option<SharedTxn>,
+        rows: &mut dyn RowLookup,
+    ) -> Option<SharedTxn> {
         let body = body?;
         let (txn, bulk) = (body.id, body.bulk.clone());
-        let received = self.received(body, rows);
+        let received = self.attach_payload(body, rows);
         if let (None, Some(bulk)) = (&received, bulk) {
-            self.wanted.entry(bulk.record).or_insert(Wanted { txn, bytes: bulk.bytes, misses: 0 });
+            self.missing_payload.entry(bulk.record).or_insert(MissingPayload {
+                txn,
+                bytes: bulk.bytes,
+                misses: 0,
+            });
         }
         received
     }
-    pub fn seats(&self) -> Vec<SeatInfo> {
-        let info = |(seat, state): (&Seat, &SeatState)| SeatInfo {
-            seat: *seat,
+    pub fn writer_slots(&self) -> Vec<WriterSlotInfo> {
+        let info = |(writer_slot, state): (&WriterSlot, &WriterSlotState)| WriterSlotInfo {
+            writer_slot: *writer_slot,
             epoch: state.granted,
-            run: state.run,
+            incarnation: state.incarnation,
             active: state.active == state.granted && state.active > Epoch(0),
         };
-        self.seats.iter().map(info).collect()
+        self.writer_slots.iter().map(info).collect()
     }
-    /// The newest epoch of a seat that this node has granted or heard of; 0: none.
-    pub(crate) fn granted(&self, seat: Seat) -> Epoch {
-        self.seats.get(&seat).map_or(Epoch(0), |state| state.granted)
+    /// Returns the newest epoch of the writer slot that this node has granted or learned of, or 0 if there is
+    /// none.
+    pub(crate) fn granted_epoch(&self, writer_slot: WriterSlot) -> Epoch {
+        self.writer_slots.get(&writer_slot).map_or(Epoch(0), |state| state.granted)
     }
-    /// Who was granted that epoch.
-    pub(crate) fn holder(&self, seat: Seat) -> RunId {
-        self.seats.get(&seat).map_or(RunId(0), |state| state.run)
+    /// Returns the incarnation that was granted the writer slot's newest epoch.
+    pub(crate) fn holder(&self, writer_slot: WriterSlot) -> Incarnation {
+        self.writer_slots.get(&writer_slot).map_or(Incarnation(0), |state| state.incarnation)
     }
-    /// The closing by which each seat's present epoch began, for nodes that missed it.
-    pub(crate) fn closings(&self) -> impl Iterator<Item = &Closing> {
-        let seats = self.seats.values();
-        seats.filter_map(|state| state.closings.iter().find(|closing| closing.epoch == state.active))
+    /// Returns the epoch closure that opened each writer slot's current epoch, for peers that missed it.
+    pub(crate) fn closures(&self) -> impl Iterator<Item = &EpochClosure> {
+        let writer_slots = self.writer_slots.values();
+        writer_slots.filter_map(|state| state.closures.iter().find(|closure| closure.epoch == state.active))
     }
-    /// How far each stream is settled. A stream whose beginning this node has not heard of is not among them,
-    /// even if it knows some of its decisions: peers conclude from it which closings the node has.
-    pub fn settled(&self) -> Vec<(Seat, Epoch, Seq)> {
-        let active = |seat: Seat| self.seats.get(&seat).map_or(Epoch(0), |state| state.active);
-        let opened = self.ordering.streams().filter(|(id, _)| id.epoch <= active(id.seat));
-        opened.map(|(id, state)| (id.seat, id.epoch, state.settled)).collect()
+    /// Returns how far each stream is settled. Streams whose opening this node has not seen are omitted, even
+    /// if some of their decisions are known, because peers infer from this list which epoch closures the node
+    /// has.
+    pub fn settled_positions(&self) -> Vec<(WriterSlot, Epoch, Seq)> {
+        let active = |writer_slot: WriterSlot| {
+            self.writer_slots.get(&writer_slot).map_or(Epoch(0), |state| state.active)
+        };
+        let opened = self.ordering.streams().filter(|(id, _)| id.epoch <= active(id.writer_slot));
+        opened.map(|(id, state)| (id.writer_slot, id.epoch, state.settled)).collect()
     }
-    /// Forgets versions of the overlay that the rows have as well: a checkpoint repeats some of them.
-    pub fn forget_applied(&mut self, rows: &mut dyn Rows) {
-        let (nothing, purged) = (Vector::new(), rows.purged());
-        self.newer.retain(|key, ver| {
+    /// Removes overlay versions that the row store already has. Replaying a checkpoint can reintroduce such
+    /// versions.
+    pub fn prune_applied_versions(&mut self, rows: &mut dyn RowLookup) {
+        let (nothing, purged) = (VersionVector::new(), rows.purge_horizon());
+        self.newer_versions.retain(|key, ver| {
             !purged.sees(ver.txn)
-                && rows.latest(key, &nothing).is_none_or(|latest| latest.height < ver.height)
+                && rows.latest_version(key, &nothing).is_none_or(|latest| latest.height < ver.height)
         });
     }
-    /// The rows now include everything up to `applied`: the overlay of newer versions can shrink.
-    pub fn applied(&mut self, applied: &Vector) {
+    /// Shrinks the overlay of newer versions after the row store has applied everything up to `applied`.
+    pub fn on_rows_applied(&mut self, applied: &VersionVector) {
         while let Some(txn) = self.unapplied.pop_front_if(|txn| applied.sees(txn.id)) {
             if txn.bulk.is_some() {
                 self.newer_large.retain(|other| other.id != txn.id);
-                self.newer.retain(|_, ver| ver.txn != txn.id);
+                self.newer_versions.retain(|_, ver| ver.txn != txn.id);
                 continue;
             }
             for write in &txn.writes {
-                if self.newer.get(&write.key).is_some_and(|ver| ver.txn == txn.id) {
-                    self.newer.remove(&write.key);
+                if self.newer_versions.get(&write.key).is_some_and(|ver| ver.txn == txn.id) {
+                    self.newer_versions.remove(&write.key);
                 }
             }
         }
     }
-    /// Takes a request of the protocol and appends what is to be done about it. Requests that are not the
-    /// acceptor's (rows, feeds, heartbeats) are ignored.
-    pub(crate) fn handle(&mut self, request: Request, rows: &mut dyn Rows, out: &mut Vec<Action>) {
+    /// Handles a commit protocol request and appends the resulting actions to `out`. Other requests (reads,
+    /// subscriptions, heartbeats) are ignored.
+    pub(crate) fn handle(
+        &mut self,
+        request: Request,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
         match request {
             Request::Propose(txn) => self.propose(txn, rows, out),
             Request::Accept { txn, ballot, value, body } => self.accept(txn, ballot, value, body, rows, out),
             Request::Prepare { txn, ballot, body } => {
-                let body = self.received_along(body, rows);
+                let body = self.attach_or_fetch_payload(body, rows);
                 self.prepare(txn, ballot, body, out);
             }
             Request::Decide { txn, outcome, body } => {
-                let body = self.received_along(body, rows);
+                let body = self.attach_or_fetch_payload(body, rows);
                 self.decide(txn, outcome, body, out);
             }
-            Request::Fence { seat, epoch, run, ballot } => self.fence(seat, epoch, run, ballot, out),
-            Request::Activate(closing) => self.activate(closing, rows, out),
-            Request::Activated(closing) => self.activated(closing, rows, out),
+            Request::Fence { writer_slot, epoch, incarnation, ballot } => {
+                self.fence(writer_slot, epoch, incarnation, ballot, out)
+            }
+            Request::Activate(closure) => self.activate(closure, rows, out),
+            Request::Activated(closure) => self.on_activated(closure, rows, out),
             Request::ReadIndex { id, holds } => self.read_index(id, holds, out),
             Request::Generations(generations) => {
-                self.raise(generations, out);
-                out.push(Action::Reply(Reply::Generations(self.generations)));
+                self.merge_generations(generations, out);
+                out.push(AcceptorAction::Reply(Reply::Generations(self.generations)));
             }
-            Request::Join(node, generation) => self.join(node, generation, out),
+            Request::Join(node, generation) => self.handle_join(node, generation, out),
             _ => {}
         }
-        self.drain(out);
+        self.drain_ordered(out);
     }
-    /// Takes a record of the log after a restart. Of the actions only [`Action::Feed`] matters then.
-    pub fn replay(&mut self, record: Record, rows: &mut dyn Rows, out: &mut Vec<Action>) {
+    /// Replays a log record after a restart. The caller only needs to perform the resulting
+    /// [`AcceptorAction::Feed`] actions.
+    pub fn replay(&mut self, record: LogRecord, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
         let settled = |txn| self.ordering.outcome(txn).is_some();
         match record {
-            Record::Checkpoint(_) if self.replayed => {}
-            Record::Checkpoint(checkpoint) => self.restore(checkpoint, rows, out),
-            Record::Voted(txn, ..) if settled(txn.id) => {}
-            Record::Accepted(txn, ..) | Record::Promised(txn, ..) if settled(txn) => {}
-            Record::Voted(txn, vote) => {
-                let txn = self.received_again(txn, rows);
+            LogRecord::Checkpoint(_) if self.replayed => {}
+            LogRecord::Checkpoint(checkpoint) => self.restore(checkpoint, rows, out),
+            LogRecord::Voted(txn, ..) if settled(txn.id) => {}
+            LogRecord::Accepted(txn, ..) | LogRecord::Promised(txn, ..) if settled(txn) => {}
+            LogRecord::Voted(txn, vote) => {
+                let txn = self.attach_payload_on_replay(txn, rows);
                 self.learn_bases(&txn, rows, out);
                 self.set_vote(&txn, vote);
             }
-            Record::Accepted(txn, ballot, value, body) => {
-                let body = body.map(|body| self.received_again(body, rows));
-                if let (Outcome::Commit, Some(body)) = (value, &body) {
+            LogRecord::Accepted(txn, ballot, value, body) => {
+                let body = body.map(|body| self.attach_payload_on_replay(body, rows));
+                if let (TxnOutcome::Commit, Some(body)) = (value, &body) {
                     self.learn_bases(body, rows, out);
                 }
                 self.set_accepted(txn, ballot, value, body);
             }
-            Record::Promised(txn, ballot, body) => {
-                let body = body.map(|body| self.received_again(body, rows));
+            LogRecord::Promised(txn, ballot, body) => {
+                let body = body.map(|body| self.attach_payload_on_replay(body, rows));
                 self.set_promised(txn, ballot, body);
             }
-            Record::Decided(txn, outcome, body) => {
-                let body = body.map(|body| self.received_again(body, rows));
+            LogRecord::Decided(txn, outcome, body) => {
+                let body = body.map(|body| self.attach_payload_on_replay(body, rows));
                 self.decide(txn, outcome, body, out);
             }
-            Record::Fenced(seat, epoch, run, ballot) => self.set_fence(seat, epoch, run, ballot),
-            Record::Closing(closing) => self.set_closing(closing, rows, out),
-            Record::Activated(closing) => self.activated(closing, rows, out),
-            Record::Generations(generations) => self.generations = self.generations.join(&generations),
+            LogRecord::Fenced(writer_slot, epoch, incarnation, ballot) => {
+                self.set_fence(writer_slot, epoch, incarnation, ballot)
+            }
+            LogRecord::ClosureAccepted(closure) => self.set_closing(closure, rows, out),
+            LogRecord::Activated(closure) => self.on_activated(closure, rows, out),
+            LogRecord::Generations(generations) => self.generations = self.generations.join(&generations),
         }
         self.replayed = true;
-        self.drain(out);
+        self.drain_ordered(out);
     }
 
-    /// As [`Acceptor::received`], of a transaction that was. The record of one that is settled by now may be gone:
-    /// the log says so further on.
-    fn received_again(&self, txn: SharedTxn, rows: &mut dyn Rows) -> SharedTxn {
-        self.received(txn.clone(), rows).unwrap_or(txn)
+    /// Like [`Acceptor::attach_payload`], for a transaction read from the log. The payload may have been
+    /// deleted if the transaction has been settled since; a later log record then has the decision.
+    fn attach_payload_on_replay(&self, txn: SharedTxn, rows: &mut dyn RowLookup) -> SharedTxn {
+        self.attach_payload(txn.clone(), rows).unwrap_or(txn)
     }
 
-    /// What is known of a transaction that somebody asks about.
-    fn known(&self, txn: TxnId) -> Option<Settled> {
-        self.ordering.outcome(txn).filter(|_| !mistakes::made(Mistake::DecisionForgotten))
+    /// Returns the transaction's outcome if it is settled here.
+    fn known_outcome(&self, txn: TxnId) -> Option<SettledOutcome> {
+        self.ordering.outcome(txn).filter(|_| !injected_bugs::is_injected(InjectedBug::DecisionForgotten))
     }
 
     // ---- fast votes (section 4) ----
 
-    fn propose(&mut self, txn: SharedTxn, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        if let Some(settled) = self.known(txn.id) {
-            if settled == Settled::Decided(Outcome::Commit) {
-                // The record may have been missing.
-                let (id, body) = (txn.id, self.received_along(Some(txn.clone()), rows));
-                self.decide(id, Outcome::Commit, body, out);
+    fn propose(&mut self, txn: SharedTxn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+        if let Some(settled) = self.known_outcome(txn.id) {
+            if settled == SettledOutcome::Decided(TxnOutcome::Commit) {
+                // The body may have been missing when the decision arrived.
+                let (id, body) = (txn.id, self.attach_or_fetch_payload(Some(txn.clone()), rows));
+                self.decide(id, TxnOutcome::Commit, body, out);
             }
-            return out.push(Action::Reply(Reply::Settled { txn: txn.id, settled }));
+            return out.push(AcceptorAction::Reply(Reply::Settled { txn: txn.id, settled }));
         }
-        let granted = self.granted(txn.id.seat);
+        let granted = self.granted_epoch(txn.id.writer_slot);
         if txn.id.epoch < granted {
-            return out.push(Action::Reply(Reply::Fenced(txn.id, granted)));
+            return out.push(AcceptorAction::Reply(Reply::Fenced(txn.id, granted)));
         }
         if let Some(state) = self.txns.get(&txn.id) {
             if let Some(vote) = &state.vote {
-                return out.push(Action::Reply(Reply::Voted { txn: txn.id, vote: vote.clone() }));
+                return out.push(AcceptorAction::Reply(Reply::Voted { txn: txn.id, vote: vote.clone() }));
             }
             if state.promised.round >= 1 {
                 let ballot = state.promised;
-                return out.push(Action::Reply(Reply::InRecovery(txn.id, ballot)));
+                return out.push(AcceptorAction::Reply(Reply::InRecovery(txn.id, ballot)));
             }
         }
-        // Without its bulk record there is no vote: it is proposed here again once that has come.
+        // Voting needs the bulk payload. The coordinator proposes again once the payload has arrived.
         let bulk = txn.bulk.clone();
-        let Some(txn) = self.received(txn, rows) else {
-            let record = bulk.expect("only a large transaction has one").record;
-            return out.push(Action::Reply(Reply::Lacks(record)));
+        let Some(txn) = self.attach_payload(txn, rows) else {
+            let record = bulk.expect("only a large transaction can lack its payload").record;
+            return out.push(AcceptorAction::Reply(Reply::Lacks(record)));
         };
         self.learn_bases(&txn, rows, out);
-        let vote = self.judge(&txn, rows);
+        let vote = self.compute_vote(&txn, rows);
         self.set_vote(&txn, vote.clone());
-        out.push(Action::Persist(Record::Voted(txn.clone(), vote.clone())));
-        out.push(Action::Reply(Reply::Voted { txn: txn.id, vote }));
+        out.push(AcceptorAction::Persist(LogRecord::Voted(txn.clone(), vote.clone())));
+        out.push(AcceptorAction::Reply(Reply::Voted { txn: txn.id, vote }));
     }
 
-    fn judge(&self, txn: &Txn, rows: &mut dyn Rows) -> Vote {
+    fn compute_vote(&self, txn: &Txn, rows: &mut dyn RowLookup) -> Vote {
         let fits = match &txn.bulk {
-            Some(bulk) => rows.fits(bulk.record),
-            None => storable::takes_all(&txn.writes),
+            Some(bulk) => rows.is_payload_storable(bulk.record),
+            None => storable::are_storable(&txn.writes),
         };
         if !fits {
             return Vote::Stale;
         }
-        if !self.contended() {
+        if !self.is_multi_master() {
             return Vote::Accept;
         }
-        if self.overtaken(txn, false, rows) || self.leaves_orphans(txn, rows) {
+        if self.has_stale_base(txn, false, rows) || self.violates_seal(txn, rows) {
             return Vote::Stale;
         }
-        // After the keys were looked up: the rows may have purged more meanwhile.
-        if !txn.deps.covers(&rows.purged()) {
+        // Read the purge horizon after the key lookups, because it may have advanced during them.
+        if !txn.deps.covers(&rows.purge_horizon()) {
             return Vote::Stale;
         }
-        if mistakes::made(Mistake::BaseNotLearnt) && self.lacks_base(txn, rows) {
+        if injected_bugs::is_injected(InjectedBug::BaseNotLearnt) && self.lacks_base(txn, rows) {
             return Vote::Stale;
         }
-        if let Some(by) = self.holds.against(txn, false).first() {
+        if let Some(by) = self.write_intents.find_conflicts(txn, false).first() {
             return Vote::Locked { by: *by };
         }
-        match self.reserves.against(txn, false).first() {
+        match self.reservations.find_conflicts(txn, false).first() {
             Some(by) => Vote::Reserved { by: *by },
             None => Vote::Accept,
         }
     }
 
     fn set_vote(&mut self, txn: &SharedTxn, vote: Vote) {
-        if vote == Vote::Accept && self.contended() {
-            self.holds.add(txn);
+        if vote == Vote::Accept && self.is_multi_master() {
+            self.write_intents.add(txn);
         }
         let state = self.txns.entry(txn.id).or_default();
         state.vote = Some(vote);
         state.body = Some(txn.clone());
     }
 
-    /// A proposal's bases are the newest versions as of what it depends on (`known`): only later ones matter.
-    fn latest(&self, key: &Key, known: &Vector, rows: &mut dyn Rows) -> Option<Ver> {
-        let large = self.newer_large.iter().filter_map(|txn| Some(written(txn, key)?.version(txn.id)));
-        let newer = self.newer.get(key).copied().into_iter().chain(large);
-        newer.chain(rows.latest(key, known)).max_by_key(|version| version.height)
+    /// Returns the newest committed version of the key. A proposal's bases are the newest versions as of its
+    /// dependencies (`known`), so only later versions matter.
+    fn latest_version(
+        &self,
+        key: &Key,
+        known: &VersionVector,
+        rows: &mut dyn RowLookup,
+    ) -> Option<KeyVersion> {
+        let large = self.newer_large.iter().filter_map(|txn| Some(find_write(txn, key)?.version(txn.id)));
+        let newer = self.newer_versions.get(key).copied().into_iter().chain(large);
+        newer.chain(rows.latest_version(key, known)).max_by_key(|version| version.height)
     }
 
-    /// Whether somebody has committed a newer version of what the transaction writes, or checks as well.
-    fn overtaken(&self, txn: &Txn, writes_only: bool, rows: &mut dyn Rows) -> bool {
-        let by = |key: &Key, version: Ver| claims::overtakes(txn, writes_only, key, version);
-        let overtaken_by = |other: &SharedTxn| claims::overtaken_by(txn, writes_only, other);
+    /// Returns whether a newer version has been committed for a key that the transaction writes or, unless
+    /// `writes_only` is set, checks.
+    fn has_stale_base(&self, txn: &Txn, writes_only: bool, rows: &mut dyn RowLookup) -> bool {
+        let by = |key: &Key, version: KeyVersion| claims::is_newer_than_base(txn, writes_only, key, version);
+        let overtaken_by = |other: &SharedTxn| claims::is_invalidated_by(txn, writes_only, other);
         if self.newer_large.iter().any(overtaken_by) {
             return true;
         }
         if txn.bulk.is_some()
-            && let Some(recent) = rows.since(&txn.deps)
+            && let Some(recent) = rows.applied_since(&txn.deps)
         {
-            // What has changed since is little, and the transaction is long.
-            return self.newer.iter().any(|(key, version)| by(key, *version))
+            // The transaction is large and the recent changes are few, so iterate over the changes.
+            return self.newer_versions.iter().any(|(key, version)| by(key, *version))
                 || recent.iter().any(overtaken_by);
         }
         let writes = txn.writes.iter().map(|write| &write.key);
         let checks = txn.checks.iter().map(|check| &check.key).filter(|_| !writes_only);
         writes.chain(checks).any(|key| {
-            let newer = self.newer.get(key).copied();
-            newer.into_iter().chain(rows.latest(key, &txn.deps)).any(|version| by(key, version))
+            let newer = self.newer_versions.get(key).copied();
+            newer.into_iter().chain(rows.latest_version(key, &txn.deps)).any(|version| by(key, version))
         })
     }
 
-    /// Whether somebody has checked what the transaction seals, and is committed, and unseen by it. True as well where that
-    /// cannot be told: the transaction is then to be made again with newer `deps`.
-    fn leaves_orphans(&self, txn: &Txn, rows: &mut dyn Rows) -> bool {
-        if !claims::seals(txn) || mistakes::made(Mistake::OrphansOverlooked) {
+    /// Returns whether a committed transaction that `txn` has not seen has checked a key that `txn` seals.
+    /// Also returns true if that cannot be determined; the transaction must then be retried with newer
+    /// `deps`.
+    fn violates_seal(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
+        if !claims::seals_any_key(txn) || injected_bugs::is_injected(InjectedBug::SealIgnored) {
             return false;
         }
-        let orphan = |child: &SharedTxn| claims::orphans(child, txn);
-        self.ordering
-            .ahead()
-            .any(|(_, outcome, body)| outcome == Outcome::Commit && body.is_some_and(|child| orphan(&child)))
-            || self.unapplied.iter().any(orphan)
-            || rows.since(&txn.deps).is_none_or(|recent| recent.iter().any(orphan))
+        let orphan = |child: &SharedTxn| claims::breaks_seal(child, txn);
+        self.ordering.ahead().any(|(_, outcome, body)| {
+            outcome == TxnOutcome::Commit && body.is_some_and(|child| orphan(&child))
+        }) || self.unapplied.iter().any(orphan)
+            || rows.applied_since(&txn.deps).is_none_or(|recent| recent.iter().any(orphan))
     }
 
-    /// Whether so many large transactions are known to be committed ahead of one that is missing here. Each proposal is
-    /// compared with all of them.
-    pub(crate) fn is_behind(&self, most: usize) -> bool {
+    /// Returns whether at least `limit` committed large transactions are waiting behind a missing
+    /// transaction. Each proposal has to be compared with all of them.
+    pub(crate) fn is_behind(&self, limit: usize) -> bool {
         let large = |body: &Option<SharedTxn>| body.as_ref().is_some_and(|body| body.bulk.is_some());
-        self.newer_large.len() >= most
-            && self.ordering.ahead().filter(|(.., body)| large(body)).take(most).count() >= most
+        self.newer_large.len() >= limit
+            && self.ordering.ahead().filter(|(.., body)| large(body)).take(limit).count() >= limit
     }
 
-    /// Whether this node has not heard yet of a version that the transaction replaces.
-    fn lacks_base(&self, txn: &Txn, rows: &mut dyn Rows) -> bool {
-        let lacks = |write: &Write, rows: &mut dyn Rows| {
+    /// Returns whether the transaction replaces a version that this node does not know yet.
+    fn lacks_base(&self, txn: &Txn, rows: &mut dyn RowLookup) -> bool {
+        let lacks = |write: &Write, rows: &mut dyn RowLookup| {
             let height = write.base.filter(|_| !is_floor(write.base)).map_or(Height(0), |base| base.height);
-            self.latest(&write.key, &Vector::new(), rows).map_or(Height(0), |latest| latest.height) < height
+            self.latest_version(&write.key, &VersionVector::new(), rows)
+                .map_or(Height(0), |latest| latest.height)
+                < height
         };
         txn.writes.iter().any(|write| lacks(write, rows))
     }
 
-    /// A proposal or an accept certifies its bases: their writers committed.
-    fn learn_bases(&mut self, txn: &Txn, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        if mistakes::made(Mistake::BaseNotLearnt) || !self.contended() {
+    /// Marks the writers of the transaction's bases as committed, which a proposal or an accept request
+    /// certifies.
+    fn learn_bases(&mut self, txn: &Txn, rows: &mut dyn RowLookup, out: &mut Vec<AcceptorAction>) {
+        if injected_bugs::is_injected(InjectedBug::BaseNotLearnt) || !self.is_multi_master() {
             return;
         }
-        // It depends on them all: of a large one not every key has to be looked at.
+        // `deps` covers every base, so a large transaction's keys need not be visited when `deps` is already
+        // ordered here.
         if txn.bulk.is_some() && self.ordering.ordered().covers(&txn.deps) {
             return;
         }
@@ -494,116 +541,132 @@ impl Acceptor {
         for (key, base) in writes.chain(checks) {
             let Some(base) = base.filter(|_| !is_floor(base)) else { continue };
             if self.ordering.settled(base.txn.stream()) >= base.txn.seq {
-                continue; // the rows have it, or are about to: `unapplied` keeps it
+                continue; // in the row store, or queued for it in `unapplied`
             }
-            if self.latest(key, &Vector::new(), rows).is_none_or(|latest| latest.height < base.height) {
-                self.newer.insert(key.clone(), base);
+            if self
+                .latest_version(key, &VersionVector::new(), rows)
+                .is_none_or(|latest| latest.height < base.height)
+            {
+                self.newer_versions.insert(key.clone(), base);
             }
             if self.ordering.outcome(base.txn).is_none() {
-                self.decide(base.txn, Outcome::Commit, None, out);
+                self.decide(base.txn, TxnOutcome::Commit, None, out);
             }
         }
     }
 
     // ---- classic ballots (sections 5 and 7) ----
 
-    /// The transaction's highest promise, its own or by a fence of its epoch.
-    fn promised(&self, txn: TxnId) -> Ballot {
+    /// Returns the highest ballot promised for the transaction, either directly or by a fence of its epoch.
+    fn promised_ballot(&self, txn: TxnId) -> Ballot {
         let own = self.txns.get(&txn).map_or(Ballot::FAST, |state| state.promised);
-        let fence = self.seats.get(&txn.seat).filter(|seat| txn.epoch < seat.granted);
-        own.max(fence.map_or(Ballot::FAST, |seat| seat.ballot))
+        let fence =
+            self.writer_slots.get(&txn.writer_slot).filter(|writer_slot| txn.epoch < writer_slot.granted);
+        own.max(fence.map_or(Ballot::FAST, |writer_slot| writer_slot.ballot))
     }
 
-    /// The highest accepted value: the transaction's own, or an ABORT by an accepted closing.
-    fn accepted(&self, txn: TxnId) -> Option<(Ballot, Outcome)> {
+    /// Returns the transaction's highest accepted value, which may be an ABORT implied by an accepted epoch
+    /// closure.
+    fn accepted_value(&self, txn: TxnId) -> Option<(Ballot, TxnOutcome)> {
         let own = self.txns.get(&txn).and_then(|state| state.accepted);
-        let seat = self.seats.get(&txn.seat);
-        let closed = seat.into_iter().flat_map(|seat| &seat.closings).filter(|closing| aborts(closing, txn));
-        own.into_iter().chain(closed.map(|closing| (closing.ballot, Outcome::Abort))).max()
+        let writer_slot = self.writer_slots.get(&txn.writer_slot);
+        let closed = writer_slot
+            .into_iter()
+            .flat_map(|writer_slot| &writer_slot.closures)
+            .filter(|closure| closure_aborts(closure, txn));
+        own.into_iter().chain(closed.map(|closure| (closure.ballot, TxnOutcome::Abort))).max()
     }
 
     fn accept(
         &mut self,
         txn: TxnId,
         ballot: Ballot,
-        value: Outcome,
+        value: TxnOutcome,
         body: Option<SharedTxn>,
-        rows: &mut dyn Rows,
-        out: &mut Vec<Action>,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
     ) {
-        let body = self.received_along(body, rows);
-        if let Some(settled) = self.known(txn) {
-            if let (Settled::Decided(Outcome::Commit), Some(body)) = (settled, body) {
-                self.decide(txn, Outcome::Commit, Some(body), out);
+        let body = self.attach_or_fetch_payload(body, rows);
+        if let Some(settled) = self.known_outcome(txn) {
+            if let (SettledOutcome::Decided(TxnOutcome::Commit), Some(body)) = (settled, body) {
+                self.decide(txn, TxnOutcome::Commit, Some(body), out);
             }
-            return out.push(Action::Reply(Reply::Settled { txn, settled }));
+            return out.push(AcceptorAction::Reply(Reply::Settled { txn, settled }));
         }
-        let promised = self.promised(txn);
+        let promised = self.promised_ballot(txn);
         if ballot < promised {
-            return out.push(Action::Reply(Reply::Nack { txn, ballot, promised }));
+            return out.push(AcceptorAction::Reply(Reply::Nack { txn, ballot, promised }));
         }
         let body = body.or_else(|| self.txns.get(&txn).and_then(|state| state.body.clone()));
-        if value == Outcome::Commit {
-            // A COMMIT without its record cannot be locked: such a message is damaged, so it is not answered.
-            // So is one whose bulk record is still to come.
+        if value == TxnOutcome::Commit {
+            // Write intents need the body. Do not reply to a COMMIT without one: the message is malformed, or
+            // its bulk payload has not arrived yet.
             let Some(body) = &body else { return };
-            if self.contended() {
+            if self.is_multi_master() {
                 self.learn_bases(body, rows, out);
-                if self.overtaken(body, true, rows) {
-                    return out.push(Action::Reply(Reply::StaleSlot(txn, ballot)));
+                if self.has_stale_base(body, true, rows) {
+                    return out.push(AcceptorAction::Reply(Reply::StaleSlot(txn, ballot)));
                 }
-                let by = self.bodies(self.holds.against(body, true));
+                let by = self.bodies(self.write_intents.find_conflicts(body, true));
                 if !by.is_empty() {
-                    return out.push(Action::Reply(Reply::Blocked(txn, ballot, by)));
+                    return out.push(AcceptorAction::Reply(Reply::Blocked(txn, ballot, by)));
                 }
             }
         }
         self.set_accepted(txn, ballot, value, body.clone());
-        out.push(Action::Persist(Record::Accepted(txn, ballot, value, body)));
-        out.push(Action::Reply(Reply::Accepted { txn, ballot, value }));
+        out.push(AcceptorAction::Persist(LogRecord::Accepted(txn, ballot, value, body)));
+        out.push(AcceptorAction::Reply(Reply::Accepted { txn, ballot, value }));
     }
 
-    fn set_accepted(&mut self, txn: TxnId, ballot: Ballot, value: Outcome, body: Option<SharedTxn>) {
+    fn set_accepted(&mut self, txn: TxnId, ballot: Ballot, value: TxnOutcome, body: Option<SharedTxn>) {
         self.set_promised(txn, ballot, body);
-        let contended = self.contended();
+        let contended = self.is_multi_master();
         let state = self.txns.entry(txn).or_default();
         state.accepted = Some((ballot, value));
-        if let (Outcome::Commit, Some(body), true) = (value, &state.body, contended) {
-            self.holds.add(body);
+        if let (TxnOutcome::Commit, Some(body), true) = (value, &state.body, contended) {
+            self.write_intents.add(body);
         }
     }
 
-    fn prepare(&mut self, txn: TxnId, ballot: Ballot, body: Option<SharedTxn>, out: &mut Vec<Action>) {
-        if let Some(settled) = self.known(txn) {
-            return out.push(Action::Reply(Reply::Settled { txn, settled }));
+    fn prepare(
+        &mut self,
+        txn: TxnId,
+        ballot: Ballot,
+        body: Option<SharedTxn>,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        if let Some(settled) = self.known_outcome(txn) {
+            return out.push(AcceptorAction::Reply(Reply::Settled { txn, settled }));
         }
-        let promised = self.promised(txn);
+        let promised = self.promised_ballot(txn);
         if ballot < promised {
-            return out.push(Action::Reply(Reply::Nack { txn, ballot, promised }));
+            return out.push(AcceptorAction::Reply(Reply::Nack { txn, ballot, promised }));
         }
         self.set_promised(txn, ballot, body.clone());
-        out.push(Action::Persist(Record::Promised(txn, ballot, body)));
-        out.push(Action::Reply(Reply::Promised(self.promise(txn, ballot))));
+        out.push(AcceptorAction::Persist(LogRecord::Promised(txn, ballot, body)));
+        out.push(AcceptorAction::Reply(Reply::Promised(self.build_promise(txn, ballot))));
     }
 
     fn set_promised(&mut self, txn: TxnId, ballot: Ballot, body: Option<SharedTxn>) {
-        let contended = self.contended();
+        let contended = self.is_multi_master();
         let state = self.txns.entry(txn).or_default();
         state.promised = state.promised.max(ballot);
         if state.body.is_none() {
             state.body = body;
         }
         if let (true, Some(body)) = (contended && state.promised.round >= 2, &state.body) {
-            self.reserves.add(body);
+            self.reservations.add(body);
         }
     }
 
-    fn promise(&self, txn: TxnId, ballot: Ballot) -> Promise {
+    fn build_promise(&self, txn: TxnId, ballot: Ballot) -> Promise {
         let state = self.txns.get(&txn);
         let body = state.and_then(|state| state.body.clone());
-        let holders = body.as_ref().map_or(Vec::new(), |body| self.bodies(self.holds.against(body, true)));
+        let holders = body
+            .as_ref()
+            .map_or(Vec::new(), |body| self.bodies(self.write_intents.find_conflicts(body, true)));
         let vote = state.and_then(|state| state.vote.as_ref()).map(|vote| *vote == Vote::Accept);
-        Promise { txn, ballot, vote, accepted: self.accepted(txn), body, holders }
+        Promise { txn, ballot, vote, accepted: self.accepted_value(txn), body, holders }
     }
 
     fn bodies(&self, ids: impl IntoIterator<Item = TxnId>) -> Vec<SharedTxn> {
@@ -620,103 +683,112 @@ impl Acceptor {
 
     // ---- decisions ----
 
-    fn decide(&mut self, txn: TxnId, outcome: Outcome, body: Option<SharedTxn>, out: &mut Vec<Action>) {
+    fn decide(
+        &mut self,
+        txn: TxnId,
+        outcome: TxnOutcome,
+        body: Option<SharedTxn>,
+        out: &mut Vec<AcceptorAction>,
+    ) {
         let state = self.txns.remove(&txn);
         let known = self.ordering.outcome(txn).is_some();
         let held = state.and_then(|state| state.body);
-        if let (Some(held), true) = (&held, self.contended()) {
-            self.holds.remove(held);
-            self.reserves.remove(held);
+        if let (Some(held), true) = (&held, self.is_multi_master()) {
+            self.write_intents.remove(held);
+            self.reservations.remove(held);
         }
-        // The log has the record already if this node voted or promised.
+        // The log already has the body if this node voted or promised.
         let new = body.clone().filter(|_| held.is_none());
         let body = body.or(held);
-        if let (Outcome::Commit, Some(body)) = (outcome, &body) {
-            self.raise_latest(body);
+        if let (TxnOutcome::Commit, Some(body)) = (outcome, &body) {
+            self.record_committed_versions(body);
         }
         let completes =
-            outcome == Outcome::Commit && new.is_some() && self.ordering.settled(txn.stream()) < txn.seq;
+            outcome == TxnOutcome::Commit && new.is_some() && self.ordering.settled(txn.stream()) < txn.seq;
         if !known || completes {
-            out.push(Action::Note(Record::Decided(txn, outcome, new)));
+            out.push(AcceptorAction::PersistLazily(LogRecord::Decided(txn, outcome, new)));
         }
         if !self.ordering.settle(txn, outcome, body) {
-            out.push(Action::Contradicted(txn));
+            out.push(AcceptorAction::ContradictoryDecision(txn));
         }
     }
 
-    fn raise_latest(&mut self, txn: &SharedTxn) {
-        if !self.contended() {
+    fn record_committed_versions(&mut self, txn: &SharedTxn) {
+        if !self.is_multi_master() {
             return;
         }
         if txn.id.seq <= self.ordering.settled(txn.id.stream()) {
-            return; // applied, or about to be: `unapplied` keeps it
+            return; // in the row store, or queued for it in `unapplied`
         }
         if txn.bulk.is_some() {
-            // One that is only named again is known already.
+            // Without its writes this is a repeated reference to a transaction that is already recorded.
             return if !txn.writes.is_empty() {
-                put_large(&mut self.newer_large, txn)
+                upsert_txn(&mut self.newer_large, txn)
             };
         }
         for write in &txn.writes {
             let version = write.version(txn.id);
-            let newer = self.newer.entry(write.key.clone()).or_insert(version);
+            let newer = self.newer_versions.entry(write.key.clone()).or_insert(version);
             if newer.height < version.height {
                 *newer = version;
             }
         }
     }
 
-    fn drain(&mut self, out: &mut Vec<Action>) {
+    fn drain_ordered(&mut self, out: &mut Vec<AcceptorAction>) {
         let items = self.ordering.drain();
         if items.is_empty() {
             return;
         }
-        if self.contended() {
+        if self.is_multi_master() {
             for item in &items {
                 if let FeedItem::Commit(txn) = item {
                     self.unapplied.push_back(txn.clone());
                 }
             }
         }
-        out.push(Action::Feed(items));
+        out.push(AcceptorAction::Feed(items));
     }
 
-    // ---- new disks (RFC 5) ----
+    // ---- disk replacement (RFC 5) ----
 
-    fn raise(&mut self, generations: Generations, out: &mut Vec<Action>) {
+    fn merge_generations(&mut self, generations: DiskGenerations, out: &mut Vec<AcceptorAction>) {
         let raised = self.generations.join(&generations);
         if raised != self.generations {
             self.generations = raised;
-            out.push(Action::Persist(Record::Generations(raised)));
-            out.push(Action::GenerationsChanged);
+            out.push(AcceptorAction::Persist(LogRecord::Generations(raised)));
+            out.push(AcceptorAction::GenerationsChanged);
         }
     }
 
-    fn join(&mut self, node: StorageId, generation: Generation, out: &mut Vec<Action>) {
+    fn handle_join(&mut self, node: StorageId, generation: DiskGeneration, out: &mut Vec<AcceptorAction>) {
         let current = self.generations.get(node);
         if generation != current {
             if generation.number <= current.number {
-                return out.push(Action::Reply(Reply::JoinNack(node, current)));
+                return out.push(AcceptorAction::Reply(Reply::JoinNack(node, current)));
             }
-            self.raise(self.generations.with(node, generation), out);
+            self.merge_generations(self.generations.with(node, generation), out);
         }
-        let report = self.report();
-        out.push(Action::Reply(Reply::JoinOk(node, generation, report)));
+        let report = self.join_report();
+        out.push(AcceptorAction::Reply(Reply::JoinOk(node, generation, report)));
     }
 
-    // ---- reads of the present (section 9) ----
+    // ---- linearizable reads (section 9) ----
 
-    fn read_index(&mut self, id: u64, holds: Option<(Seat, Epoch)>, out: &mut Vec<Action>) {
-        let over =
-            |(seat, epoch): (Seat, Epoch)| self.seats.get(&seat).is_some_and(|state| state.granted > epoch);
+    fn read_index(&mut self, id: u64, holds: Option<(WriterSlot, Epoch)>, out: &mut Vec<AcceptorAction>) {
+        let over = |(writer_slot, epoch): (WriterSlot, Epoch)| {
+            self.writer_slots.get(&writer_slot).is_some_and(|state| state.granted > epoch)
+        };
         let current = !holds.is_some_and(over);
-        let (committed, pending) = self.exists();
-        out.push(Action::Reply(Reply::Index { id, committed, pending, current, lease: 0 }));
+        let (committed, pending) = self.committed_and_pending();
+        out.push(AcceptorAction::Reply(Reply::Index { id, committed, pending, current, lease: 0 }));
     }
 
-    /// What this node knows to be committed, and what it has voted for and does not know the outcome of.
-    pub(crate) fn exists(&self) -> (Vector, Vec<TxnId>) {
-        let pending = self.txns.iter().filter(|(_, state)| state.holds()).map(|(txn, _)| *txn).collect();
+    /// Returns the highest committed positions known here, and the undecided transactions that this node has
+    /// accepted.
+    pub(crate) fn committed_and_pending(&self) -> (VersionVector, Vec<TxnId>) {
+        let pending =
+            self.txns.iter().filter(|(_, state)| state.has_write_intent()).map(|(txn, _)| *txn).collect();
         (self.ordering.committed().clone(), pending)
     }
 }

@@ -1,17 +1,17 @@
-//! An instance's cache: *blocks* of rows with version chains, never overlapping, not necessarily touching.
+//! An instance's row cache: *blocks* of rows with version chains. Blocks never overlap and may have gaps
+//! between them.
 //!
-//! A block says everything about its range: a key that is not in it was never written, or is
-//! deleted for every snapshot (`purge`). Decided
-//! transactions are applied to the blocks that are there and to the fetches under way. The race between a
-//! fetch and a change is settled here: a fetch remembers every change to its range from the moment it is
-//! registered and a while before it; its answer must include everything older than those, so that the storage
-//! node hardly ever has to wait for its rows; and heights tell which of the remembered changes the answer
-//! lacks.
+//! A block is complete for its key range: a key that is absent was never written, or is deleted in every
+//! snapshot (see `purge`). Decided transactions are applied to cached blocks and to in-flight fetches.
 //!
-//! Of a large transaction only the ranges are known in which it writes: what is cached of them is forgotten, and read
-//! anew by whoever needs it.
+//! A fetch can race with a write. To handle that, a fetch records every write to its range, starting shortly
+//! before it is registered. The response only has to include older writes, so the storage node rarely waits
+//! for its row store. Key heights show which recorded writes the response lacks.
 //!
-//! Pure: the caller holds the lock, carries the fetch to a storage node and waits for it.
+//! For a large transaction only the written key ranges are known. Those ranges are invalidated and fetched
+//! again on demand.
+//!
+//! This module does no I/O: the caller holds the lock, sends fetches to a storage node and waits for them.
 
 mod block;
 mod purge;
@@ -24,64 +24,64 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use self::block::{Applied, Block, Row};
-use self::purge::Tombstones;
-use crate::ids::{Key, TxnId, Vector};
+use self::block::{BlockApplyResult, CachedBlock, CachedRow};
+use self::purge::TombstoneIndex;
+use crate::ids::{Key, TxnId, VersionVector};
 use crate::txn::{KeyRange, SharedTxn, Write};
 use crate::wire::{self, FeedItem, RowVersion};
 
-/// What a reader sees.
+/// Selects which version of a row a read returns.
 #[derive(Clone, Copy, Debug)]
-pub enum View<'a> {
+pub enum ReadView<'a> {
     /// The newest committed version.
     Newest,
-    /// The newest version within the snapshot.
-    Snapshot(&'a Vector),
+    /// The newest version visible in the snapshot.
+    Snapshot(&'a VersionVector),
 }
 
-/// The snapshots that may still be read, oldest first; the last one is what the next snapshot will be at
-/// least. Those of one instance are ordered, each covers the ones before it.
+/// The snapshots that may still be read, oldest first. The last entry is a lower bound for the next snapshot.
+/// An instance's snapshots are totally ordered: each covers the earlier ones.
 #[derive(Clone, Debug, Default)]
-pub struct Horizon(Vec<Arc<Vector>>);
+pub struct SnapshotHorizon(Vec<Arc<VersionVector>>);
 
-impl Horizon {
-    /// From snapshots in the order in which they were taken, and then what a new one would be.
-    pub fn new(snapshots: Vec<Arc<Vector>>) -> Horizon {
-        Horizon(snapshots)
+impl SnapshotHorizon {
+    /// Takes the open snapshots in creation order, followed by the vector that a new snapshot would get.
+    pub fn new(snapshots: Vec<Arc<VersionVector>>) -> SnapshotHorizon {
+        SnapshotHorizon(snapshots)
     }
-    fn newest(&self) -> Option<&Vector> {
+    fn newest(&self) -> Option<&VersionVector> {
         self.0.last().map(Arc::as_ref)
     }
-    fn newest_first(&self) -> impl Iterator<Item = &Vector> {
+    fn newest_first(&self) -> impl Iterator<Item = &VersionVector> {
         self.0.iter().rev().map(Arc::as_ref)
     }
 }
 
-/// A range of keys about which the cache says nothing.
+/// A key range that is not cached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gap {
+pub struct CacheGap {
     pub start: Key,
-    /// First key not in the gap; `None`: to the end of the keys.
+    /// Exclusive end of the gap, or `None` if unbounded.
     pub end: Option<Key>,
 }
 
 #[derive(Debug)]
-pub enum Lookup<'a> {
-    /// What the view sees; `None`: nothing (the version seen may also be a tombstone).
+pub enum CacheLookup<'a> {
+    /// The key is cached. Holds the visible version, which may be a tombstone, or `None` if there is none.
     Hit(Option<&'a RowVersion>),
-    /// The key is not cached. The gap begins at it.
-    Miss(Gap),
+    /// The key is not cached. The gap starts at the key.
+    Miss(CacheGap),
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum ScanEnd {
-    /// Nothing is left of the range.
+    /// The scan reached the end of its range.
     Exhausted,
-    /// The visitor had enough.
+    /// The visitor stopped the scan.
     Stopped,
-    /// What comes next is not cached. Everything before the gap, in scan order, has been visited. The gap
-    /// may reach beyond the range of the scan.
-    Gap(Gap),
+    /// The scan reached an uncached range after visiting everything before it in scan order. The gap may
+    /// extend beyond the scan's range.
+    Gap(CacheGap),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -90,21 +90,21 @@ pub struct FetchId(u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InstallError {
     #[error("the cache was reset during the fetch")]
-    Void,
+    Invalidated,
     #[error("the block is malformed: {0}")]
     Malformed(&'static str),
 }
 
 #[derive(Debug)]
-struct Fetch {
-    gap: Gap,
+struct PendingFetch {
+    gap: CacheGap,
     reverse: bool,
-    at_least: Vector,
+    at_least: VersionVector,
     changes: Vec<(Key, RowVersion)>,
 }
 
-impl Fetch {
-    /// Remembers the changes to its range.
+impl PendingFetch {
+    /// Records the transaction's writes that fall within the fetched range.
     fn collect(&mut self, txn: &SharedTxn) {
         for write in txn.writes.iter().filter(|write| self.gap.contains(&write.key)) {
             let value = write.value.as_ref().map(|value| Bytes::copy_from_slice(value));
@@ -114,20 +114,20 @@ impl Fetch {
     }
 }
 
-/// The newest transactions are remembered for fetches to come: this many writes, or this many bytes of them.
+/// Recent transactions are kept for future fetches, up to this many writes and `RECENT_BYTES` bytes.
 const RECENT_WRITES: usize = if cfg!(test) { 8 } else { 1024 };
 const RECENT_BYTES: usize = 1 << 20;
 
-/// The newest transactions applied, oldest first, each with what was applied before it.
+/// The most recently applied transactions, oldest first, each with the vector applied before it.
 #[derive(Debug, Default)]
-struct Recent {
-    txns: VecDeque<(Vector, SharedTxn)>,
+struct RecentTxns {
+    txns: VecDeque<(VersionVector, SharedTxn)>,
     writes: usize,
     bytes: usize,
 }
 
-impl Recent {
-    fn push(&mut self, before: Vector, txn: &SharedTxn) {
+impl RecentTxns {
+    fn push(&mut self, before: VersionVector, txn: &SharedTxn) {
         self.writes += txn.writes.len();
         self.bytes += txn_bytes(txn);
         self.txns.push_back((before, txn.clone()));
@@ -144,92 +144,95 @@ fn txn_bytes(txn: &SharedTxn) -> usize {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fed {
-    /// It had been applied before.
-    Known,
-    /// It is applied now.
-    New,
+pub enum ApplyOutcome {
+    /// The feed item was a duplicate and was skipped.
+    AlreadyApplied,
+    /// The feed item was applied by this call.
+    Applied,
 }
 
-/// How full the cache is and what it has done.
+/// Cache size and eviction counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CacheStats {
-    /// Memory kept, about.
+    /// Approximate memory used by cached blocks.
     pub bytes: usize,
     pub blocks: usize,
     /// Blocks evicted since the start.
     pub evicted: u64,
 }
 
-/// The blocks of an instance.
+/// An instance's cache of row blocks, with CLOCK eviction.
 #[derive(Debug, Default)]
 pub struct Cache {
-    blocks: BTreeMap<Key, Block>,
-    fetches: HashMap<FetchId, Fetch>,
+    blocks: BTreeMap<Key, CachedBlock>,
+    fetches: HashMap<FetchId, PendingFetch>,
     next_fetch: u64,
-    applied: Vector,
-    recent: Recent,
-    /// But for the number of blocks.
+    applied: VersionVector,
+    recent: RecentTxns,
+    /// `stats.blocks` is not maintained here; [`Cache::stats`] computes it.
     stats: CacheStats,
-    /// The clock's hand: the start of the block it passed last.
-    hand: Key,
-    changes: u64,
-    /// `None` until the volume purges.
-    tombstones: Option<Tombstones>,
+    /// The CLOCK eviction hand: the start key of the last block visited.
+    clock_hand: Key,
+    change_count: u64,
+    /// `None` until the volume enables tombstone purging.
+    tombstones: Option<TombstoneIndex>,
 }
 
 impl Cache {
-    /// An empty cache that has applied everything up to the vector.
-    pub fn new(applied: Vector) -> Cache {
+    /// Creates an empty cache positioned at `applied`.
+    pub fn new(applied: VersionVector) -> Cache {
         Cache { applied, ..Cache::default() }
     }
 
-    pub fn applied(&self) -> &Vector {
+    pub fn applied(&self) -> &VersionVector {
         &self.applied
     }
 
-    /// Grows whenever the newest version of any row may have changed.
-    pub fn changes(&self) -> u64 {
-        self.changes
+    /// Returns a counter that increases whenever the newest version of any row may have changed.
+    pub fn change_count(&self) -> u64 {
+        self.change_count
     }
 
     pub fn stats(&self) -> CacheStats {
         CacheStats { blocks: self.blocks.len(), ..self.stats }
     }
 
-    pub fn get(&self, key: &[u8], view: View<'_>) -> Lookup<'_> {
+    pub fn get(&self, key: &[u8], view: ReadView<'_>) -> CacheLookup<'_> {
         match self.block_at(key) {
             Some((_, block)) => {
                 block.touch();
-                Lookup::Hit(block.row(key).and_then(|row| row.pick(view)))
+                CacheLookup::Hit(block.row(key).and_then(|row| row.visible_version(view)))
             }
-            None => Lookup::Miss(Gap { start: Bytes::copy_from_slice(key), end: self.start_after(key) }),
+            None => CacheLookup::Miss(CacheGap {
+                start: Bytes::copy_from_slice(key),
+                end: self.next_block_start(key),
+            }),
         }
     }
 
-    /// Visits the versions that the view sees, tombstones too, in key order or backwards.
+    /// Visits the versions visible in `view`, including tombstones, in ascending or descending key order.
     pub fn scan(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
         reverse: bool,
-        view: View<'_>,
+        view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
     ) -> ScanEnd {
         if end.is_some_and(|end| end <= start) {
             return ScanEnd::Exhausted;
         }
         match reverse {
-            false => self.scan_up(start, end, view, visit),
-            true => self.scan_down(start, end, view, visit),
+            false => self.scan_forward(start, end, view, visit),
+            true => self.scan_backward(start, end, view, visit),
         }
     }
 
-    fn scan_up(
+    fn scan_forward(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        view: View<'_>,
+        view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
     ) -> ScanEnd {
         let mut at = start;
@@ -243,7 +246,7 @@ impl Cache {
                 if end.is_some_and(|end| &row.key[..] >= end) {
                     return ScanEnd::Exhausted;
                 }
-                if row.pick(view).is_some_and(|version| !visit(&row.key, version)) {
+                if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
                     return ScanEnd::Stopped;
                 }
             }
@@ -253,14 +256,14 @@ impl Cache {
                 Some(border) => at = border,
             }
         }
-        ScanEnd::Gap(Gap { start: Bytes::copy_from_slice(at), end: self.start_after(at) })
+        ScanEnd::Gap(CacheGap { start: Bytes::copy_from_slice(at), end: self.next_block_start(at) })
     }
 
-    fn scan_down(
+    fn scan_backward(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        view: View<'_>,
+        view: ReadView<'_>,
         visit: &mut dyn FnMut(&Key, &RowVersion) -> bool,
     ) -> ScanEnd {
         let mut bound = end;
@@ -277,7 +280,7 @@ impl Cache {
                 if &row.key[..] < start {
                     return ScanEnd::Exhausted;
                 }
-                if row.pick(view).is_some_and(|version| !visit(&row.key, version)) {
+                if row.visible_version(view).is_some_and(|version| !visit(&row.key, version)) {
                     return ScanEnd::Stopped;
                 }
             }
@@ -286,13 +289,16 @@ impl Cache {
             }
             bound = Some(from);
         }
-        ScanEnd::Gap(Gap { start: Bytes::copy_from_slice(below), end: bound.map(Bytes::copy_from_slice) })
+        ScanEnd::Gap(CacheGap {
+            start: Bytes::copy_from_slice(below),
+            end: bound.map(Bytes::copy_from_slice),
+        })
     }
 
-    /// Registers a fetch of the gap, unless its first key (its last, if `reverse`) is cached by now.
-    /// From here on the fetch collects the changes that its answer may lack. Returns what the answer must
-    /// include.
-    pub fn begin_fetch(&mut self, gap: Gap, reverse: bool) -> Option<(FetchId, Vector)> {
+    /// Registers a fetch of the gap, unless its first key (its last key if `reverse` is set) has been cached
+    /// in the meantime. The fetch then records the writes that its response may lack. Returns the fetch id
+    /// and the vector that the response must include.
+    pub fn begin_fetch(&mut self, gap: CacheGap, reverse: bool) -> Option<(FetchId, VersionVector)> {
         let cached = match reverse {
             false => self.block_at(&gap.start).is_some(),
             true => {
@@ -307,7 +313,7 @@ impl Cache {
         self.next_fetch += 1;
         let id = FetchId(self.next_fetch);
         let at_least = self.recent.txns.front().map_or(&self.applied, |(before, _)| before).clone();
-        let mut fetch = Fetch { gap, reverse, at_least: at_least.clone(), changes: Vec::new() };
+        let mut fetch = PendingFetch { gap, reverse, at_least: at_least.clone(), changes: Vec::new() };
         for (_, txn) in &self.recent.txns {
             fetch.collect(txn);
         }
@@ -315,40 +321,45 @@ impl Cache {
         Some((id, at_least))
     }
 
-    pub fn abandon(&mut self, id: FetchId) {
+    pub fn abandon_fetch(&mut self, id: FetchId) {
         self.fetches.remove(&id);
     }
 
-    /// Makes an answer ready to be [installed](Cache::install): its large values are copied, so that they keep no
-    /// network frame alive. Not there, as that is done with the cache locked.
-    pub fn detach(answer: &mut wire::Block) {
-        let versions = answer.rows.iter_mut().flat_map(|row| &mut row.versions);
+    /// Copies a response's large values so that they do not keep a network frame alive. This is separate from
+    /// [`Cache::install`], which runs with the cache locked.
+    pub fn detach_large_values(response: &mut wire::RowBlock) {
+        let versions = response.rows.iter_mut().flat_map(|row| &mut row.versions);
         let values = versions.filter_map(|version| version.value.as_mut());
-        values.filter(|value| value.len() >= block::OWN_BYTES).for_each(|value| {
+        values.filter(|value| value.len() >= block::UNSHARED_VALUE_MIN_BYTES).for_each(|value| {
             *value = Bytes::copy_from_slice(value);
         });
     }
 
-    /// Puts the answer to a fetch into the cache. The caller evicts afterwards, once it has read from it.
-    /// Whether it succeeds or not, the fetch is over.
+    /// Inserts a fetch response into the cache and ends the fetch, even on failure. The caller runs eviction
+    /// after reading the new rows.
     pub fn install(
         &mut self,
         id: FetchId,
-        answer: wire::Block,
-        horizon: &Horizon,
+        response: wire::RowBlock,
+        horizon: &SnapshotHorizon,
     ) -> Result<(), InstallError> {
-        let fetch = self.fetches.remove(&id).ok_or(InstallError::Void)?;
-        if answer.purged {
+        let fetch = self.fetches.remove(&id).ok_or(InstallError::Invalidated)?;
+        if response.purged {
             self.begin_purging();
         }
-        let (start, mut block) = validate(&fetch, answer, horizon)?;
+        let (start, mut block) = validate_response(&fetch, response, horizon)?;
         for (key, version) in &fetch.changes {
-            if *key >= start && block.covers(key) && block.apply(key, version, horizon) == Applied::Hole {
-                return Err(InstallError::Malformed("a version between the answer and the feed is missing"));
+            if *key >= start
+                && block.covers(key)
+                && block.apply(key, version, horizon) == BlockApplyResult::MissingVersion
+            {
+                return Err(InstallError::Malformed(
+                    "a row version between the response and the feed is missing",
+                ));
             }
         }
-        self.changes += 1;
-        for (start, end) in self.uncovered(&start, block.end.as_ref()) {
+        self.change_count += 1;
+        for (start, end) in self.uncovered_ranges(&start, block.end.as_ref()) {
             let from = block.lower_bound(&start);
             let to = end.as_ref().map_or(block.rows.len(), |end| block.lower_bound(end));
             self.insert_rows(start, end, &block.rows[from..to]);
@@ -356,8 +367,8 @@ impl Cache {
         Ok(())
     }
 
-    /// The parts of the range that no block covers: others may have been installed meanwhile.
-    fn uncovered(&self, start: &Key, end: Option<&Key>) -> Vec<(Key, Option<Key>)> {
+    /// Returns the parts of the range that no block covers. Other fetches may have filled the rest.
+    fn uncovered_ranges(&self, start: &Key, end: Option<&Key>) -> Vec<(Key, Option<Key>)> {
         let (mut parts, mut at) = (Vec::new(), start.clone());
         let first = self.block_at(start).map_or(start, |(first, _)| first);
         for (next, block) in self.blocks.range::<Key, _>(first..) {
@@ -378,27 +389,27 @@ impl Cache {
         parts
     }
 
-    fn insert_rows(&mut self, start: Key, end: Option<Key>, rows: &[Row]) {
-        let cuts = block::pieces(rows);
+    fn insert_rows(&mut self, start: Key, end: Option<Key>, rows: &[CachedRow]) {
+        let parts = block::split_into_blocks(rows);
         let before = self.blocks.range::<Key, _>(..&start).next_back().map(|(key, _)| key.clone());
         let mut at = start;
-        for (number, cut) in cuts.iter().enumerate() {
-            let border = cuts.get(number + 1).map(|next| Bytes::copy_from_slice(&rows[next.start].key));
+        for (number, part) in parts.iter().enumerate() {
+            let border = parts.get(number + 1).map(|next| Bytes::copy_from_slice(&rows[next.start].key));
             let last = border.is_none();
             let border = border.or_else(|| end.clone());
-            self.add(at.clone(), Block::new(border.clone(), rows[cut.clone()].to_vec()));
+            self.add(at.clone(), CachedBlock::new(border.clone(), rows[part.clone()].to_vec()));
             if last {
-                self.merge_after(&at);
+                self.merge_with_next(&at);
             }
             at = border.unwrap_or_default();
         }
         if let Some(before) = before {
-            self.merge_after(&before);
+            self.merge_with_next(&before);
         }
     }
 
-    /// Makes one block of this and the next if they touch and are small.
-    fn merge_after(&mut self, start: &Key) {
+    /// Merges the block at `start` with the next one if they are adjacent and small.
+    fn merge_with_next(&mut self, start: &Key) {
         let Some(block) = self.blocks.get(start) else { return };
         let Some(border) = block.end.clone() else { return };
         if !self.blocks.get(&border).is_some_and(|next| block.may_merge(next)) {
@@ -410,49 +421,50 @@ impl Cache {
         }
     }
 
-    fn add(&mut self, start: Key, block: Block) {
+    fn add(&mut self, start: Key, block: CachedBlock) {
         self.stats.bytes += block.bytes();
         if let Some(tombstones) = &mut self.tombstones {
-            tombstones.note(&start, block.first_deletion());
+            tombstones.track_block(&start, block.first_deletion());
         }
         self.blocks.insert(start, block);
     }
 
-    fn remove(&mut self, start: &Key) -> Option<Block> {
+    fn remove(&mut self, start: &Key) -> Option<CachedBlock> {
         let block = self.blocks.remove(start)?;
         self.stats.bytes -= block.bytes();
         if let Some(tombstones) = &mut self.tombstones {
-            tombstones.forget(start);
+            tombstones.untrack_block(start);
         }
         Some(block)
     }
 
-    pub fn feed(&mut self, item: &FeedItem, horizon: &Horizon) -> Fed {
+    pub fn apply_feed_item(&mut self, item: &FeedItem, horizon: &SnapshotHorizon) -> ApplyOutcome {
         match item {
-            FeedItem::Advance { seat, to } => match self.applied.advance(*seat, *to) {
-                true => Fed::New,
-                false => Fed::Known,
+            FeedItem::Advance { writer_slot, to } => match self.applied.advance(*writer_slot, *to) {
+                true => ApplyOutcome::Applied,
+                false => ApplyOutcome::AlreadyApplied,
             },
-            FeedItem::Commit(txn) if self.applied.sees(txn.id) => Fed::Known,
+            FeedItem::Commit(txn) if self.applied.sees(txn.id) => ApplyOutcome::AlreadyApplied,
             FeedItem::Commit(txn) if txn.bulk.is_some() && txn.writes.is_empty() => {
-                self.applied.advance(txn.id.seat, txn.id.position());
-                txn.bulk.iter().flat_map(|bulk| &bulk.ranges).for_each(|range| self.forget(range));
-                // A fetch that begins now finds nothing of it here: its answer must include it.
-                self.recent = Recent::default();
-                self.changes += 1;
-                Fed::New
+                self.applied.advance(txn.id.writer_slot, txn.id.position());
+                txn.bulk.iter().flat_map(|bulk| &bulk.ranges).for_each(|range| self.invalidate_range(range));
+                // A new fetch cannot take this transaction's writes from `recent`, so its response must
+                // include them.
+                self.recent = RecentTxns::default();
+                self.change_count += 1;
+                ApplyOutcome::Applied
             }
             FeedItem::Commit(txn) => {
                 self.recent.push(self.applied.clone(), txn);
                 self.apply(txn, horizon);
-                self.applied.advance(txn.id.seat, txn.id.position());
-                Fed::New
+                self.applied.advance(txn.id.writer_slot, txn.id.position());
+                ApplyOutcome::Applied
             }
         }
     }
 
-    /// Forgets the blocks and the fetches that have any key of the range.
-    fn forget(&mut self, range: &KeyRange) {
+    /// Drops the blocks and fetches that overlap the range.
+    fn invalidate_range(&mut self, range: &KeyRange) {
         let reaches = |end: &Option<Key>| end.as_ref().is_none_or(|end| *end > range.first);
         self.fetches.retain(|_, fetch| fetch.gap.start > range.last || !reaches(&fetch.gap.end));
         let blocks = self.blocks.range::<Key, _>(..=&range.last).rev();
@@ -463,15 +475,15 @@ impl Cache {
         }
     }
 
-    fn apply(&mut self, txn: &SharedTxn, horizon: &Horizon) {
-        self.changes += 1;
+    fn apply(&mut self, txn: &SharedTxn, horizon: &SnapshotHorizon) {
+        self.change_count += 1;
         for fetch in self.fetches.values_mut() {
             fetch.collect(txn);
         }
         let mut writes = &txn.writes[..];
         while let Some(first) = writes.first() {
             let done = match self.apply_to_block(txn.id, writes, horizon) {
-                0 => match self.start_after(&first.key) {
+                0 => match self.next_block_start(&first.key) {
                     Some(next) => writes.partition_point(|write| write.key < next),
                     None => return,
                 },
@@ -481,54 +493,55 @@ impl Cache {
         }
     }
 
-    /// Applies the first of the writes to the block that covers it, and those that follow until the block is too large or
-    /// ends. Tells how many; 0: there is no such block.
-    fn apply_to_block(&mut self, txn: TxnId, writes: &[Write], horizon: &Horizon) -> usize {
+    /// Applies leading writes to the block that covers the first one, until the block ends or grows too
+    /// large. Returns the number applied, or 0 if no block covers the first write.
+    fn apply_to_block(&mut self, txn: TxnId, writes: &[Write], horizon: &SnapshotHorizon) -> usize {
         let upper = Bound::Included(&writes[0].key[..]);
         let last = self.blocks.range_mut::<[u8], _>((Bound::Unbounded, upper)).next_back();
         let Some((start, block)) = last.filter(|(_, block)| block.covers(&writes[0].key)) else { return 0 };
         let bytes = block.bytes();
-        let (mut done, mut applied) = (0, Applied::Yes);
+        let (mut done, mut applied) = (0, BlockApplyResult::Applied);
         while let Some(write) = writes.get(done).filter(|write| block.covers(&write.key)) {
             let version = RowVersion { ver: write.version(txn), value: write.value.clone() };
             applied = block.apply(&write.key, &version, horizon);
             done += 1;
-            if applied == Applied::Hole || block.is_too_large() {
+            if applied == BlockApplyResult::MissingVersion || block.is_too_large() {
                 break;
             }
         }
         if let Some(tombstones) = &mut self.tombstones {
-            tombstones.note(start, writes[..done].iter().any(|write| write.value.is_none()).then_some(txn));
+            tombstones
+                .track_block(start, writes[..done].iter().any(|write| write.value.is_none()).then_some(txn));
         }
         let at_end = block.rows.last().is_some_and(|row| row.key == writes[done - 1].key);
         let upper = block.split(at_end);
         self.stats.bytes = self.stats.bytes - bytes + block.bytes();
-        let start = (applied == Applied::Hole).then(|| start.clone());
+        let start = (applied == BlockApplyResult::MissingVersion).then(|| start.clone());
         if let Some((border, upper)) = upper {
             self.add(border, upper);
         }
         if let Some(start) = start {
-            // Only a block that was not what it claimed to be can lack a version: read it anew.
+            // A missing version means that the block was incomplete. Drop it so that it is fetched again.
             self.remove(&start);
         }
         done
     }
 
-    /// Forgets every row and every fetch, and goes on from the vector.
-    pub fn reset(&mut self, at: &Vector) {
+    /// Drops all cached rows and fetches, and continues from `at`.
+    pub fn reset(&mut self, at: &VersionVector) {
         self.blocks.clear();
-        self.tombstones = self.tombstones.take().map(|_| Tombstones::default());
+        self.tombstones = self.tombstones.take().map(|_| TombstoneIndex::default());
         self.fetches.clear();
-        self.recent = Recent::default();
+        self.recent = RecentTxns::default();
         self.stats.bytes = 0;
-        self.changes += 1;
+        self.change_count += 1;
         self.applied.join(at);
     }
 
-    /// Evicts blocks that have not been used for a round of the clock until the budget holds.
+    /// Evicts blocks that were unused for a full CLOCK sweep until the cache fits in `budget` bytes.
     pub fn evict(&mut self, budget: usize) {
         while self.stats.bytes > budget {
-            let after = (Bound::Excluded(&self.hand[..]), Bound::Unbounded);
+            let after = (Bound::Excluded(&self.clock_hand[..]), Bound::Unbounded);
             let next = self.blocks.range::<[u8], _>(after).next();
             let Some((start, block)) = next.or_else(|| self.blocks.first_key_value()) else { return };
             let start = start.clone();
@@ -536,13 +549,13 @@ impl Cache {
                 self.remove(&start);
                 self.stats.evicted += 1;
             }
-            self.hand = start;
+            self.clock_hand = start;
         }
     }
 
-    /// Goes through what is cached of the range, block by block, until it is told to stop: the first row's key, if there is
-    /// one, and how many rows there are. True: it came to the end.
-    pub fn each_block(
+    /// Calls `each` with the first key (if any) and row count of every cached block in the range, until it
+    /// returns false. Returns whether all blocks were visited.
+    pub fn for_each_block(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
@@ -561,60 +574,64 @@ impl Cache {
         })
     }
 
-    fn block_at(&self, key: &[u8]) -> Option<(&Key, &Block)> {
+    fn block_at(&self, key: &[u8]) -> Option<(&Key, &CachedBlock)> {
         let upper = Bound::Included(key);
         let last = self.blocks.range::<[u8], _>((Bound::Unbounded, upper)).next_back();
         last.filter(|(_, block)| block.covers(key))
     }
 
-    fn start_after(&self, key: &[u8]) -> Option<Key> {
+    fn next_block_start(&self, key: &[u8]) -> Option<Key> {
         let after = (Bound::Excluded(key), Bound::Unbounded);
         self.blocks.range::<[u8], _>(after).next().map(|(start, _)| start.clone())
     }
 }
 
-impl Gap {
+impl CacheGap {
     pub fn contains(&self, key: &[u8]) -> bool {
         &self.start[..] <= key && self.end.as_ref().is_none_or(|end| key < &end[..])
     }
 }
 
-/// Checks an answer against its question, and clips it to the range whose changes were collected.
-fn validate(fetch: &Fetch, answer: wire::Block, horizon: &Horizon) -> Result<(Key, Block), InstallError> {
-    let Gap { start, end } = &fetch.gap;
-    if !answer.at.covers(&fetch.at_least) {
-        return Err(InstallError::Malformed("it is older than asked for"));
+/// Validates a response against its fetch, and clips it to the range whose writes were recorded.
+fn validate_response(
+    fetch: &PendingFetch,
+    response: wire::RowBlock,
+    horizon: &SnapshotHorizon,
+) -> Result<(Key, CachedBlock), InstallError> {
+    let CacheGap { start, end } = &fetch.gap;
+    if !response.at.covers(&fetch.at_least) {
+        return Err(InstallError::Malformed("the response is older than the requested position"));
     }
     let reaches = |bound: &Option<Key>, other: &Option<Key>| {
         bound.as_ref().is_none_or(|bound| other.as_ref().is_some_and(|other| bound >= other))
     };
     let useful = match fetch.reverse {
-        false => answer.start <= *start && answer.end.as_ref().is_none_or(|to| to > start),
-        true => reaches(&answer.end, end) && end.as_ref().is_none_or(|end| answer.start < *end),
+        false => response.start <= *start && response.end.as_ref().is_none_or(|to| to > start),
+        true => reaches(&response.end, end) && end.as_ref().is_none_or(|end| response.start < *end),
     };
     if !useful {
-        return Err(InstallError::Malformed("it does not cover what was asked for"));
+        return Err(InstallError::Malformed("the response does not cover the requested range"));
     }
-    let sorted = answer.rows.is_sorted_by(|a, b| a.key < b.key);
-    let within = answer.rows.first().is_none_or(|row| row.key >= answer.start)
-        && answer.rows.last().is_none_or(|row| answer.end.as_ref().is_none_or(|end| row.key < *end));
-    let chains = answer
+    let sorted = response.rows.is_sorted_by(|a, b| a.key < b.key);
+    let within = response.rows.first().is_none_or(|row| row.key >= response.start)
+        && response.rows.last().is_none_or(|row| response.end.as_ref().is_none_or(|end| row.key < *end));
+    let chains = response
         .rows
         .iter()
         .all(|row| !row.versions.is_empty() && row.versions.is_sorted_by(|a, b| a.ver.height > b.ver.height));
     if !(sorted && within && chains) {
-        return Err(InstallError::Malformed("its rows are out of order"));
+        return Err(InstallError::Malformed("the rows in the response are out of order"));
     }
-    let start = Bytes::copy_from_slice(start.max(&answer.start));
-    let end = if reaches(&answer.end, end) { end.clone() } else { answer.end };
-    let rows = answer.rows.into_iter().filter(|row| row.key >= start);
+    let start = Bytes::copy_from_slice(start.max(&response.start));
+    let end = if reaches(&response.end, end) { end.clone() } else { response.end };
+    let rows = response.rows.into_iter().filter(|row| row.key >= start);
     let rows = rows.filter(|row| end.as_ref().is_none_or(|end| row.key < *end));
-    let rows: Vec<Row> = rows
+    let rows: Vec<CachedRow> = rows
         .map(|row| {
             let mut versions = row.versions.into();
-            block::thin(&mut versions, horizon, |_| ());
-            Row { key: row.key, versions }
+            block::prune_versions(&mut versions, horizon, |_| ());
+            CachedRow { key: row.key, versions }
         })
         .collect();
-    Ok((start, Block::new(end.as_deref().map(Bytes::copy_from_slice), rows)))
+    Ok((start, CachedBlock::new(end.as_deref().map(Bytes::copy_from_slice), rows)))
 }

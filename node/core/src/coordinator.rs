@@ -1,6 +1,7 @@
-//! An instance's side of the protocol: its own proposals, the recovery of anybody's, and taking a seat.
+//! The coordinator: an instance's side of the commit protocol. It drives the instance's proposals, recovers
+//! undecided transactions of any writer, and acquires a writer slot.
 //!
-//! Rules: `docs/rfcs/0001-commit-protocol.md`, sections 6 to 8 with part two.
+//! The rules are in `docs/rfcs/0001-commit-protocol.md`, sections 6 to 8, and part two.
 //!
 //! ```text
 //! Propose ─▶ Fast ─ F accepts ───────────────────────────────▶ committed
@@ -10,13 +11,18 @@
 //!             └─ none of these, or a Nack ──▶ recovery by ballots ──────────▶ either
 //! ```
 //!
-//! Invariants: one value only is ever sent at ballot 1. A transaction is finished for its client when it is
-//! decided and every earlier one of the stream is; an abort is told at once. Nothing here is durable: a run
-//! that ends leaves its transactions to whoever needs them. Answers count together only if their nodes gave
-//! them under the same [`Generations`]: when a disk is replaced, everything undecided is asked anew.
+//! Invariants:
 //!
-//! A large transaction is proposed once enough storage nodes have its bulk record (`upload`): until then it has no
-//! number, and no other one waits for it. What is sent again for want of an answer is small.
+//! - Only one value is ever sent at ballot 1.
+//! - A commit is reported to its client once it and all earlier transactions of its stream are decided. An
+//!   abort is reported immediately.
+//! - No coordinator state is durable. If the process exits, its transactions are recovered by any node that
+//!   needs their outcome.
+//! - Replies count toward one quorum only if they were sent under the same [`Generations`]. When a disk is
+//!   replaced, all undecided requests are sent again.
+//!
+//! A large transaction is proposed once enough storage nodes have its bulk payload (see `upload`). Until then
+//! it has no sequence number and blocks no other transaction. Retransmissions are always small.
 
 mod fencing;
 mod recovery;
@@ -27,282 +33,292 @@ mod upload;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use crate::acceptor::opens;
-use crate::ids::{Ballot, Epoch, Outcome, Position, RunId, Seq, StorageId, StreamId, TxnId, Vector};
-use crate::membership::{Generations, NODES_MAX};
-use crate::quorum::{Mode, Quorum};
-use crate::txn::{BulkRecord, Check, SharedTxn, Txn, Write};
-use crate::wire::{Closing, FeedItem, Reply, Request, Settled, Vote};
+use crate::acceptor::opened_stream;
+use crate::ids::{
+    Ballot, Epoch, Incarnation, Seq, StorageId, StreamId, StreamPosition, TxnId, TxnOutcome, VersionVector,
+};
+use crate::membership::{DiskGenerations, NODES_MAX};
+use crate::quorum::{ClusterMode, Quorum};
+use crate::txn::{BulkPayload, ReadCheck, SharedTxn, Txn, Write};
+use crate::wire::{EpochClosure, FeedItem, Reply, Request, SettledOutcome, Vote};
 
-use fencing::{Fencing, Report};
-use recovery::Recovery;
-use upload::Uploads;
+use fencing::{FenceAttempt, FenceReport};
+use recovery::TxnRecovery;
+use upload::PayloadUploads;
 
-pub use upload::PIECE_BYTES;
+pub use upload::FRAGMENT_BYTES;
 
-/// Milliseconds of a clock that never goes back.
+/// Milliseconds on a monotonic clock.
 pub type Millis = u64;
 
-/// How long a proposal with a write quorum of accepts waits for the rest before its second round.
-const FAST_PATIENCE_MS: Millis = 10;
-/// How long a proposal without a way forward waits before it is recovered by ballots.
-const STUCK_PATIENCE_MS: Millis = 60;
-/// How long a proposal that too many nodes can take nothing of waits for them before it is recovered, that is
-/// aborted: they refuse what is new, not what decides it.
-const UNABLE_PATIENCE_MS: Millis = 1_000;
-/// How long a recoverer with a quorum of answers waits for the rest.
+/// How long a proposal with a write quorum of accepts waits for a fast quorum before it starts the second
+/// round.
+const FAST_QUORUM_WAIT_MS: Millis = 10;
+/// How long a proposal that cannot make progress waits before it is recovered by ballots.
+const STUCK_TIMEOUT_MS: Millis = 60;
+/// How long a proposal waits while too many nodes are unable to vote. It is then recovered, which aborts it:
+/// such nodes refuse new proposals but still take part in ballots.
+const UNABLE_TIMEOUT_MS: Millis = 1_000;
+/// How long a recoverer with a quorum of promises waits for the remaining nodes.
 const PROMISE_GRACE_MS: Millis = 15;
-/// After this long without an answer a request is sent again, then after twice as long, and so on.
+/// Initial retransmission delay for an unanswered request. It doubles with each attempt.
 const RESEND_MS: Millis = 500;
-/// But never later than this.
+/// Upper limit of the retransmission delay.
 const RESEND_MAX_MS: Millis = 4_000;
-/// How long a proposal is left to the votes that are still to come although a write quorum has voted.
-const SPLIT_PATIENCE_MS: Millis = 2_000;
-/// How many transactions are remembered whose clients did not learn the outcome in time.
-const ORPHANS_MAX: usize = 256;
-/// How soon a node that keeps to the lease of a seat's holder is asked for the seat again.
-const LEASED_MS: Millis = 20;
-/// Recoverers that get in each other's way pause for a random time, at first below this, or below the time that the
-/// attempt took: on a busy machine a round may take a second. It doubles with every try until somebody has the time for
-/// both rounds, up to a limit.
-const DUEL_PAUSE_MS: Millis = 16;
-const DUEL_PAUSE_MAX_MS: Millis = 2_000;
-/// How many outcomes of resolved transactions are remembered.
+/// How long a proposal waits for outstanding votes after a write quorum has voted without deciding it.
+const SPLIT_VOTE_TIMEOUT_MS: Millis = 2_000;
+/// Maximum number of remembered transactions whose clients timed out before learning the outcome.
+const ABANDONED_MAX: usize = 256;
+/// Retry delay for a fence that a node refused because of the current writer's lease.
+const LEASED_RETRY_MS: Millis = 20;
+/// Competing recoverers back off for a random time. The initial bound is this value or the duration of the
+/// failed attempt, whichever is longer, because a round can take a second on a busy host. The bound doubles
+/// with each attempt, up to a limit, until one recoverer completes both rounds.
+const RECOVERY_BACKOFF_MS: Millis = 16;
+const RECOVERY_BACKOFF_MAX_MS: Millis = 2_000;
+/// Maximum number of remembered transaction outcomes.
 const RESOLVED_MAX: usize = 4096;
 
-/// What a transaction asks of the volume.
+/// A transaction submitted for commit, before it has a transaction id.
 #[derive(Clone, Debug)]
 pub struct Proposal {
-    /// Names the proposal towards whoever made it.
+    /// Identifies the proposal to the caller that submitted it.
     pub ticket: u64,
-    pub deps: Vector,
-    /// Its changes, sorted by key, one per key.
+    pub deps: VersionVector,
+    /// The writes, sorted by key, one per key.
     pub writes: Vec<Write>,
-    pub checks: Vec<Check>,
-    /// A large transaction's changes and checks, in place of both.
-    pub bulk: Option<BulkRecord>,
+    pub checks: Vec<ReadCheck>,
+    /// For a large transaction, the payload that replaces `writes` and `checks`.
+    pub bulk: Option<BulkPayload>,
 }
 
-/// What becomes of a proposal.
+/// The result of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Finish {
-    /// Committed, applied here before this is told.
+pub(crate) enum ProposalResult {
+    /// Committed. The transaction is applied locally before this is reported.
     Committed(TxnId),
-    /// A base was overwritten (`stale`: proposing again cannot help), or undecided transactions stood in the way.
-    Aborted { stale: bool, by: Vec<TxnId> },
-    /// Not proposed: no seat is held, or not the one under which it began.
-    NoSeat,
+    /// Aborted because a base was overwritten (`stale`, so a retry cannot succeed) or because of conflicts
+    /// with the undecided `blockers`.
+    Aborted { stale: bool, blockers: Vec<TxnId> },
+    /// Not proposed: this instance holds no writer slot, or not in the epoch in which the transaction began.
+    NoWriterSlot,
 }
 
-/// What to do, in this order.
+/// An effect that the coordinator's caller must perform. Actions are performed in the order given.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum CoordinatorAction {
     Send(StorageId, Request),
     /// Send to every connected storage node.
     Broadcast(Request),
-    /// Of the own stream, in order: apply to the caches.
+    /// Apply the next item of this instance's stream to the cache.
     Apply(FeedItem),
-    /// Tell whoever proposed.
-    Finish(u64, Finish),
-    /// More of a large transaction has reached a storage node: whoever proposed it does not wait in vain.
-    Progress(u64),
-    /// A transaction that was recovered is decided.
-    Resolved(TxnId, Outcome),
-    /// The seat is taken: proposals of this stream may begin once its start has been applied.
-    Seated(StreamId),
-    /// Taking the seat failed: somebody has promised or been granted more. The highest epoch known to be granted.
-    TakeFailed(Epoch),
-    /// The seat is lost to this epoch. Undecided proposals stay until their outcome is known.
-    Unseated(Epoch),
-    /// A storage node cannot vote, and why.
+    /// Report the result of the proposal with this ticket.
+    Finish(u64, ProposalResult),
+    /// More of this proposal's bulk payload has reached a storage node, so its timeout can be extended.
+    UploadProgress(u64),
+    /// A recovery has decided the transaction.
+    Resolved(TxnId, TxnOutcome),
+    /// The writer slot is acquired. Proposals on this stream may begin once its start has been applied.
+    WriterSlotAcquired(StreamId),
+    /// The writer slot was not acquired because of a competing promise or grant. Holds the highest epoch
+    /// known to be granted.
+    AcquireFailed(Epoch),
+    /// The writer slot was lost to this epoch. Undecided proposals remain until their outcome is known.
+    WriterSlotLost(Epoch),
+    /// A storage node cannot vote, for the given reason.
     NodeUnable(StorageId, String),
 }
 
 #[derive(Debug)]
-enum Phase {
+enum ProposalPhase {
     Fast,
-    Second { value: Outcome, accepted: Nodes, blocked: Nodes },
+    SecondRound { value: TxnOutcome, accepted: NodeSet, blocked: NodeSet },
     Recovering,
-    Decided(Outcome),
+    Decided(TxnOutcome),
 }
 
-struct Open {
+struct OpenProposal {
     ticket: Option<u64>,
     txn: SharedTxn,
-    accepts: Nodes,
-    rejects: Nodes,
-    /// Said last that they take nothing now; not a vote.
-    unable: Nodes,
+    accepts: NodeSet,
+    rejects: NodeSet,
+    /// Nodes whose last reply said that they cannot accept proposals. This is not a vote.
+    unable: NodeSet,
     stale: bool,
-    by: Vec<TxnId>,
-    phase: Phase,
+    blockers: Vec<TxnId>,
+    phase: ProposalPhase,
     since: Millis,
     sent: Millis,
-    /// How long after that it is sent again.
+    /// Delay after `sent` until the next retransmission.
     resend: Millis,
 }
 
-impl Open {
-    /// What a storage node is asked that has not answered.
+impl OpenProposal {
+    /// Returns the request to send to a storage node that has not replied.
     fn request(&self) -> Option<Request> {
         match &self.phase {
-            Phase::Fast => Some(Request::Propose(self.txn.clone())),
-            Phase::Second { value, .. } => Some(second_round(&self.txn, *value)),
-            Phase::Recovering | Phase::Decided(_) => None,
+            ProposalPhase::Fast => Some(Request::Propose(self.txn.clone())),
+            ProposalPhase::SecondRound { value, .. } => Some(second_round_request(&self.txn, *value)),
+            ProposalPhase::Recovering | ProposalPhase::Decided(_) => None,
         }
     }
 }
 
 /// A set of storage nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Nodes(u8);
+pub(crate) struct NodeSet(u8);
 
-impl Nodes {
+impl NodeSet {
     pub(crate) fn add(&mut self, node: StorageId) {
         self.0 |= 1 << node.0;
     }
     pub(crate) fn remove(&mut self, node: StorageId) {
         self.0 &= !(1 << node.0);
     }
-    fn has(self, node: StorageId) -> bool {
+    fn contains(self, node: StorageId) -> bool {
         self.0 & (1 << node.0) != 0
     }
     pub(crate) fn len(self) -> usize {
         self.0.count_ones() as usize
     }
-    pub(crate) fn minus(self, other: Nodes) -> Nodes {
-        Nodes(self.0 & !other.0)
+    pub(crate) fn difference(self, other: NodeSet) -> NodeSet {
+        NodeSet(self.0 & !other.0)
     }
-    fn plus(self, other: Nodes) -> Nodes {
-        Nodes(self.0 | other.0)
+    fn union(self, other: NodeSet) -> NodeSet {
+        NodeSet(self.0 | other.0)
     }
 }
 
-/// The state machine of one instance. Whoever lets it do something says the time first, and takes away what is wanted.
+/// An instance's commit protocol state machine. The caller sets `now` before each call and drains `out`
+/// afterwards.
 pub(crate) struct Coordinator {
     pub(crate) now: Millis,
-    pub(crate) out: Vec<Action>,
+    pub(crate) out: Vec<CoordinatorAction>,
     quorum: Quorum,
-    run: RunId,
-    connected: Nodes,
-    /// Connected, and under the newest generations: whose answers count.
-    up: Nodes,
-    /// The newest generations that any node has told.
-    generations: Generations,
-    told: [Generations; NODES_MAX],
-    /// By which the seat that this instance holds was opened.
-    closing: Option<Closing>,
+    incarnation: Incarnation,
+    connected: NodeSet,
+    /// Connected nodes that have reported the newest generations. Only their replies count.
+    up: NodeSet,
+    /// The newest disk generations reported by any node.
+    generations: DiskGenerations,
+    reported_generations: [DiskGenerations; NODES_MAX],
+    /// The epoch closure that opened the writer slot this instance holds.
+    closure: Option<EpochClosure>,
     next: Seq,
-    open: BTreeMap<TxnId, Open>,
-    /// What this instance has applied, as far as it has said.
-    followed: Vector,
-    /// Up to here the feed has left out own transactions that were open.
-    jumped: Position,
-    uploads: Uploads,
-    /// Single-master: the locks of these are given up although they may yet commit.
-    orphans: VecDeque<SharedTxn>,
-    /// The newest of those that were too many to remember: whatever does not know of it may overlap with one.
+    open: BTreeMap<TxnId, OpenProposal>,
+    /// The vector that this instance is known to have applied.
+    applied: VersionVector,
+    /// Feed resets have skipped this instance's open transactions up to this position.
+    skipped_to: StreamPosition,
+    uploads: PayloadUploads,
+    /// Transactions that released their row locks but may still commit. Used in single-master mode.
+    abandoned: VecDeque<SharedTxn>,
+    /// The newest transaction evicted from `abandoned`. A proposal that has not seen it may overlap an
+    /// evicted one.
     forgotten: Option<TxnId>,
-    recoveries: BTreeMap<TxnId, Recovery>,
-    fencing: Option<Fencing>,
-    resolved: HashMap<TxnId, Outcome>,
-    resolved_order: VecDeque<(TxnId, Outcome)>,
+    recoveries: BTreeMap<TxnId, TxnRecovery>,
+    fencing: Option<FenceAttempt>,
+    resolved: HashMap<TxnId, TxnOutcome>,
+    resolved_order: VecDeque<(TxnId, TxnOutcome)>,
     highest_round: u32,
     random: u64,
 }
 
 impl Coordinator {
-    pub(crate) fn new(quorum: Quorum, run: RunId) -> Coordinator {
+    pub(crate) fn new(quorum: Quorum, incarnation: Incarnation) -> Coordinator {
         Coordinator {
             now: 0,
             out: Vec::new(),
             quorum,
-            run,
-            connected: Nodes::default(),
-            up: Nodes::default(),
-            generations: Generations::default(),
-            told: [Generations::default(); NODES_MAX],
-            closing: None,
+            incarnation,
+            connected: NodeSet::default(),
+            up: NodeSet::default(),
+            generations: DiskGenerations::default(),
+            reported_generations: [DiskGenerations::default(); NODES_MAX],
+            closure: None,
             next: Seq(1),
             open: BTreeMap::new(),
-            followed: Vector::new(),
-            jumped: Position::default(),
-            uploads: Uploads::new(run, PIECE_BYTES),
-            orphans: VecDeque::new(),
+            applied: VersionVector::new(),
+            skipped_to: StreamPosition::default(),
+            uploads: PayloadUploads::new(incarnation, FRAGMENT_BYTES),
+            abandoned: VecDeque::new(),
             forgotten: None,
             recoveries: BTreeMap::new(),
             fencing: None,
             resolved: HashMap::new(),
             resolved_order: VecDeque::new(),
             highest_round: 1,
-            random: run.0 | 1,
+            random: incarnation.0 | 1,
         }
     }
-    /// Bulk records travel in pieces of this size.
-    pub(crate) fn with_pieces(mut self, bytes: usize) -> Coordinator {
-        self.uploads = Uploads::new(self.run, bytes);
+    /// Sets the fragment size for bulk payload uploads.
+    pub(crate) fn with_fragment_bytes(mut self, bytes: usize) -> Coordinator {
+        self.uploads = PayloadUploads::new(self.incarnation, bytes);
         self
     }
     pub(crate) fn stream(&self) -> Option<StreamId> {
-        self.closing.as_ref().map(opens)
+        self.closure.as_ref().map(opened_stream)
     }
-    pub(crate) fn taking(&self) -> bool {
+    pub(crate) fn is_acquiring(&self) -> bool {
         self.fencing.is_some()
     }
-    /// How many storage nodes are connected and count.
+    /// Returns the number of connected storage nodes whose replies count.
     pub(crate) fn nodes_up(&self) -> usize {
         self.up.len()
     }
-    /// How many own transactions are undecided or wait for an earlier one, or for their bulk record to arrive.
+    /// Returns the number of this instance's transactions that are uploading, undecided, or waiting for an
+    /// earlier one.
     pub(crate) fn in_flight(&self) -> usize {
         self.open.len() + self.uploads.unproposed()
     }
-    /// How many own transactions have been proposed and are undecided or wait for an earlier one.
-    pub(crate) fn proposed(&self) -> usize {
+    /// Returns the number of proposed transactions that are undecided or waiting for an earlier one.
+    pub(crate) fn proposed_count(&self) -> usize {
         self.open.len()
     }
-    /// What is under way, for a person who looks for what hangs.
+    /// Describes the operations in progress, for diagnosing stalls.
     pub(crate) fn describe(&self) -> String {
         let open: Vec<String> =
             self.open.iter().map(|(txn, open)| format!("{txn} {:?}", open.phase)).collect();
         let recoveries: Vec<String> =
             self.recoveries.iter().map(|(txn, recovery)| format!("{txn} {}", recovery.describe())).collect();
-        let fencing = self.fencing.as_ref().map(Fencing::describe);
+        let fencing = self.fencing.as_ref().map(FenceAttempt::describe);
         let uploads = self.uploads.describe();
         format!("open {open:?}, uploads {uploads:?}, recoveries {recoveries:?}, fencing {fencing:?}")
     }
-    /// A storage node is connected and votes.
+    /// Handles a new connection to a voting storage node.
     pub(crate) fn node_up(&mut self, node: StorageId) {
-        if self.up.has(node) {
-            return; // it has been asked for everything
+        if self.up.contains(node) {
+            return; // all pending requests were already sent to it
         }
         self.connected.add(node);
-        if self.told[usize::from(node.0)] == self.generations {
-            self.greet(node);
+        if self.reported_generations[usize::from(node.0)] == self.generations {
+            self.sync_node(node);
         } else {
-            self.out.push(Action::Send(node, Request::Generations(self.generations)));
+            self.out.push(CoordinatorAction::Send(node, Request::Generations(self.generations)));
         }
     }
-    /// Asks a node whose answers count from now on for everything that is under way.
-    fn greet(&mut self, node: StorageId) {
+    /// Starts counting a node's replies and sends it every pending request.
+    fn sync_node(&mut self, node: StorageId) {
         self.up.add(node);
-        if let Some(closing) = &self.closing {
-            self.out.push(Action::Send(node, Request::Activated(closing.clone())));
+        if let Some(closure) = &self.closure {
+            self.out.push(CoordinatorAction::Send(node, Request::Activated(closure.clone())));
         }
-        self.uploads.ask(node, self.now, &mut self.out);
-        let proposed = self.open.values().filter_map(Open::request);
-        self.out.extend(proposed.map(|request| Action::Send(node, request)));
+        self.uploads.probe_node(node, self.now, &mut self.out);
+        let proposed = self.open.values().filter_map(OpenProposal::request);
+        self.out.extend(proposed.map(|request| CoordinatorAction::Send(node, request)));
         for (txn, recovery) in &self.recoveries {
-            self.out.extend(recovery.request(*txn).map(|request| Action::Send(node, request)));
+            self.out.extend(recovery.request(*txn).map(|request| CoordinatorAction::Send(node, request)));
         }
-        // Decisions were lost with the connection, and the node may have forgotten some: it notes them lazily.
-        // If all nodes have, nobody else knows them, and the stream stands still.
+        // Resend recent decisions. They may have been lost with the connection or in a restart, because nodes
+        // log them lazily. If every node lost them, the stream would stall.
         for (txn, outcome) in &self.resolved_order {
             let decision = Request::Decide { txn: *txn, outcome: *outcome, body: None };
-            self.out.push(Action::Send(node, decision));
+            self.out.push(CoordinatorAction::Send(node, decision));
         }
         if let Some(fencing) = &self.fencing {
-            self.out.extend(fencing.request(self.run).map(|request| Action::Send(node, request)));
+            self.out.extend(
+                fencing.request(self.incarnation).map(|request| CoordinatorAction::Send(node, request)),
+            );
         }
     }
     pub(crate) fn node_down(&mut self, node: StorageId) {
@@ -311,7 +327,8 @@ impl Coordinator {
         self.uploads.node_down(node);
         self.tick();
     }
-    /// Proposes a transaction on the own stream: a large one once its bulk record has arrived.
+    /// Proposes a transaction on this instance's stream. A large one is proposed after its bulk payload is
+    /// uploaded.
     pub(crate) fn propose(&mut self, proposal: Proposal) {
         let Proposal { ticket, deps, writes, checks, bulk } = proposal;
         match bulk {
@@ -325,199 +342,221 @@ impl Coordinator {
             }
         }
     }
-    /// Gives the transaction its number and proposes it. Its number; `None` if it cannot be proposed.
+    /// Assigns the next sequence number and broadcasts the proposal. Returns the transaction id, or `None` if
+    /// it cannot be proposed.
     fn propose_now(&mut self, ticket: u64, mut txn: Txn) -> Option<TxnId> {
         let now = self.now;
-        let single = self.quorum.mode() == Mode::SingleMaster;
-        // In single-master mode storage nodes look at no keys, and rely on this: what the transaction has read and
-        // locked is of the present epoch, so that nobody else has changed it since,
-        let current = |stream: &StreamId| !single || txn.deps.get(stream.seat).epoch == stream.epoch;
+        let single = self.quorum.mode() == ClusterMode::SingleMaster;
+        // In single-master mode storage nodes do not check keys, so two conditions are enforced here. First,
+        // the transaction must have read and locked in the current epoch, so that no other writer has changed
+        // its rows since.
+        let current = |stream: &StreamId| !single || txn.deps.get(stream.writer_slot).epoch == stream.epoch;
         let Some(stream) = self.stream().filter(current) else {
-            self.out.push(Action::Finish(ticket, Finish::NoSeat));
+            self.out.push(CoordinatorAction::Finish(ticket, ProposalResult::NoWriterSlot));
             return None;
         };
-        // and no own transaction that it does not know of may have.
-        let hidden = |orphan: &&SharedTxn| !txn.deps.sees(orphan.id) && orphan.may_overlap(&txn);
-        let orphan = self.orphans.iter().find(hidden).map(|orphan| orphan.id);
-        let forgotten = self.forgotten.filter(|orphan| !txn.deps.sees(*orphan));
-        if single && let Some(orphan) = orphan.or(forgotten) {
-            let by = vec![orphan];
-            self.out.push(Action::Finish(ticket, Finish::Aborted { stale: true, by }));
+        // Second, it must not overlap an abandoned transaction of this writer that it has not seen.
+        let hidden =
+            |abandoned_txn: &&SharedTxn| !txn.deps.sees(abandoned_txn.id) && abandoned_txn.may_overlap(&txn);
+        let abandoned_txn = self.abandoned.iter().find(hidden).map(|abandoned_txn| abandoned_txn.id);
+        let forgotten = self.forgotten.filter(|abandoned_txn| !txn.deps.sees(*abandoned_txn));
+        if single && let Some(abandoned_txn) = abandoned_txn.or(forgotten) {
+            let blockers = vec![abandoned_txn];
+            self.out
+                .push(CoordinatorAction::Finish(ticket, ProposalResult::Aborted { stale: true, blockers }));
             return None;
         }
-        let id = TxnId { seat: stream.seat, epoch: stream.epoch, seq: self.next };
+        let id = TxnId { writer_slot: stream.writer_slot, epoch: stream.epoch, seq: self.next };
         self.next = Seq(self.next.0 + 1);
         txn.id = id;
         let txn = Arc::new(txn);
-        let open = Open {
+        let open = OpenProposal {
             ticket: Some(ticket),
             txn: txn.clone(),
-            accepts: Nodes::default(),
-            rejects: Nodes::default(),
-            unable: Nodes::default(),
+            accepts: NodeSet::default(),
+            rejects: NodeSet::default(),
+            unable: NodeSet::default(),
             stale: false,
-            by: Vec::new(),
-            phase: Phase::Fast,
+            blockers: Vec::new(),
+            phase: ProposalPhase::Fast,
             since: now,
             sent: now,
             resend: RESEND_MS,
         };
         self.open.insert(id, open);
-        self.out.push(Action::Broadcast(Request::Propose(txn)));
+        self.out.push(CoordinatorAction::Broadcast(Request::Propose(txn)));
         Some(id)
     }
-    /// Whoever proposed waits no more, and gives up the locks. True if it may still commit.
+    /// Abandons a proposal whose client has stopped waiting and released its locks. Returns whether it may
+    /// still commit.
     pub(crate) fn abandon(&mut self, ticket: u64) -> bool {
         if self.uploads.abandon(ticket, &mut self.out) {
             return false;
         }
-        let waits = |open: &&mut Open| open.ticket == Some(ticket);
+        let waits = |open: &&mut OpenProposal| open.ticket == Some(ticket);
         let Some(open) = self.open.values_mut().find(waits) else { return true };
         open.ticket = None;
-        self.orphans.push_back(open.txn.clone());
-        if self.orphans.len() > ORPHANS_MAX {
-            self.forgotten = self.orphans.pop_front().map(|orphan| orphan.id).max(self.forgotten);
+        self.abandoned.push_back(open.txn.clone());
+        if self.abandoned.len() > ABANDONED_MAX {
+            self.forgotten =
+                self.abandoned.pop_front().map(|abandoned_txn| abandoned_txn.id).max(self.forgotten);
         }
         true
     }
-    /// Somebody needs this transaction's outcome: recovers it after `patience`, unless it is settled first.
-    pub(crate) fn resolve(&mut self, txn: TxnId, patience: Millis) {
+    /// Requests a transaction's outcome. Recovery starts after `delay` unless the transaction is settled
+    /// first.
+    pub(crate) fn resolve(&mut self, txn: TxnId, delay: Millis) {
         if self.open.contains_key(&txn) {
-            return; // an own transaction finds its way by itself
+            return; // this instance's open proposals are already being driven to a decision
         }
         if let Some(outcome) = self.resolved.get(&txn) {
-            // Its decision was lost on the way to whoever asks.
-            return self.out.push(Action::Broadcast(Request::Decide { txn, outcome: *outcome, body: None }));
+            // The decision did not reach the node that needs it, so broadcast it again.
+            return self.out.push(CoordinatorAction::Broadcast(Request::Decide {
+                txn,
+                outcome: *outcome,
+                body: None,
+            }));
         }
-        self.start_recovery(txn, None, patience);
+        self.start_recovery(txn, None, delay);
     }
-    /// The feed has come this far, and is applied: transactions up to there need no recovery any more. An own
-    /// one that is still open does: nobody else tells what became of it. Own ones that waited for what they
-    /// depend on may be applied now.
-    pub(crate) fn observe(&mut self, ordered: &Vector) {
-        self.followed.join(ordered);
+    /// Records that the feed has been applied up to `ordered`, and cancels recoveries up to there. Recoveries
+    /// of this instance's open proposals continue, because nothing else reports their outcome. Commits that
+    /// waited for their dependencies may now be applied.
+    pub(crate) fn on_feed_applied(&mut self, ordered: &VersionVector) {
+        self.applied.join(ordered);
         let open = &self.open;
         self.recoveries
-            .retain(|txn, recovery| recovery.wanted || open.contains_key(txn) || !ordered.sees(*txn));
-        self.advance_own();
+            .retain(|txn, recovery| recovery.required || open.contains_key(txn) || !ordered.sees(*txn));
+        self.apply_decided_prefix();
     }
-    /// The feed reports own transactions as decided (a recoverer was faster, or the seat was lost). Those
-    /// that it passes over were aborted.
-    pub(crate) fn observe_own(&mut self, item: &FeedItem) {
+    /// Decides this instance's proposals from a feed item, which happens if a recoverer was faster or the
+    /// writer slot was lost. Proposals that the feed passes over were aborted.
+    pub(crate) fn on_own_feed_item(&mut self, item: &FeedItem) {
         if let FeedItem::Commit(txn) = item {
-            self.decide_own(txn.id, Outcome::Commit);
+            self.decide_own(txn.id, TxnOutcome::Commit);
         }
-        let (seat, to) = item.reaches();
-        let from = self.jumped;
-        let last = TxnId { seat, epoch: to.epoch, seq: to.seq };
-        let passed = |txn: &TxnId| txn.seat == seat && txn.position() > from;
+        let (writer_slot, to) = item.end_position();
+        let from = self.skipped_to;
+        let last = TxnId { writer_slot, epoch: to.epoch, seq: to.seq };
+        let passed = |txn: &TxnId| txn.writer_slot == writer_slot && txn.position() > from;
         let aborted: Vec<TxnId> = self.open.range(..=last).map(|(txn, _)| *txn).filter(passed).collect();
         for txn in aborted {
-            self.decide_own(txn, Outcome::Abort); // changes nothing where it is decided
+            self.decide_own(txn, TxnOutcome::Abort); // no effect if already decided
         }
     }
-    /// The feed left out everything up to here: what became of own transactions in it has to be asked.
-    pub(crate) fn observe_jump(&mut self, to: &Vector) {
-        self.followed.join(to);
+    /// Handles a feed reset to `to`. This instance's proposals in the skipped range are recovered to learn
+    /// their outcome.
+    pub(crate) fn on_feed_reset(&mut self, to: &VersionVector) {
+        self.applied.join(to);
         let left_out: Vec<TxnId> = self.open.keys().filter(|txn| to.sees(**txn)).copied().collect();
         for txn in left_out {
-            self.jumped = self.jumped.max(txn.position());
+            self.skipped_to = self.skipped_to.max(txn.position());
             self.recover_own(txn, 0);
         }
     }
-    /// Gives up the seat: nothing is proposed any more; what is undecided goes on.
-    pub(crate) fn resign(&mut self) {
-        self.closing = None;
+    /// Releases the writer slot. Nothing new is proposed, but undecided proposals continue.
+    pub(crate) fn step_down(&mut self) {
+        self.closure = None;
         self.fencing = None;
     }
-    pub(crate) fn reply(&mut self, node: StorageId, reply: Reply) {
+    pub(crate) fn handle_reply(&mut self, node: StorageId, reply: Reply) {
         if let Reply::Generations(generations) = reply {
-            return self.told_generations(node, generations);
+            return self.on_generations(node, generations);
         }
-        // Said under older generations, or by a node that counts as gone: asked again when it counts.
-        if !self.up.has(node) {
+        // Ignore replies sent under older generations or by a node that is considered down. Its requests are
+        // resent when it counts again.
+        if !self.up.contains(node) {
             return;
         }
         match reply {
-            Reply::Voted { txn, vote } => self.voted(node, txn, vote),
+            Reply::Voted { txn, vote } => self.on_vote(node, txn, vote),
             Reply::InRecovery(txn, ballot) => {
-                self.seen(ballot);
-                self.leave_own(txn);
+                self.observe_ballot(ballot);
+                self.defer_to_recoverer(txn);
             }
-            Reply::Fenced(txn, epoch) => self.fenced(txn, epoch),
+            Reply::Fenced(txn, epoch) => self.on_fenced(txn, epoch),
             Reply::Unable { txn, reason } => {
                 if let Some(open) = self.open.get_mut(&txn) {
                     open.unable.add(node);
                 }
-                self.out.push(Action::NodeUnable(node, reason));
+                self.out.push(CoordinatorAction::NodeUnable(node, reason));
             }
-            Reply::Settled { txn, settled } => self.settled(txn, settled),
-            Reply::Accepted { txn, ballot, value } => self.accepted(node, txn, ballot, value),
+            Reply::Settled { txn, settled } => self.on_settled(txn, settled),
+            Reply::Accepted { txn, ballot, value } => self.on_accepted(node, txn, ballot, value),
             Reply::Nack { txn, ballot, promised } => {
-                self.seen(promised);
-                self.refused(txn, ballot);
+                self.observe_ballot(promised);
+                self.on_nack(txn, ballot);
             }
-            Reply::StaleSlot(txn, ballot) => self.refused(txn, ballot),
-            Reply::Blocked(txn, ballot, by) => self.blocked(node, txn, ballot, by),
-            Reply::Promised(promise) => self.promised(node, promise),
-            Reply::FenceOk { seat, epoch, ballot, settled, older, closings } => {
+            Reply::StaleSlot(txn, ballot) => self.on_nack(txn, ballot),
+            Reply::Blocked(txn, ballot, blockers) => self.on_blocked(node, txn, ballot, blockers),
+            Reply::Promised(promise) => self.on_promise(node, promise),
+            Reply::FenceOk { writer_slot, epoch, ballot, settled, older, closures } => {
                 let older = older.into_iter().map(|older| (older.promise.txn, older)).collect();
-                self.fence_ok(node, (seat, epoch, ballot), Report { settled, older, closings });
+                self.on_fence_ok(
+                    node,
+                    (writer_slot, epoch, ballot),
+                    FenceReport { settled, older, closures },
+                );
             }
-            Reply::FenceNack { seat, epoch, ballot, promised, granted } => {
-                self.seen(promised);
-                self.fence_nack(node, (seat, epoch, ballot), granted);
+            Reply::FenceNack { writer_slot, epoch, ballot, promised, granted } => {
+                self.observe_ballot(promised);
+                self.on_fence_nack(node, (writer_slot, epoch, ballot), granted);
             }
-            Reply::Held { record, upto } => self.held(node, record, upto),
-            Reply::Lacks(record) => self.uploads.lacks(node, record, self.now, &mut self.out),
+            Reply::Held { record, upto } => self.on_upload_acked(node, record, upto),
+            Reply::Lacks(record) => self.uploads.on_payload_missing(node, record, self.now, &mut self.out),
             Reply::Unheld { record, reason } => {
-                self.uploads.refused(node, record, self.now);
-                self.out.push(Action::NodeUnable(node, reason));
+                self.uploads.on_refused(node, record, self.now);
+                self.out.push(CoordinatorAction::NodeUnable(node, reason));
             }
-            Reply::Leased(seat, epoch, ballot) => self.fence_leased(node, (seat, epoch, ballot)),
-            Reply::ActivateOk { seat, epoch, ballot } => self.activate_ok(node, (seat, epoch, ballot)),
-            Reply::ActivateNack { seat, epoch, ballot, promised } => {
-                self.seen(promised);
-                self.fence_nack(node, (seat, epoch, ballot), Epoch(0));
+            Reply::Leased(writer_slot, epoch, ballot) => {
+                self.on_fence_leased(node, (writer_slot, epoch, ballot))
             }
-            _ => {} // no answer to anything that is asked here
+            Reply::ActivateOk { writer_slot, epoch, ballot } => {
+                self.on_activate_ok(node, (writer_slot, epoch, ballot))
+            }
+            Reply::ActivateNack { writer_slot, epoch, ballot, promised } => {
+                self.observe_ballot(promised);
+                self.on_fence_nack(node, (writer_slot, epoch, ballot), Epoch(0));
+            }
+            _ => {} // not a reply to a coordinator request
         }
     }
 
-    // ---- new disks (RFC 5) ----
+    // ---- disk replacement (RFC 5) ----
 
-    fn told_generations(&mut self, node: StorageId, generations: Generations) {
-        self.told[usize::from(node.0)] = generations;
+    fn on_generations(&mut self, node: StorageId, generations: DiskGenerations) {
+        self.reported_generations[usize::from(node.0)] = generations;
         let newest = self.generations.join(&generations);
         if newest != self.generations {
             self.generations = newest;
-            self.start_over();
+            self.restart_after_disk_replacement();
         }
         let current = generations == self.generations;
-        if current && self.connected.has(node) && !self.up.has(node) {
-            self.greet(node);
+        if current && self.connected.contains(node) && !self.up.contains(node) {
+            self.sync_node(node);
         }
     }
 
-    /// A disk was replaced: what was counted so far may count the old one. Everything undecided is asked anew.
-    fn start_over(&mut self) {
+    /// Restarts all undecided work after a disk was replaced, because the replies counted so far may include
+    /// the old disk's.
+    fn restart_after_disk_replacement(&mut self) {
         let generations = self.generations;
-        self.up = Nodes::default();
-        for node in each(self.connected) {
-            if self.told[usize::from(node.0)] != generations {
-                self.out.push(Action::Send(node, Request::Generations(generations)));
+        self.up = NodeSet::default();
+        for node in iter_nodes(self.connected) {
+            if self.reported_generations[usize::from(node.0)] != generations {
+                self.out.push(CoordinatorAction::Send(node, Request::Generations(generations)));
             }
         }
         let now = self.now;
         let mut unsure = Vec::new();
         for (txn, open) in &mut self.open {
             match open.phase {
-                Phase::Fast => {
-                    (open.accepts, open.rejects) = (Nodes::default(), Nodes::default());
+                ProposalPhase::Fast => {
+                    (open.accepts, open.rejects) = (NodeSet::default(), NodeSet::default());
                     (open.since, open.sent, open.resend) = (now, now, RESEND_MS);
                 }
-                Phase::Second { .. } => unsure.push(*txn),
-                Phase::Recovering | Phase::Decided(_) => {}
+                ProposalPhase::SecondRound { .. } => unsure.push(*txn),
+                ProposalPhase::Recovering | ProposalPhase::Decided(_) => {}
             }
         }
         for txn in unsure {
@@ -525,13 +564,13 @@ impl Coordinator {
         }
         self.restart_recoveries();
         if self.fencing.is_some() {
-            self.fence_again();
+            self.retry_fence();
         }
     }
 
     // ---- own proposals (section 6) ----
 
-    fn voted(&mut self, node: StorageId, txn: TxnId, vote: Vote) {
+    fn on_vote(&mut self, node: StorageId, txn: TxnId, vote: Vote) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         open.unable.remove(node);
         match vote {
@@ -540,63 +579,66 @@ impl Coordinator {
                 open.rejects.add(node);
                 open.stale = true;
             }
-            Vote::Locked { by } | Vote::Reserved { by } => {
+            Vote::Locked { by: blockers } | Vote::Reserved { by: blockers } => {
                 open.rejects.add(node);
-                if !open.by.contains(&by) {
-                    open.by.push(by);
+                if !open.blockers.contains(&blockers) {
+                    open.blockers.push(blockers);
                 }
             }
         }
-        self.weigh(txn);
+        self.tally_votes(txn);
     }
 
-    /// Looks at the fast votes of an own transaction.
-    fn weigh(&mut self, txn: TxnId) {
+    /// Counts the fast votes of one of this instance's proposals and advances it if possible.
+    fn tally_votes(&mut self, txn: TxnId) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         let fast = match open.phase {
-            Phase::Fast => true,
-            // Enough rejects settle it without waiting for the second round, which then says ABORT too.
-            Phase::Second { .. } => false,
-            Phase::Recovering | Phase::Decided(_) => return,
+            ProposalPhase::Fast => true,
+            // Fast votes can still decide during the second round. With enough rejects, that round also ends
+            // in ABORT.
+            ProposalPhase::SecondRound { .. } => false,
+            ProposalPhase::Recovering | ProposalPhase::Decided(_) => return,
         };
         let (n, q, f) = (self.quorum.nodes(), self.quorum.write(), self.quorum.fast());
         let (accepts, rejects) = (open.accepts.len(), open.rejects.len());
         let unseen = n - accepts - rejects;
-        let coming = self.up.minus(open.accepts.plus(open.rejects)).len();
+        let coming = self.up.difference(open.accepts.union(open.rejects)).len();
         let waited = self.now.saturating_sub(open.since);
-        let able = self.up.minus(open.unable).len();
+        let able = self.up.difference(open.unable).len();
         if accepts >= f {
-            self.decide_own(txn, Outcome::Commit);
+            self.decide_own(txn, TxnOutcome::Commit);
         } else if self.quorum.fast_abort().is_some_and(|enough| rejects >= enough) {
-            self.decide_own(txn, Outcome::Abort);
+            self.decide_own(txn, TxnOutcome::Abort);
         } else if !fast {
-            // Its second round decides.
+            // Wait for the second round.
         } else if rejects > n - f && accepts + unseen < q {
-            self.second(txn, Outcome::Abort);
-        } else if accepts >= q && (accepts + unseen < f || coming == 0 || waited >= FAST_PATIENCE_MS) {
-            self.second(txn, Outcome::Commit);
+            self.start_second_round(txn, TxnOutcome::Abort);
+        } else if accepts >= q && (accepts + unseen < f || coming == 0 || waited >= FAST_QUORUM_WAIT_MS) {
+            self.start_second_round(txn, TxnOutcome::Commit);
         } else if self.up.len() >= q
-            && (waited >= STUCK_PATIENCE_MS && coming == 0
-                || waited >= UNABLE_PATIENCE_MS && able < q
-                // Without a write quorum of votes there is none for a ballot either.
-                || waited >= SPLIT_PATIENCE_MS && accepts + rejects >= q)
+            && (waited >= STUCK_TIMEOUT_MS && coming == 0
+                || waited >= UNABLE_TIMEOUT_MS && able < q
+                // Without a write quorum of votes, a ballot would not get a quorum either.
+                || waited >= SPLIT_VOTE_TIMEOUT_MS && accepts + rejects >= q)
         {
             self.recover_own(txn, 0);
         }
     }
 
-    fn second(&mut self, txn: TxnId, value: Outcome) {
+    fn start_second_round(&mut self, txn: TxnId, value: TxnOutcome) {
         let Some(open) = self.open.get_mut(&txn) else { return };
-        open.phase = Phase::Second { value, accepted: Nodes::default(), blocked: Nodes::default() };
+        open.phase =
+            ProposalPhase::SecondRound { value, accepted: NodeSet::default(), blocked: NodeSet::default() };
         (open.sent, open.resend) = (self.now, RESEND_MS);
-        self.out.push(Action::Broadcast(second_round(&open.txn, value)));
+        self.out.push(CoordinatorAction::Broadcast(second_round_request(&open.txn, value)));
     }
 
-    fn accepted(&mut self, node: StorageId, txn: TxnId, ballot: Ballot, value: Outcome) {
+    fn on_accepted(&mut self, node: StorageId, txn: TxnId, ballot: Ballot, value: TxnOutcome) {
         if ballot != Ballot::COORDINATOR {
-            return self.recovery_accepted(node, txn, ballot, value);
+            return self.on_recovery_accepted(node, txn, ballot, value);
         }
-        let Some(Open { phase: Phase::Second { value: mine, accepted, .. }, .. }) = self.open.get_mut(&txn)
+        let Some(OpenProposal { phase: ProposalPhase::SecondRound { value: mine, accepted, .. }, .. }) =
+            self.open.get_mut(&txn)
         else {
             return;
         };
@@ -609,111 +651,123 @@ impl Coordinator {
         }
     }
 
-    fn refused(&mut self, txn: TxnId, ballot: Ballot) {
+    fn on_nack(&mut self, txn: TxnId, ballot: Ballot) {
         if ballot == Ballot::COORDINATOR {
-            self.leave_own(txn);
+            self.defer_to_recoverer(txn);
         } else {
-            self.recovery_refused(txn, ballot);
+            self.on_recovery_nack(txn, ballot);
         }
     }
 
-    fn blocked(&mut self, node: StorageId, txn: TxnId, ballot: Ballot, by: Vec<SharedTxn>) {
+    fn on_blocked(&mut self, node: StorageId, txn: TxnId, ballot: Ballot, blockers: Vec<SharedTxn>) {
         if ballot != Ballot::COORDINATOR {
-            return self.recovery_blocked(txn, ballot, by);
+            return self.on_recovery_blocked(txn, ballot, blockers);
         }
-        let Some(Open { phase: Phase::Second { blocked, .. }, .. }) = self.open.get_mut(&txn) else { return };
+        let Some(OpenProposal { phase: ProposalPhase::SecondRound { blocked, .. }, .. }) =
+            self.open.get_mut(&txn)
+        else {
+            return;
+        };
         blocked.add(node);
         if self.quorum.nodes() - blocked.len() < self.quorum.write() {
             self.recover_own(txn, 0);
         }
     }
 
-    /// Somebody recovers it already, and will tell: a ballot of one's own would only take theirs away, so that comes
-    /// after a pause.
-    fn leave_own(&mut self, txn: TxnId) {
+    /// Schedules recovery of a proposal that another node is already recovering. It backs off first, because
+    /// a new ballot would only preempt the other recoverer.
+    fn defer_to_recoverer(&mut self, txn: TxnId) {
         let Some(since) = self.open.get(&txn).map(|open| open.since) else { return };
-        let pause = self.duel_pause(0, since);
+        let pause = self.recovery_backoff(0, since);
         self.recover_own(txn, pause);
     }
 
-    fn recover_own(&mut self, txn: TxnId, patience: Millis) {
+    fn recover_own(&mut self, txn: TxnId, delay: Millis) {
         let Some(open) = self.open.get_mut(&txn) else { return };
-        if matches!(open.phase, Phase::Recovering | Phase::Decided(_)) {
+        if matches!(open.phase, ProposalPhase::Recovering | ProposalPhase::Decided(_)) {
             return;
         }
-        open.phase = Phase::Recovering;
+        open.phase = ProposalPhase::Recovering;
         let body = open.txn.clone();
-        self.start_recovery(txn, Some(body), patience);
+        self.start_recovery(txn, Some(body), delay);
     }
 
-    fn fenced(&mut self, txn: TxnId, epoch: Epoch) {
+    fn on_fenced(&mut self, txn: TxnId, epoch: Epoch) {
         if self.stream().is_some_and(|stream| stream == txn.stream() && stream.epoch < epoch) {
-            self.resign();
-            self.out.push(Action::Unseated(epoch));
+            self.step_down();
+            self.out.push(CoordinatorAction::WriterSlotLost(epoch));
         }
     }
 
-    fn settled(&mut self, txn: TxnId, settled: Settled) {
+    fn on_settled(&mut self, txn: TxnId, settled: SettledOutcome) {
         match settled {
-            Settled::Decided(outcome) if self.open.contains_key(&txn) => self.decide_own(txn, outcome),
-            Settled::Decided(outcome) => self.recovered(txn, outcome),
-            Settled::Unknown => {
-                self.recovery_forgotten(txn);
-                // Nobody can tell any more: neither can this. Later ones must not wait for it.
+            SettledOutcome::Decided(outcome) if self.open.contains_key(&txn) => self.decide_own(txn, outcome),
+            SettledOutcome::Decided(outcome) => self.finish_recovery(txn, outcome),
+            SettledOutcome::Unknown => {
+                self.on_outcome_forgotten(txn);
+                // The outcome is no longer known anywhere. Drop the proposal so that later ones do not wait
+                // for it.
                 if self.open.remove(&txn).is_some() {
-                    self.uploads.decided(txn, Outcome::Commit);
-                    self.advance_own();
+                    self.uploads.on_decided(txn, TxnOutcome::Commit);
+                    self.apply_decided_prefix();
                 }
             }
         }
     }
 
-    fn decide_own(&mut self, txn: TxnId, outcome: Outcome) {
+    fn decide_own(&mut self, txn: TxnId, outcome: TxnOutcome) {
         let Some(open) = self.open.get_mut(&txn) else { return };
-        if matches!(open.phase, Phase::Decided(_)) {
+        if matches!(open.phase, ProposalPhase::Decided(_)) {
             return;
         }
-        open.phase = Phase::Decided(outcome);
-        self.uploads.decided(txn, outcome);
-        self.out.push(Action::Broadcast(Request::Decide { txn, outcome, body: None }));
-        if outcome == Outcome::Abort
+        open.phase = ProposalPhase::Decided(outcome);
+        self.uploads.on_decided(txn, outcome);
+        self.out.push(CoordinatorAction::Broadcast(Request::Decide { txn, outcome, body: None }));
+        if outcome == TxnOutcome::Abort
             && let Some(ticket) = open.ticket.take()
         {
-            let by = std::mem::take(&mut open.by);
-            self.out.push(Action::Finish(ticket, Finish::Aborted { stale: open.stale, by }));
+            let blockers = std::mem::take(&mut open.blockers);
+            self.out.push(CoordinatorAction::Finish(
+                ticket,
+                ProposalResult::Aborted { stale: open.stale, blockers },
+            ));
         }
         let body = open.txn.clone();
         self.recoveries.remove(&txn);
-        self.remember(txn, outcome);
-        self.fence_resolved(txn, Some((outcome, body))); // a former writer may be the one who fences
-        self.advance_own();
-        self.recovery_unblocked(txn, outcome);
+        self.remember_outcome(txn, outcome);
+        self.on_fenced_txn_resolved(txn, Some((outcome, body))); // this instance may be fencing its own earlier epoch
+        self.apply_decided_prefix();
+        self.unblock_recoveries(txn, outcome);
     }
 
-    /// Hands out the decided prefix of the own stream, as far as everything it depends on is applied here: a
-    /// row that it has read may be ahead of the feed, and a snapshot must not show an effect without its cause.
-    fn advance_own(&mut self) {
+    /// Applies the decided prefix of this instance's stream, as far as its dependencies are applied here. A
+    /// transaction may have read a row that is ahead of the feed, and a snapshot must not show an effect
+    /// without its cause.
+    fn apply_decided_prefix(&mut self) {
         let mut hole: Option<TxnId> = None;
         while let Some(first) = self.open.first_entry() {
-            let Phase::Decided(outcome) = first.get().phase else { break };
-            if outcome == Outcome::Commit && !self.followed.covers(&first.get().txn.deps) {
+            let ProposalPhase::Decided(outcome) = first.get().phase else { break };
+            if outcome == TxnOutcome::Commit && !self.applied.covers(&first.get().txn.deps) {
                 break;
             }
             let (txn, open) = first.remove_entry();
             match outcome {
-                Outcome::Abort => hole = Some(txn),
-                Outcome::Commit => {
+                TxnOutcome::Abort => hole = Some(txn),
+                TxnOutcome::Commit => {
                     hole = None;
-                    self.out.push(Action::Apply(FeedItem::Commit(open.txn)));
+                    self.out.push(CoordinatorAction::Apply(FeedItem::Commit(open.txn)));
                     if let Some(ticket) = open.ticket {
-                        self.out.push(Action::Finish(ticket, Finish::Committed(txn)));
+                        self.out.push(CoordinatorAction::Finish(ticket, ProposalResult::Committed(txn)));
                     }
                 }
             }
-            self.followed.advance(txn.seat, txn.position());
+            self.applied.advance(txn.writer_slot, txn.position());
         }
         if let Some(txn) = hole {
-            self.out.push(Action::Apply(FeedItem::Advance { seat: txn.seat, to: txn.position() }));
+            self.out.push(CoordinatorAction::Apply(FeedItem::Advance {
+                writer_slot: txn.writer_slot,
+                to: txn.position(),
+            }));
         }
     }
 
@@ -723,47 +777,52 @@ impl Coordinator {
         let fast: Vec<TxnId> = self
             .open
             .iter()
-            .filter(|(_, open)| matches!(open.phase, Phase::Fast))
+            .filter(|(_, open)| matches!(open.phase, ProposalPhase::Fast))
             .map(|(txn, _)| *txn)
             .collect();
         for txn in fast {
-            self.weigh(txn);
+            self.tally_votes(txn);
         }
         let (now, up) = (self.now, self.up);
         for open in self.open.values_mut().filter(|open| now.saturating_sub(open.sent) >= open.resend) {
             (open.sent, open.resend) = (now, (open.resend * 2).min(RESEND_MAX_MS));
             let answered = match &open.phase {
-                Phase::Second { accepted, .. } => *accepted,
-                Phase::Fast | Phase::Recovering | Phase::Decided(_) => open.accepts.plus(open.rejects),
+                ProposalPhase::SecondRound { accepted, .. } => *accepted,
+                ProposalPhase::Fast | ProposalPhase::Recovering | ProposalPhase::Decided(_) => {
+                    open.accepts.union(open.rejects)
+                }
             };
             let Some(request) = open.request() else { continue };
-            self.out.extend(each(up.minus(answered)).map(|node| Action::Send(node, request.clone())));
+            self.out.extend(
+                iter_nodes(up.difference(answered))
+                    .map(|node| CoordinatorAction::Send(node, request.clone())),
+            );
         }
         self.poll_uploads();
         self.poll_recoveries();
         self.poll_fencing();
     }
 
-    fn seen(&mut self, ballot: Ballot) {
+    fn observe_ballot(&mut self, ballot: Ballot) {
         self.highest_round = self.highest_round.max(ballot.round);
     }
 
     fn next_ballot(&mut self) -> Ballot {
         self.highest_round += 1;
-        Ballot { round: self.highest_round.max(2), proposer: self.run }
+        Ballot { round: self.highest_round.max(2), proposer: self.incarnation }
     }
 
-    /// How long to pause after so many tries that others got in the way of, the last of which began then.
-    fn duel_pause(&mut self, tries: u32, began: Millis) -> Millis {
+    /// Returns a random backoff after `tries` preempted attempts, the last of which started at `began`.
+    fn recovery_backoff(&mut self, tries: u32, began: Millis) -> Millis {
         // xorshift64 (Marsaglia, "Xorshift RNGs", 2003).
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        let longest = DUEL_PAUSE_MS.max(self.now.saturating_sub(began)) << tries.min(16);
-        1 + self.random % longest.min(DUEL_PAUSE_MAX_MS)
+        let longest = RECOVERY_BACKOFF_MS.max(self.now.saturating_sub(began)) << tries.min(16);
+        1 + self.random % longest.min(RECOVERY_BACKOFF_MAX_MS)
     }
 
-    fn remember(&mut self, txn: TxnId, outcome: Outcome) {
+    fn remember_outcome(&mut self, txn: TxnId, outcome: TxnOutcome) {
         if self.resolved.insert(txn, outcome).is_none() {
             self.resolved_order.push_back((txn, outcome));
         }
@@ -775,10 +834,10 @@ impl Coordinator {
     }
 }
 
-fn second_round(txn: &SharedTxn, value: Outcome) -> Request {
+fn second_round_request(txn: &SharedTxn, value: TxnOutcome) -> Request {
     Request::Accept { txn: txn.id, ballot: Ballot::COORDINATOR, value, body: Some(txn.clone()) }
 }
 
-fn each(nodes: Nodes) -> impl Iterator<Item = StorageId> {
-    (0..8).map(StorageId).filter(move |node| nodes.has(*node))
+fn iter_nodes(nodes: NodeSet) -> impl Iterator<Item = StorageId> {
+    (0..8).map(StorageId).filter(move |node| nodes.contains(*node))
 }

@@ -1,106 +1,120 @@
-//! Single-master mode: who becomes the writer, and when.
+//! Writer election in single-master mode.
 //!
-//! Storage nodes tell every instance who holds the seat and which instances they hear. An instance
-//! campaigns (takes the seat with the next epoch) when a write quorum of them no longer hears the holder: the
-//! holder then has no read quorum either, so that its lease ends, and nothing is lost by fencing it. Among the candidates the one
-//! with the best promotion tier goes first, then the freshest; each later rank waits longer, so that a
-//! campaign normally has no rival. Rivals are safe all the same: fences and epochs decide.
+//! Storage nodes report to every instance who holds the writer slot and which instances they hear from. An
+//! instance campaigns (acquires the writer slot with the next epoch) when a write quorum no longer hears from
+//! the holder. The holder then has no read quorum either, so its lease expires and fencing it loses nothing.
 //!
-//! A holder that was granted the seat but has not opened it within [`OPENING_MS`] counts as gone; at once if
-//! rivals have divided the storage nodes among them so that none of them can open it.
+//! Candidates are ranked by promotion tier, then by how far they have applied. Each later rank waits longer,
+//! so a campaign normally has no rival. Concurrent campaigns are still safe, because fences and epochs decide
+//! between them.
+//!
+//! A holder that was granted the writer slot but has not activated it within [`ACTIVATION_TIMEOUT_MS`] counts
+//! as failed. It counts as failed immediately if rivals have split the storage nodes so that none can get a
+//! quorum.
 
 use crate::coordinator::Millis;
-use crate::ids::{Epoch, RunId, Seat, StorageId, TxnId, Vector};
-use crate::quorum::{Mode, Quorum};
-use crate::wire::{InstanceInfo, Role, SeatInfo};
+use crate::ids::{Epoch, Incarnation, StorageId, TxnId, VersionVector, WriterSlot};
+use crate::quorum::{ClusterMode, Quorum};
+use crate::wire::{InstanceInfo, InstanceRole, WriterSlotInfo};
 
-/// The one seat of single-master mode.
-pub(crate) const WRITER_SEAT: Seat = Seat(0);
-/// A writer that a storage node has not heard for this long is silent.
+/// The only writer slot in single-master mode.
+pub(crate) const SINGLE_MASTER_SLOT: WriterSlot = WriterSlot(0);
+/// A writer counts as silent when a storage node has not heard from it for this long.
 pub(crate) const SILENT_MS: u32 = 1_500;
-/// A writer serves reads only if a read quorum answered a heartbeat sent within this time. Shorter than
-/// [`SILENT_MS`], so that it has stopped before anybody campaigns.
+/// A writer serves reads only if a read quorum answered a heartbeat sent within this time. It is shorter than
+/// [`SILENT_MS`], so the writer stops serving reads before any replica campaigns.
 pub(crate) const LEASE_MS: Millis = 1_000;
-/// How much longer each rank of candidates waits.
+/// Additional campaign delay for each rank.
 pub(crate) const RANK_STEP_MS: Millis = 250;
-/// How long a writer that says it has resigned, but is still there, is waited for: a view may be of the moment
-/// in which it took the seat.
-pub(crate) const RESIGNED_MS: Millis = 50;
-/// How long a replica leaves the seat of a writer that has resigned to another that was named as its successor.
-const STAND_BACK_MS: Millis = 2_000;
+/// Campaign delay when the writer reports that it has stepped down but is still connected. The report may
+/// date from just before it acquired the writer slot.
+pub(crate) const STEP_DOWN_GRACE_MS: Millis = 50;
+/// How long a replica waits after a step-down when another instance was named as the successor.
+const SUCCESSOR_WAIT_MS: Millis = 2_000;
 /// How long the first election of a volume waits for other candidates to appear.
 pub(crate) const FIRST_WAIT_MS: Millis = 300;
-/// How long a candidate may take between being granted the seat and opening it.
-pub(crate) const OPENING_MS: Millis = 3_000;
-/// The same where rivals have been granted it as well: each may wait for another that has given up.
-const RIVALS_OPENING_MS: Millis = 500;
+/// How long a candidate may take from being granted the writer slot to activating it.
+pub(crate) const ACTIVATION_TIMEOUT_MS: Millis = 3_000;
+/// The activation timeout when rivals were granted the same epoch. It is shorter because each may be waiting
+/// for a rival that has given up.
+const CONTESTED_ACTIVATION_TIMEOUT_MS: Millis = 500;
 
-/// How long a rival of a living instance's undecided transaction waits before it recovers it (multi-master).
-pub(crate) const RIVAL_PATIENCE_MS: Millis = 40;
-/// The same where the writer is the only one and has no rivals: its transactions are left to it. It is longer than a
-/// writer can be silent without being taken for dead, after which nobody waits.
-pub(crate) const WRITER_PATIENCE_MS: Millis = 5_000;
+/// In multi-master mode, how long to wait before recovering a live instance's undecided transaction.
+pub(crate) const RIVAL_RECOVERY_DELAY_MS: Millis = 40;
+/// In single-master mode, how long to wait before recovering a live writer's undecided transaction. It
+/// exceeds the time after which a silent writer counts as failed, which ends the wait.
+pub(crate) const WRITER_RECOVERY_DELAY_MS: Millis = 5_000;
 
-const _: () = assert!(WRITER_PATIENCE_MS > SILENT_MS as Millis, "only a living writer is waited for so long");
-const _: () = assert!(LEASE_MS < SILENT_MS as Millis, "a lease ends before its holder is replaced");
+const _: () = assert!(
+    WRITER_RECOVERY_DELAY_MS > SILENT_MS as Millis,
+    "failure detection must end the wait for a failed writer"
+);
+const _: () = assert!(LEASE_MS < SILENT_MS as Millis, "a lease must expire before its holder is replaced");
 
-/// What one storage node says.
+/// The writer slots and instances last reported by one storage node.
 #[derive(Clone, Debug)]
-struct View {
-    seats: Vec<SeatInfo>,
+struct TopologyView {
+    writer_slots: Vec<WriterSlotInfo>,
     instances: Vec<InstanceInfo>,
 }
 
 /// Decides when this instance campaigns.
 pub(crate) struct Election {
-    run: RunId,
+    incarnation: Incarnation,
     quorum: Quorum,
-    views: Vec<Option<View>>,
-    gone_since: Option<(Epoch, Millis)>,
+    views: Vec<Option<TopologyView>>,
+    vacant_since: Option<(Epoch, Millis)>,
     granted_since: Option<(Epoch, Millis)>,
-    stands_back_until: Millis,
+    defer_until: Millis,
 }
 
-/// How the holder of a seat was lost.
+/// Why the previous writer lost the writer slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Parting {
-    /// It handed the seat over.
-    Resigned,
-    /// Its connections to the storage nodes are closed.
+pub enum WriterLossReason {
+    /// The writer stepped down in a switchover.
+    SteppedDown,
+    /// The writer's connections to the storage nodes were closed.
     Disconnected,
-    /// It is connected and does not answer.
+    /// The writer was connected but stopped sending heartbeats.
     Silent,
 }
 
 impl Election {
-    pub(crate) fn new(run: RunId, quorum: Quorum) -> Election {
+    pub(crate) fn new(incarnation: Incarnation, quorum: Quorum) -> Election {
         let views = (0..quorum.nodes()).map(|_| None).collect();
-        Election { run, quorum, views, gone_since: None, granted_since: None, stands_back_until: 0 }
+        Election { incarnation, quorum, views, vacant_since: None, granted_since: None, defer_until: 0 }
     }
-    pub(crate) fn view(&mut self, node: StorageId, seats: Vec<SeatInfo>, instances: Vec<InstanceInfo>) {
-        self.views[usize::from(node.0)] = Some(View { seats, instances });
+    pub(crate) fn update_view(
+        &mut self,
+        node: StorageId,
+        writer_slots: Vec<WriterSlotInfo>,
+        instances: Vec<InstanceInfo>,
+    ) {
+        self.views[usize::from(node.0)] = Some(TopologyView { writer_slots, instances });
     }
-    /// A storage node's connection is gone: its view no longer counts.
-    pub(crate) fn lost(&mut self, node: StorageId) {
+    /// Discards the view of a disconnected storage node.
+    pub(crate) fn on_node_down(&mut self, node: StorageId) {
         self.views[usize::from(node.0)] = None;
     }
-    /// The newest holder of a seat that any storage node knows.
-    pub(crate) fn holder(&self, seat: Seat) -> Option<SeatInfo> {
-        let seats = self.views.iter().flatten().flat_map(|view| &view.seats);
-        let of_seat = seats.filter(|info| info.seat == seat && info.epoch > Epoch(0));
-        of_seat.max_by_key(|info| (info.epoch, info.active)).copied()
+    /// Returns the newest holder of the writer slot known to any storage node.
+    pub(crate) fn holder(&self, writer_slot: WriterSlot) -> Option<WriterSlotInfo> {
+        let writer_slots = self.views.iter().flatten().flat_map(|view| &view.writer_slots);
+        let of_writer_slot =
+            writer_slots.filter(|info| info.writer_slot == writer_slot && info.epoch > Epoch(0));
+        of_writer_slot.max_by_key(|info| (info.epoch, info.active)).copied()
     }
-    /// An instance as the storage nodes last heard of it; the connected view wins.
-    pub(crate) fn instance(&self, run: RunId) -> Option<&InstanceInfo> {
+    /// Returns the freshest report about an instance, preferring nodes that it is connected to.
+    pub(crate) fn instance(&self, incarnation: Incarnation) -> Option<&InstanceInfo> {
         let all = self.views.iter().flatten().flat_map(|view| &view.instances);
-        all.filter(|info| info.run == run).max_by_key(|info| (info.connected, u32::MAX - info.silent_ms))
+        all.filter(|info| info.incarnation == incarnation)
+            .max_by_key(|info| (info.connected, u32::MAX - info.silent_ms))
     }
-    /// Every instance that any storage node is connected to.
+    /// Returns every instance that is connected to some storage node.
     pub(crate) fn instances(&self) -> Vec<&InstanceInfo> {
         let mut found: Vec<&InstanceInfo> = Vec::new();
         for info in self.views.iter().flatten().flat_map(|view| &view.instances).filter(|info| info.connected)
         {
-            match found.iter_mut().find(|have| have.run == info.run) {
+            match found.iter_mut().find(|have| have.incarnation == info.incarnation) {
                 Some(have) if info.silent_ms < have.silent_ms => *have = info,
                 Some(_) => {}
                 None => found.push(info),
@@ -109,132 +123,151 @@ impl Election {
         found.sort_by_key(|info| info.ordinal);
         found
     }
-    /// Whether a write quorum of storage nodes does not hear this run. It meets every read quorum that answers a
-    /// writer and so keeps its lease alive; and whoever takes the seat needs a write quorum anyway.
-    pub(crate) fn gone(&self, run: RunId) -> bool {
-        let hears = |view: &View| {
-            view.instances.iter().any(|info| info.run == run && info.connected && info.silent_ms < SILENT_MS)
+    /// Returns whether a write quorum of storage nodes does not hear from this incarnation. That quorum
+    /// intersects every read quorum that could renew the writer's lease, and acquiring the writer slot needs
+    /// a write quorum anyway.
+    pub(crate) fn is_unreachable(&self, incarnation: Incarnation) -> bool {
+        let hears = |view: &TopologyView| {
+            view.instances
+                .iter()
+                .any(|info| info.incarnation == incarnation && info.connected && info.silent_ms < SILENT_MS)
         };
         self.views.iter().flatten().filter(|view| !hears(view)).count() >= self.quorum.write()
     }
-    /// How long whoever needs the outcome of an undecided transaction leaves it to its own writer before it
-    /// recovers it: not at all once the writer is gone or has been replaced.
+    /// Returns how long to leave an undecided transaction to its writer before recovering it. The delay is
+    /// zero if the writer has failed or been replaced.
     ///
-    /// A recovery that begins while the writer itself is at work makes both slower: each takes the other's ballots
-    /// away, and every round carries the whole record to every node and back.
-    pub(crate) fn patience(&self, txn: TxnId, rival: Millis) -> Millis {
-        let holder = self.holder(txn.seat);
-        let alive = holder.is_some_and(|holder| holder.epoch == txn.epoch && !self.gone(holder.run));
+    /// Recovering while the writer is still working slows both down: they preempt each other's ballots, and
+    /// every round sends the transaction body to every node and back.
+    pub(crate) fn recovery_delay(&self, txn: TxnId, rival: Millis) -> Millis {
+        let holder = self.holder(txn.writer_slot);
+        let alive = holder
+            .is_some_and(|holder| holder.epoch == txn.epoch && !self.is_unreachable(holder.incarnation));
         match self.quorum.mode() {
             _ if !alive => 0,
-            Mode::SingleMaster => WRITER_PATIENCE_MS,
-            Mode::MultiMaster => rival,
+            ClusterMode::SingleMaster => WRITER_RECOVERY_DELAY_MS,
+            ClusterMode::MultiMaster => rival,
         }
     }
-    /// Whether a read quorum of storage nodes hears from the run that it is only a reader.
-    fn resigned(&self, run: RunId) -> bool {
-        let reads =
-            |view: &View| view.instances.iter().any(|info| info.run == run && info.role == Role::Reader);
+    /// Returns whether a read quorum of storage nodes reports the incarnation as a reader.
+    fn has_stepped_down(&self, incarnation: Incarnation) -> bool {
+        let reads = |view: &TopologyView| {
+            view.instances
+                .iter()
+                .any(|info| info.incarnation == incarnation && info.role == InstanceRole::Reader)
+        };
         self.views.iter().flatten().filter(|view| reads(view)).count() >= self.quorum.read()
     }
-    /// How a run that holds a seat no more was lost, as most of what is known says: single storage nodes may
-    /// not have heard the last of it yet.
-    pub(crate) fn parting(&self, run: RunId) -> Parting {
-        let connected = |view: &View| view.instances.iter().any(|info| info.run == run && info.connected);
-        let without = self.views.iter().flatten().filter(|view| !connected(view)).count();
-        if self.resigned(run) {
-            Parting::Resigned
-        } else if without >= self.quorum.read() {
-            Parting::Disconnected
-        } else {
-            Parting::Silent
-        }
-    }
-    /// How long another run that has been granted the epoch is waited for. Not at all once rivals have been granted it by so
-    /// many storage nodes that no write quorum is left. What this run was granted it has given up, or it would not ask; so may
-    /// a rival have.
-    fn patience_for_others(&self, seat: Seat, epoch: Epoch) -> Millis {
-        let of_seat = |view: &View| {
-            view.seats.iter().find(|info| info.seat == seat && info.epoch >= epoch).map(|info| info.run)
+    /// Returns why an incarnation lost the writer slot. It uses a read quorum of views, because individual
+    /// storage nodes may be out of date.
+    pub(crate) fn loss_reason(&self, incarnation: Incarnation) -> WriterLossReason {
+        let connected = |view: &TopologyView| {
+            view.instances.iter().any(|info| info.incarnation == incarnation && info.connected)
         };
-        let granted: Vec<RunId> = self.views.iter().flatten().filter_map(of_seat).collect();
-        let may_open = granted.iter().any(|run| {
-            let others = granted.iter().filter(|other| *other != run).count();
-            *run != self.run && self.quorum.nodes() - others >= self.quorum.write()
-        });
-        match granted.iter().any(|run| *run != granted[0]) {
-            _ if !may_open => 0,
-            true => RIVALS_OPENING_MS,
-            false => OPENING_MS,
+        let without = self.views.iter().flatten().filter(|view| !connected(view)).count();
+        if self.has_stepped_down(incarnation) {
+            WriterLossReason::SteppedDown
+        } else if without >= self.quorum.read() {
+            WriterLossReason::Disconnected
+        } else {
+            WriterLossReason::Silent
         }
     }
-    /// Another instance is to follow a writer that will resign now.
-    pub(crate) fn stand_back(&mut self, now: Millis) {
-        self.stands_back_until = now + STAND_BACK_MS;
+    /// Returns how long to wait for another incarnation to activate the epoch that it was granted. The result
+    /// is zero if grants are split so that no rival can reach a write quorum. This incarnation has abandoned
+    /// its own grants, or it would not be campaigning; a rival may have done the same.
+    fn activation_timeout(&self, writer_slot: WriterSlot, epoch: Epoch) -> Millis {
+        let of_writer_slot = |view: &TopologyView| {
+            view.writer_slots
+                .iter()
+                .find(|info| info.writer_slot == writer_slot && info.epoch >= epoch)
+                .map(|info| info.incarnation)
+        };
+        let granted: Vec<Incarnation> = self.views.iter().flatten().filter_map(of_writer_slot).collect();
+        let may_open = granted.iter().any(|incarnation| {
+            let others = granted.iter().filter(|other| *other != incarnation).count();
+            *incarnation != self.incarnation && self.quorum.nodes() - others >= self.quorum.write()
+        });
+        match granted.iter().any(|incarnation| *incarnation != granted[0]) {
+            _ if !may_open => 0,
+            true => CONTESTED_ACTIVATION_TIMEOUT_MS,
+            false => ACTIVATION_TIMEOUT_MS,
+        }
     }
-    /// Whether the holder is gone and this instance may campaign soon.
-    pub(crate) fn waits(&self) -> bool {
-        self.gone_since.is_some()
+    /// Delays campaigning, because another instance was named to succeed the writer that is stepping down.
+    pub(crate) fn defer_to_successor(&mut self, now: Millis) {
+        self.defer_until = now + SUCCESSOR_WAIT_MS;
     }
-    /// The epoch to campaign with, if it is time to.
+    /// Returns whether the writer slot is vacant and this instance may campaign soon.
+    pub(crate) fn is_campaign_pending(&self) -> bool {
+        self.vacant_since.is_some()
+    }
+    /// Returns the epoch to campaign with, if it is time to campaign.
     pub(crate) fn campaign(&mut self, now: Millis) -> Option<Epoch> {
         let views = self.views.iter().flatten().count();
         if views < self.quorum.write() {
-            self.gone_since = None;
+            self.vacant_since = None;
             return None;
         }
-        let holder = self.holder(WRITER_SEAT);
+        let holder = self.holder(SINGLE_MASTER_SLOT);
         let epoch = holder.map_or(Epoch(0), |holder| holder.epoch);
         if self.granted_since.is_none_or(|(of, _)| of != epoch) {
             self.granted_since = Some((epoch, now));
         }
-        let patience = self.patience_for_others(WRITER_SEAT, epoch);
-        let opening = self.granted_since.is_some_and(|(_, since)| now.saturating_sub(since) < patience);
-        let left = holder.is_some_and(|holder| holder.active && self.resigned(holder.run));
-        let present = |holder: SeatInfo| {
-            (holder.active || opening) && (holder.run == self.run || !self.gone(holder.run))
+        let timeout = self.activation_timeout(SINGLE_MASTER_SLOT, epoch);
+        let opening = self.granted_since.is_some_and(|(_, since)| now.saturating_sub(since) < timeout);
+        let stepped_down =
+            holder.is_some_and(|holder| holder.active && self.has_stepped_down(holder.incarnation));
+        let is_alive = |holder: WriterSlotInfo| {
+            (holder.active || opening)
+                && (holder.incarnation == self.incarnation || !self.is_unreachable(holder.incarnation))
         };
-        if !left && holder.is_some_and(present) {
-            self.gone_since = None;
+        if !stepped_down && holder.is_some_and(is_alive) {
+            self.vacant_since = None;
             return None;
         }
-        if self.gone_since.is_none_or(|(of, _)| of != epoch) {
-            self.gone_since = Some((epoch, now));
+        if self.vacant_since.is_none_or(|(of, _)| of != epoch) {
+            self.vacant_since = Some((epoch, now));
         }
-        if left && now < self.stands_back_until {
+        if stepped_down && now < self.defer_until {
             return None;
         }
-        let waited = self.gone_since.map_or(0, |(_, since)| now.saturating_sub(since));
-        let only_resigned = left && holder.is_some_and(|holder| !self.gone(holder.run));
+        let waited = self.vacant_since.map_or(0, |(_, since)| now.saturating_sub(since));
+        let only_resigned =
+            stepped_down && holder.is_some_and(|holder| !self.is_unreachable(holder.incarnation));
         let first = match epoch {
             Epoch(0) => FIRST_WAIT_MS,
-            _ if only_resigned => RESIGNED_MS,
+            _ if only_resigned => STEP_DOWN_GRACE_MS,
             _ => 0,
         };
-        // A rival for a seat that nobody opened is as good a candidate as before.
-        let rank = self.rank(holder.filter(|holder| holder.active).map(|holder| holder.run))?;
+        // A holder that never activated the writer slot remains a candidate.
+        let rank = self.rank(holder.filter(|holder| holder.active).map(|holder| holder.incarnation))?;
         (waited >= first + RANK_STEP_MS * rank).then_some(Epoch(epoch.0 + 1))
     }
-    /// How many candidates go before this instance; `None` while no storage node lists it.
-    fn rank(&self, holder: Option<RunId>) -> Option<u64> {
-        let me = self.instance(self.run)?;
-        let order =
-            |info: &InstanceInfo| (info.tier, std::cmp::Reverse(progress(&info.applied)), info.ordinal);
+    /// Returns how many candidates rank before this instance, or `None` if no storage node lists it.
+    fn rank(&self, holder: Option<Incarnation>) -> Option<u64> {
+        let me = self.instance(self.incarnation)?;
+        let order = |info: &InstanceInfo| {
+            (info.tier, std::cmp::Reverse(coarse_progress(&info.applied)), info.ordinal)
+        };
         let mine = order(me);
         let before = self.instances().into_iter().filter(|info| {
-            let theirs = order(info);
-            info.run != self.run && Some(info.run) != holder && !self.gone(info.run) && theirs < mine
+            let other_rank = order(info);
+            info.incarnation != self.incarnation
+                && Some(info.incarnation) != holder
+                && !self.is_unreachable(info.incarnation)
+                && other_rank < mine
         });
         Some(before.count() as u64)
     }
 }
 
-/// How far an instance is, roughly: what is heard of the others is a moment old, and candidates must not each
-/// take themselves for the freshest.
-fn progress(applied: &Vector) -> u64 {
-    const ROUGHLY: u64 = 16_384;
-    let position = applied.get(WRITER_SEAT);
-    position.seq.0 / ROUGHLY
+/// Returns an instance's applied position, rounded down. Reports about other instances are slightly stale, so
+/// with exact positions each candidate would consider itself the most advanced.
+fn coarse_progress(applied: &VersionVector) -> u64 {
+    const GRANULARITY: u64 = 16_384;
+    let position = applied.get(SINGLE_MASTER_SLOT);
+    position.seq.0 / GRANULARITY
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! The recent part of the decided history, in memory, and what each subscriber is sent of it.
+//! The in-memory buffer of recently decided transactions, and each subscriber's position in it.
 //!
-//! Every subscriber reads the same chunks at its own pace; a chunk is encoded once, by whoever first needs
-//! its bytes. Chunks leave when they are many and the rows include them, so that what is gone from here is
-//! found there.
+//! All subscribers read the same chunks at their own pace. A chunk is encoded once, when it is first sent.
+//! Chunks are evicted only when the buffer is full and the row store has applied them, so evicted history can
+//! be read from there.
 //!
 //! ```text
-//! Subscriber ─ next ─▶ Chunk: send it │ Reset: it begins anew there │ Stored: send what the rows have │ Wait
+//! subscriber ─ next ─▶ Chunk: send it │ Reset: restart there │ FromRowStore: send stored history │ Wait
 //! ```
 
 use std::collections::VecDeque;
@@ -13,79 +13,80 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use crate::ids::Vector;
+use crate::ids::VersionVector;
 use crate::txn::Txn;
 use crate::wire::{FeedItem, Reply, WIRE_VERSION, Wire};
 
-/// Recent history kept in memory, about.
+/// Approximate size of the in-memory feed buffer.
 pub const FEED_BYTES: usize = 4 << 20;
 const ITEM_BYTES: usize = 64;
 
-/// A piece of the decided history.
+/// A batch of consecutive feed items.
 #[derive(Debug)]
-pub struct Chunk {
+pub struct FeedChunk {
     items: Vec<FeedItem>,
-    /// Everything up to here is applied after this chunk.
-    after: Vector,
-    low: Vector,
+    /// The vector that a subscriber reaches by applying this chunk.
+    after: VersionVector,
+    low: VersionVector,
     bytes: usize,
     encoded: OnceLock<Bytes>,
 }
 
-/// Whether whoever is at `at` has the item.
-fn has(at: &Vector, item: &FeedItem) -> bool {
-    let (seat, to) = item.reaches();
-    at.get(seat) >= to
+/// Returns whether a subscriber at `at` already has the item.
+fn includes_item(at: &VersionVector, item: &FeedItem) -> bool {
+    let (writer_slot, to) = item.end_position();
+    at.get(writer_slot) >= to
 }
 
-impl Chunk {
-    /// What a subscriber at `at` is told.
-    pub fn reply(&self, at: &Vector) -> Reply {
-        let items = self.items.iter().filter(|item| !has(at, item)).cloned().collect();
+impl FeedChunk {
+    /// Builds the reply for a subscriber at `at`, without the items that it already has.
+    pub fn reply(&self, at: &VersionVector) -> Reply {
+        let items = self.items.iter().filter(|item| !includes_item(at, item)).cloned().collect();
         Reply::Feed { items, low: self.low.clone() }
     }
-    /// The same as a message for a subscriber that speaks this wire version.
-    pub fn encoded(&self, at: &Vector, version: u8) -> Bytes {
-        // Older ones are few, and not for long.
-        if version != WIRE_VERSION || self.items.iter().any(|item| has(at, item)) {
-            return self.reply(at).in_version(version);
+    /// Returns [`FeedChunk::reply`] encoded in the given wire version.
+    pub fn encoded(&self, at: &VersionVector, version: u8) -> Bytes {
+        // Only the current version is cached, because older subscribers exist only during an upgrade.
+        if version != WIRE_VERSION || self.items.iter().any(|item| includes_item(at, item)) {
+            return self.reply(at).encode_for_version(version);
         }
-        self.encoded.get_or_init(|| self.reply(at).in_version(WIRE_VERSION)).clone()
+        self.encoded.get_or_init(|| self.reply(at).encode_for_version(WIRE_VERSION)).clone()
     }
 }
 
 #[derive(Debug)]
-pub struct Feed {
-    chunks: VecDeque<Arc<Chunk>>,
+pub struct FeedBuffer {
+    chunks: VecDeque<Arc<FeedChunk>>,
     /// Number of the first chunk.
     first: u64,
     bytes: usize,
     bytes_max: usize,
-    begin: Vector,
-    end: Vector,
-    low: Vector,
+    begin: VersionVector,
+    end: VersionVector,
+    low: VersionVector,
 }
 
-impl Feed {
-    /// Begins where the rows end, and keeps about so many bytes.
-    pub fn new(begin: Vector, bytes_max: usize) -> Feed {
-        let (chunks, low) = (VecDeque::new(), Vector::new());
-        Feed { chunks, first: 0, bytes: 0, bytes_max, end: begin.clone(), begin, low }
+impl FeedBuffer {
+    /// Creates a buffer that starts at the row store's position and keeps about `bytes_max` bytes.
+    pub fn new(begin: VersionVector, bytes_max: usize) -> FeedBuffer {
+        let (chunks, low) = (VecDeque::new(), VersionVector::new());
+        FeedBuffer { chunks, first: 0, bytes: 0, bytes_max, end: begin.clone(), begin, low }
     }
-    /// Begins anew at another vector (before anybody subscribes).
-    pub fn reset(&mut self, begin: Vector) {
-        // Whoever follows an older one looks anew where it is.
-        self.first = self.next() + 1;
+    /// Empties the buffer and restarts it at `begin`, before subscribers attach.
+    pub fn reset(&mut self, begin: VersionVector) {
+        // Skip a chunk number, so that any existing subscriber recomputes its position.
+        self.first = self.next_chunk_number() + 1;
         self.chunks.clear();
         self.bytes = 0;
         self.end = begin.clone();
         self.begin = begin;
     }
-    /// Adds what was decided. `applied`: what the rows include.
-    pub fn push(&mut self, items: Vec<FeedItem>, applied: &Vector) {
+    /// Appends decided items. Old chunks that the row store has `applied` are evicted while the buffer is too
+    /// large.
+    pub fn push(&mut self, items: Vec<FeedItem>, applied: &VersionVector) {
         for item in &items {
-            let (seat, to) = item.reaches();
-            self.end.advance(seat, to);
+            let (writer_slot, to) = item.end_position();
+            self.end.advance(writer_slot, to);
         }
         self.append(items);
         while self.bytes > self.bytes_max
@@ -96,8 +97,8 @@ impl Feed {
             self.first += 1;
         }
     }
-    /// Tells subscribers the oldest snapshot anybody reads. False if they know.
-    pub fn set_low(&mut self, low: &Vector) -> bool {
+    /// Publishes the low-water mark to subscribers. Returns false if it is unchanged.
+    pub fn set_low(&mut self, low: &VersionVector) -> bool {
         if self.low == *low {
             return false;
         }
@@ -108,99 +109,102 @@ impl Feed {
     fn append(&mut self, items: Vec<FeedItem>) {
         let bytes = ITEM_BYTES + items.iter().map(item_bytes).sum::<usize>();
         let (after, low) = (self.end.clone(), self.low.clone());
-        self.chunks.push_back(Arc::new(Chunk { items, after, low, bytes, encoded: OnceLock::new() }));
+        self.chunks.push_back(Arc::new(FeedChunk { items, after, low, bytes, encoded: OnceLock::new() }));
         self.bytes += bytes;
     }
-    /// The end of the decided history here.
-    pub fn end(&self) -> &Vector {
+    /// Returns the vector after the newest item.
+    pub fn end(&self) -> &VersionVector {
         &self.end
     }
-    /// The number of the chunk that comes next.
-    pub fn next(&self) -> u64 {
+    /// Returns the number that the next chunk will get.
+    pub fn next_chunk_number(&self) -> u64 {
         self.first + self.chunks.len() as u64
     }
-    fn chunk(&self, number: u64) -> Option<&Arc<Chunk>> {
+    fn chunk(&self, number: u64) -> Option<&Arc<FeedChunk>> {
         self.chunks.get(usize::try_from(number.checked_sub(self.first)?).ok()?)
     }
 }
 
-/// What a subscriber gets next.
+/// What to send to a subscriber next.
 #[derive(Debug)]
-pub enum Next {
-    /// A chunk, without what it has; then [`Subscriber::sent`].
-    Chunk(Arc<Chunk>),
-    /// It begins anew, at this vector.
-    Reset(Vector),
-    /// What the rows have from this vector on; then [`Subscriber::stored`] or [`Subscriber::gone`].
-    Stored(Vector),
-    /// Nothing before there is a new chunk.
+pub enum NextDelivery {
+    /// Send this chunk without the items that the subscriber has, then call [`FeedSubscriber::mark_sent`].
+    Chunk(Arc<FeedChunk>),
+    /// Tell the subscriber to restart at this vector.
+    Reset(VersionVector),
+    /// Send the row store's history from this vector, then call [`FeedSubscriber::mark_stored_sent`] or
+    /// [`FeedSubscriber::history_lost`].
+    FromRowStore(VersionVector),
+    /// There is nothing to send until a new chunk arrives.
     Wait,
 }
 
-/// Somebody who follows the decided history.
+/// A subscriber's position in the feed.
 #[derive(Debug)]
-pub struct Subscriber {
-    /// It has everything up to here.
-    at: Vector,
-    /// The next chunk; `None` while that is not known.
+pub struct FeedSubscriber {
+    /// The subscriber has everything up to this vector.
+    at: VersionVector,
+    /// Number of the next chunk to send, or `None` if not yet determined.
     next: Option<u64>,
-    /// The rows do not have what it lacks.
-    gone: bool,
+    /// Whether the row store no longer has the history that the subscriber lacks.
+    history_lost: bool,
 }
 
-impl Subscriber {
-    /// Has everything up to `at`.
-    pub fn new(at: Vector) -> Subscriber {
-        Subscriber { at, next: None, gone: false }
+impl FeedSubscriber {
+    /// Creates a subscriber that has everything up to `at`.
+    pub fn new(at: VersionVector) -> FeedSubscriber {
+        FeedSubscriber { at, next: None, history_lost: false }
     }
-    pub fn at(&self) -> &Vector {
+    pub fn at(&self) -> &VersionVector {
         &self.at
     }
-    pub fn next(&mut self, feed: &Feed) -> Next {
-        // A chunk that is gone was asked for too slowly: it is among what is stored.
+    pub fn next(&mut self, feed: &FeedBuffer) -> NextDelivery {
+        // If the next chunk was evicted, the subscriber was too slow and must read from the row store.
         let next = self.next.filter(|next| *next >= feed.first);
         if let Some(next) = next {
-            return feed.chunk(next).cloned().map_or(Next::Wait, Next::Chunk);
+            return feed.chunk(next).cloned().map_or(NextDelivery::Wait, NextDelivery::Chunk);
         }
-        if self.gone || self.at.is_empty() && !feed.end.is_empty() {
-            (self.at, self.next, self.gone) = (feed.end.clone(), Some(feed.next()), false);
-            return Next::Reset(self.at.clone());
+        if self.history_lost || self.at.is_empty() && !feed.end.is_empty() {
+            (self.at, self.next, self.history_lost) =
+                (feed.end.clone(), Some(feed.next_chunk_number()), false);
+            return NextDelivery::Reset(self.at.clone());
         }
         if !self.at.covers(&feed.begin) {
             self.next = None;
-            return Next::Stored(self.at.clone());
+            return NextDelivery::FromRowStore(self.at.clone());
         }
         self.next = Some(feed.first);
         self.next(feed)
     }
-    pub fn sent(&mut self, chunk: &Chunk) {
+    pub fn mark_sent(&mut self, chunk: &FeedChunk) {
         self.at.join(&chunk.after);
         self.next = self.next.map(|next| next + 1);
     }
-    /// The same for a chunk and those behind it, up to about so many bytes, as one message: for whoever is in no hurry.
-    pub fn gathered(&mut self, first: &Chunk, feed: &Feed, bytes_max: usize) -> Reply {
+    /// Combines `first` and the following chunks into one reply of up to about `bytes_max` bytes, and marks
+    /// them as sent. This is for subscribers that tolerate latency.
+    pub fn coalesce_chunks(&mut self, first: &FeedChunk, feed: &FeedBuffer, bytes_max: usize) -> Reply {
         let (mut items, mut bytes, mut chunk) = (Vec::new(), 0, first);
         loop {
-            items.extend(chunk.items.iter().filter(|item| !has(&self.at, item)).cloned());
+            items.extend(chunk.items.iter().filter(|item| !includes_item(&self.at, item)).cloned());
             bytes += chunk.bytes;
-            self.sent(chunk);
+            self.mark_sent(chunk);
             match self.next.and_then(|next| feed.chunk(next)) {
                 Some(next) if bytes + next.bytes <= bytes_max => chunk = next,
                 _ => return Reply::Feed { items, low: chunk.low.clone() },
             }
         }
     }
-    /// It has been sent what is stored up to here.
-    pub fn stored(&mut self, to: &Vector) {
+    /// Records that stored history up to `to` has been sent.
+    pub fn mark_stored_sent(&mut self, to: &VersionVector) {
         self.at.join(to);
     }
-    /// What it lacks is stored no more.
-    pub fn gone(&mut self) {
-        self.gone = true;
+    /// Records that the history this subscriber lacks is no longer stored, so it must be reset.
+    pub fn history_lost(&mut self) {
+        self.history_lost = true;
     }
 }
 
-/// About how much memory the item takes.
+/// Returns the item's approximate memory usage.
 pub fn item_bytes(item: &FeedItem) -> usize {
     match item {
         FeedItem::Advance { .. } => ITEM_BYTES,
@@ -208,13 +212,13 @@ pub fn item_bytes(item: &FeedItem) -> usize {
     }
 }
 
-/// How long the bulk record is that the item names.
-pub fn record_bytes(item: &FeedItem) -> usize {
+/// Returns the length of the bulk payload that the item references, or 0.
+pub fn payload_bytes(item: &FeedItem) -> usize {
     let FeedItem::Commit(txn) = item else { return 0 };
     txn.bulk.as_ref().map_or(0, |bulk| usize::try_from(bulk.bytes).unwrap_or(usize::MAX))
 }
 
-/// About how much memory the record takes.
+/// Returns the transaction's approximate memory usage.
 pub fn txn_bytes(txn: &Txn) -> usize {
     let writes = txn.writes.iter();
     let writes = writes.map(|write| write.key.len() + write.value.as_ref().map_or(0, Bytes::len));
@@ -231,85 +235,91 @@ mod tests {
     fn commit(seq: u64, bytes: usize) -> FeedItem {
         let id = txn(0, seq);
         let write = Write { key: Bytes::from_static(b"k"), base: None, value: Some(vec![0; bytes].into()) };
-        let deps = Vector::new();
+        let deps = VersionVector::new();
         FeedItem::Commit(Arc::new(Txn { id, deps, writes: vec![write], checks: vec![], bulk: None }))
     }
 
-    fn encode(items: &[FeedItem], low: &Vector) -> Bytes {
-        Reply::Feed { items: items.to_vec(), low: low.clone() }.in_version(WIRE_VERSION)
+    fn encode(items: &[FeedItem], low: &VersionVector) -> Bytes {
+        Reply::Feed { items: items.to_vec(), low: low.clone() }.encode_for_version(WIRE_VERSION)
     }
 
-    /// The next chunk as it is sent.
-    fn chunk(subscriber: &mut Subscriber, feed: &Feed) -> Bytes {
-        let Next::Chunk(chunk) = subscriber.next(feed) else { panic!("there is one") };
+    /// Returns the next chunk as encoded for sending.
+    fn chunk(subscriber: &mut FeedSubscriber, feed: &FeedBuffer) -> Bytes {
+        let NextDelivery::Chunk(chunk) = subscriber.next(feed) else { panic!("there is one") };
         let message = chunk.encoded(subscriber.at(), WIRE_VERSION);
-        subscriber.sent(&chunk);
+        subscriber.mark_sent(&chunk);
         message
     }
 
     #[test]
-    fn a_subscriber_gets_exactly_what_it_lacks() {
-        let mut feed = Feed::new(up_to(0, 1), FEED_BYTES);
+    fn subscriber_receives_exactly_the_items_it_lacks() {
+        let mut feed = FeedBuffer::new(up_to(0, 1), FEED_BYTES);
         feed.push(vec![commit(2, 1), commit(3, 1)], &up_to(0, 1));
         feed.push(vec![commit(4, 1)], &up_to(0, 1));
-        let mut subscriber = Subscriber::new(up_to(0, 2));
-        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(3, 1)], &Vector::new()));
-        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(4, 1)], &Vector::new()));
-        assert!(matches!(subscriber.next(&feed), Next::Wait));
+        let mut subscriber = FeedSubscriber::new(up_to(0, 2));
+        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(3, 1)], &VersionVector::new()));
+        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(4, 1)], &VersionVector::new()));
+        assert!(matches!(subscriber.next(&feed), NextDelivery::Wait));
         assert_eq!(*subscriber.at(), up_to(0, 4));
     }
 
     #[test]
-    fn chunks_are_gathered_in_their_order_as_far_as_they_fit() {
-        let mut feed = Feed::new(up_to(0, 1), FEED_BYTES);
+    fn chunks_are_coalesced_in_order_up_to_the_size_limit() {
+        let mut feed = FeedBuffer::new(up_to(0, 1), FEED_BYTES);
         feed.push(vec![commit(2, 1), commit(3, 1)], &up_to(0, 1));
         feed.push(vec![commit(4, 1)], &up_to(0, 1));
         feed.push(vec![commit(5, 5_000)], &up_to(0, 1));
-        let mut subscriber = Subscriber::new(up_to(0, 2));
+        let mut subscriber = FeedSubscriber::new(up_to(0, 2));
         for items in [vec![commit(3, 1), commit(4, 1)], vec![commit(5, 5_000)]] {
-            let Next::Chunk(first) = subscriber.next(&feed) else { panic!("there is one") };
-            let gathered = subscriber.gathered(&first, &feed, 1_000);
-            assert_eq!(gathered.in_version(WIRE_VERSION), encode(&items, &Vector::new()));
+            let NextDelivery::Chunk(first) = subscriber.next(&feed) else { panic!("there is one") };
+            let coalesce_chunks = subscriber.coalesce_chunks(&first, &feed, 1_000);
+            assert_eq!(
+                coalesce_chunks.encode_for_version(WIRE_VERSION),
+                encode(&items, &VersionVector::new())
+            );
         }
-        assert!(matches!(subscriber.next(&feed), Next::Wait));
+        assert!(matches!(subscriber.next(&feed), NextDelivery::Wait));
         assert_eq!(*subscriber.at(), up_to(0, 5));
     }
 
     #[test]
-    fn who_has_nothing_begins_at_the_end() {
-        let mut feed = Feed::new(Vector::new(), FEED_BYTES);
+    fn new_subscriber_starts_at_the_end_of_the_feed() {
+        let mut feed = FeedBuffer::new(VersionVector::new(), FEED_BYTES);
         feed.push(vec![commit(1, 1)], &up_to(0, 1));
-        let mut subscriber = Subscriber::new(Vector::new());
-        assert!(matches!(subscriber.next(&feed), Next::Reset(end) if end == up_to(0, 1)));
-        assert!(matches!(subscriber.next(&feed), Next::Wait));
+        let mut subscriber = FeedSubscriber::new(VersionVector::new());
+        assert!(matches!(subscriber.next(&feed), NextDelivery::Reset(end) if end == up_to(0, 1)));
+        assert!(matches!(subscriber.next(&feed), NextDelivery::Wait));
         feed.push(vec![commit(2, 1)], &up_to(0, 1));
-        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(2, 1)], &Vector::new()));
+        assert_eq!(chunk(&mut subscriber, &feed), encode(&[commit(2, 1)], &VersionVector::new()));
     }
 
     #[test]
-    fn only_what_the_rows_include_leaves_memory_and_is_sent_from_there() {
-        let mut feed = Feed::new(Vector::new(), FEED_BYTES);
-        let mut slow = Subscriber::new(up_to(0, 1));
+    fn only_applied_chunks_are_evicted_and_then_served_from_the_row_store() {
+        let mut feed = FeedBuffer::new(VersionVector::new(), FEED_BYTES);
+        let mut slow = FeedSubscriber::new(up_to(0, 1));
         for seq in 1..=8 {
             feed.push(vec![commit(seq, 1 << 20)], &up_to(0, 2));
         }
         assert_eq!(feed.chunks.len(), 6);
-        assert!(matches!(slow.next(&feed), Next::Stored(from) if from == up_to(0, 1)));
-        slow.stored(&up_to(0, 2));
-        assert_eq!(chunk(&mut slow, &feed), encode(&[commit(3, 1 << 20)], &Vector::new()));
+        assert!(matches!(slow.next(&feed), NextDelivery::FromRowStore(from) if from == up_to(0, 1)));
+        slow.mark_stored_sent(&up_to(0, 2));
+        assert_eq!(chunk(&mut slow, &feed), encode(&[commit(3, 1 << 20)], &VersionVector::new()));
         for seq in 9..=12 {
             feed.push(vec![commit(seq, 1 << 20)], &up_to(0, 12));
         }
-        assert!(matches!(slow.next(&feed), Next::Stored(from) if from == up_to(0, 3)), "it was too slow");
-        slow.gone();
-        assert!(matches!(slow.next(&feed), Next::Reset(end) if end == up_to(0, 12)));
+        assert!(
+            matches!(slow.next(&feed), NextDelivery::FromRowStore(from) if from == up_to(0, 3)),
+            "it was too slow"
+        );
+        slow.history_lost();
+        assert!(matches!(slow.next(&feed), NextDelivery::Reset(end) if end == up_to(0, 12)));
     }
 
     #[test]
     fn a_new_low_water_mark_reaches_subscribers_without_any_item() {
-        let mut feed = Feed::new(up_to(0, 1), FEED_BYTES);
+        let mut feed = FeedBuffer::new(up_to(0, 1), FEED_BYTES);
         assert!(feed.set_low(&up_to(0, 1)));
         assert!(!feed.set_low(&up_to(0, 1)));
-        assert_eq!(chunk(&mut Subscriber::new(up_to(0, 1)), &feed), encode(&[], &up_to(0, 1)));
+        assert_eq!(chunk(&mut FeedSubscriber::new(up_to(0, 1)), &feed), encode(&[], &up_to(0, 1)));
     }
 }

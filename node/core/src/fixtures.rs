@@ -1,56 +1,56 @@
-//! What the tests of several modules begin with. Transactions are of a seat's first epoch.
+//! Fixtures shared by the unit tests. Transactions belong to a writer slot's first epoch.
 
-use crate::acceptor::Rows;
-use crate::ids::{Epoch, Key, RecordId, RunId, Seat, Seq, TxnId, Vector, Ver};
-use crate::quorum::{Mode, Quorum};
+use crate::acceptor::RowLookup;
+use crate::ids::{BulkPayloadId, Epoch, Incarnation, Key, KeyVersion, Seq, TxnId, VersionVector, WriterSlot};
+use crate::quorum::{ClusterMode, Quorum};
 use crate::txn::SharedTxn;
-use crate::wire::{InstanceInfo, Reader, WIRE_VERSION, Wire};
+use crate::wire::{InstanceInfo, WIRE_VERSION, Wire, WireReader};
 
-pub(crate) fn txn(seat: u16, seq: u64) -> TxnId {
-    TxnId { seat: Seat(seat), epoch: Epoch(1), seq: Seq(seq) }
+pub(crate) fn txn(writer_slot: u16, seq: u64) -> TxnId {
+    TxnId { writer_slot: WriterSlot(writer_slot), epoch: Epoch(1), seq: Seq(seq) }
 }
 
-pub(crate) fn up_to(seat: u16, seq: u64) -> Vector {
-    let mut vector = Vector::new();
-    vector.advance(Seat(seat), txn(seat, seq).position());
+pub(crate) fn up_to(writer_slot: u16, seq: u64) -> VersionVector {
+    let mut vector = VersionVector::new();
+    vector.advance(WriterSlot(writer_slot), txn(writer_slot, seq).position());
     vector
 }
 
-pub(crate) fn quorum(nodes: usize, mode: Mode) -> Quorum {
+pub(crate) fn quorum(nodes: usize, mode: ClusterMode) -> Quorum {
     Quorum::new(nodes, mode).expect("the size is possible")
 }
 
-/// An instance that has just connected.
-pub(crate) fn instance(ordinal: u16, tier: u8, run: RunId) -> InstanceInfo {
+/// Returns the description of a newly connected instance.
+pub(crate) fn instance(ordinal: u16, tier: u8, incarnation: Incarnation) -> InstanceInfo {
     let name = format!("shop-{ordinal}");
-    InstanceInfo { name, ordinal, tier, run, connected: true, ..InstanceInfo::default() }
+    InstanceInfo { name, ordinal, tier, incarnation, connected: true, ..InstanceInfo::default() }
 }
 
-/// A storage node with nothing in its rows.
-pub(crate) struct Bare;
+/// A storage node with an empty row store.
+pub(crate) struct EmptyNode;
 
-impl Rows for Bare {
-    fn latest(&mut self, _: &Key, _: &Vector) -> Option<Ver> {
+impl RowLookup for EmptyNode {
+    fn latest_version(&mut self, _: &Key, _: &VersionVector) -> Option<KeyVersion> {
         None
     }
-    fn held(&mut self, _: RecordId) -> u64 {
+    fn payload_bytes_stored(&mut self, _: BulkPayloadId) -> u64 {
         0
     }
-    fn whole(&mut self, _: &SharedTxn) -> Option<SharedTxn> {
+    fn load_large_txn(&mut self, _: &SharedTxn) -> Option<SharedTxn> {
         None
     }
-    fn since(&mut self, _: &Vector) -> Option<Vec<SharedTxn>> {
+    fn applied_since(&mut self, _: &VersionVector) -> Option<Vec<SharedTxn>> {
         Some(Vec::new())
     }
 }
 
-/// Numbers and messages at random, the same for a seed.
-pub(crate) struct Garbage(u64);
+/// Generates random numbers and messages, deterministically from a seed.
+pub(crate) struct Fuzzer(u64);
 
-impl Garbage {
-    /// Of a seed that is not 0.
-    pub(crate) fn new(seed: u64) -> Garbage {
-        Garbage(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+impl Fuzzer {
+    /// Creates a generator. `seed` must not be 0.
+    pub(crate) fn new(seed: u64) -> Fuzzer {
+        Fuzzer(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         // xorshift64 (Marsaglia, "Xorshift RNGs", 2003).
@@ -59,7 +59,8 @@ impl Garbage {
         self.0 ^= self.0 << 17;
         (self.0 >> 16) % end
     }
-    /// Something that can be read, most of it small numbers, so that many messages are about the same.
+    /// Returns a random decodable message. Most numbers in it are small, so that many messages refer to the
+    /// same objects.
     pub(crate) fn message<M: Wire>(&mut self, tags: u64) -> M {
         loop {
             let mut bytes = vec![self.below(tags) as u8];
@@ -71,7 +72,7 @@ impl Garbage {
                     _ => bytes.push(self.below(3) as u8),
                 }
             }
-            if let Ok(message) = M::get(&mut Reader::of_version(bytes.into(), WIRE_VERSION)) {
+            if let Ok(message) = M::get(&mut WireReader::with_version(bytes.into(), WIRE_VERSION)) {
                 return message;
             }
         }

@@ -1,4 +1,5 @@
-//! Names of things. Newtypes, so that a sequence number is never taken for an epoch.
+//! Identifiers, positions and version vectors. They are newtypes so that, for example, a sequence number
+//! cannot be used as an epoch.
 
 use std::fmt;
 
@@ -8,37 +9,39 @@ use smallvec::SmallVec;
 /// A key of a row or of an index entry: table id, index id and order-preserving columns (see `node-sql`).
 pub type Key = Bytes;
 
-/// A hash table by key.
+/// A hash map indexed by row key.
 pub type KeyMap<V> = std::collections::HashMap<Key, V, foldhash::fast::RandomState>;
 
-/// A place from which transactions are written.
+/// A writer slot: the right to write one sequence of transactions, held by one instance at a time.
 ///
-/// In multi-master mode every instance has its own seat (its ordinal); in single-master mode there is one
-/// seat, 0, and the writer holds it.
+/// In multi-master mode every instance has its own slot, numbered by its ordinal. In single-master mode there
+/// is only slot 0, which the writer holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Seat(pub u16);
+pub struct WriterSlot(pub u16);
 
-/// Grows each time a seat is taken. A storage node refuses every older epoch of the seat.
+/// Increases each time a writer slot is acquired. Storage nodes reject all older epochs of the slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Epoch(pub u64);
 
-/// Dense number of a transaction within its stream, from 1.
+/// A transaction's sequence number within its stream. It starts at 1 and has no gaps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seq(pub u64);
 
-/// One run of one process; random, never reused.
+/// Identifies one lifetime of a process. It is random and never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RunId(pub u64);
+pub struct Incarnation(pub u64);
 
-/// A connection to a storage node. Unique in the node's run; of two the later one has the higher number.
+/// Identifies a connection to a storage node within the node's incarnation. Later connections have higher
+/// numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
-/// A bulk record: what a large transaction writes, which travels and is stored apart from whatever names it.
+/// Identifies a bulk payload: the writes of a large transaction, which are sent and stored separately from
+/// its proposal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RecordId {
-    pub run: RunId,
-    /// Counts the run's records.
+pub struct BulkPayloadId {
+    pub incarnation: Incarnation,
+    /// Sequence number among the incarnation's payloads.
     pub number: u64,
 }
 
@@ -46,47 +49,47 @@ pub struct RecordId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StorageId(pub u8);
 
-/// Orders the versions of a key: one more with each write, and a leap where a purged key is written again. 0: the key was
-/// never written.
+/// The version number of a key. It increases by one with each write, and jumps when a purged key is written
+/// again. 0 means that the key was never written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Height(pub u64);
 
-/// The transactions of one run of one seat.
+/// Identifies a stream: the transactions of one writer slot in one epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId {
-    pub seat: Seat,
+    pub writer_slot: WriterSlot,
     pub epoch: Epoch,
 }
 
-/// A point in a seat's history. Ordered by epoch, then sequence number: every stream of a seat is decided
-/// to its end before the seat's next stream begins.
+/// A position in a writer slot's history, ordered by epoch and then by sequence number. Each stream of a
+/// writer slot is fully decided before its next stream begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Position {
+pub struct StreamPosition {
     pub epoch: Epoch,
     /// The last transaction included.
     pub seq: Seq,
 }
 
-/// A transaction's identity: its stream and its place in it.
+/// Identifies a transaction by its stream and sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TxnId {
-    pub seat: Seat,
+    pub writer_slot: WriterSlot,
     pub epoch: Epoch,
     pub seq: Seq,
 }
 
 impl TxnId {
     pub fn stream(self) -> StreamId {
-        StreamId { seat: self.seat, epoch: self.epoch }
+        StreamId { writer_slot: self.writer_slot, epoch: self.epoch }
     }
-    pub fn position(self) -> Position {
-        Position { epoch: self.epoch, seq: self.seq }
+    pub fn position(self) -> StreamPosition {
+        StreamPosition { epoch: self.epoch, seq: self.seq }
     }
 }
 
-/// A version of a key: how high, and who wrote it.
+/// Identifies a version of a key by its height and the transaction that wrote it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ver {
+pub struct KeyVersion {
     pub height: Height,
     pub txn: TxnId,
 }
@@ -96,78 +99,79 @@ pub struct Ver {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
     pub round: u32,
-    /// Who proposes; ties rounds between proposers apart.
-    pub proposer: RunId,
+    /// The proposer, which breaks ties within a round.
+    pub proposer: Incarnation,
 }
 
 impl Ballot {
-    /// The fast vote: before every ballot.
-    pub const FAST: Ballot = Ballot { round: 0, proposer: RunId(0) };
+    /// The ballot of the fast vote, which is lower than all others.
+    pub const FAST: Ballot = Ballot { round: 0, proposer: Incarnation(0) };
     /// The coordinator's own second round.
-    pub const COORDINATOR: Ballot = Ballot { round: 1, proposer: RunId(0) };
+    pub const COORDINATOR: Ballot = Ballot { round: 1, proposer: Incarnation(0) };
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Outcome {
-    /// It happened.
+pub enum TxnOutcome {
+    /// The transaction's writes take effect.
     Commit,
-    /// It never happened.
+    /// The transaction has no effect.
     Abort,
 }
 
-/// One position per seat: a snapshot, or how far somebody has come. A seat that is absent is at zero.
+/// One position per writer slot, describing a snapshot or a node's progress. An absent slot is at position
+/// zero.
 ///
-/// In single-master mode this is one position: Aurora's LSN.
+/// In single-master mode the vector has one position, which corresponds to Aurora's LSN.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct Vector(SmallVec<[(Seat, Position); 2]>);
+pub struct VersionVector(SmallVec<[(WriterSlot, StreamPosition); 2]>);
 
-impl Vector {
-    pub fn new() -> Vector {
-        Vector::default()
+impl VersionVector {
+    pub fn new() -> VersionVector {
+        VersionVector::default()
     }
-    /// The seat's position; zero if the vector does not name it.
-    pub fn get(&self, seat: Seat) -> Position {
-        let found = self.0.binary_search_by_key(&seat, |entry| entry.0);
-        found.map_or(Position::default(), |index| self.0[index].1)
+    /// Returns the writer slot's position, or zero if the slot is absent.
+    pub fn get(&self, writer_slot: WriterSlot) -> StreamPosition {
+        let found = self.0.binary_search_by_key(&writer_slot, |entry| entry.0);
+        found.map_or(StreamPosition::default(), |index| self.0[index].1)
     }
-    /// Moves the seat to the position, if that is forward. True if it moved.
-    pub fn advance(&mut self, seat: Seat, to: Position) -> bool {
-        match self.0.binary_search_by_key(&seat, |entry| entry.0) {
+    /// Moves the writer slot forward to `to`. Returns false if it was already there or beyond.
+    pub fn advance(&mut self, writer_slot: WriterSlot, to: StreamPosition) -> bool {
+        match self.0.binary_search_by_key(&writer_slot, |entry| entry.0) {
             Ok(index) if self.0[index].1 >= to => false,
             Ok(index) => {
                 self.0[index].1 = to;
                 true
             }
-            Err(_) if to == Position::default() => false,
+            Err(_) if to == StreamPosition::default() => false,
             Err(index) => {
-                self.0.insert(index, (seat, to));
+                self.0.insert(index, (writer_slot, to));
                 true
             }
         }
     }
-    /// The least upper bound of both.
-    pub fn join(&mut self, other: &Vector) {
-        for (seat, position) in other.iter() {
-            self.advance(seat, position);
+    /// Raises this vector to the least upper bound of both.
+    pub fn join(&mut self, other: &VersionVector) {
+        for (writer_slot, position) in other.iter() {
+            self.advance(writer_slot, position);
         }
     }
-    /// The greatest lower bound of both.
-    pub fn meet(&self, other: &Vector) -> Vector {
-        let mut low = Vector::new();
-        for (seat, position) in self.iter() {
-            low.advance(seat, position.min(other.get(seat)));
+    /// Returns the greatest lower bound of both vectors.
+    pub fn meet(&self, other: &VersionVector) -> VersionVector {
+        let mut low = VersionVector::new();
+        for (writer_slot, position) in self.iter() {
+            low.advance(writer_slot, position.min(other.get(writer_slot)));
         }
         low
     }
-    /// True if this vector has come at least as far as the other on every seat.
-    pub fn covers(&self, other: &Vector) -> bool {
-        other.iter().all(|(seat, position)| self.get(seat) >= position)
+    /// Returns whether this vector is at or beyond `other` in every writer slot.
+    pub fn covers(&self, other: &VersionVector) -> bool {
+        other.iter().all(|(writer_slot, position)| self.get(writer_slot) >= position)
     }
-    /// True if a snapshot at this vector sees what the transaction wrote.
+    /// Returns whether the transaction's writes are visible in a snapshot at this vector.
     pub fn sees(&self, txn: TxnId) -> bool {
-        self.get(txn.seat) >= txn.position()
+        self.get(txn.writer_slot) >= txn.position()
     }
-    pub fn iter(&self) -> impl Iterator<Item = (Seat, Position)> + '_ {
+    pub fn iter(&self) -> impl Iterator<Item = (WriterSlot, StreamPosition)> + '_ {
         self.0.iter().copied()
     }
     pub fn len(&self) -> usize {
@@ -180,30 +184,31 @@ impl Vector {
 
 impl fmt::Display for TxnId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}:{}", self.seat.0, self.epoch.0, self.seq.0)
+        write!(f, "{}/{}:{}", self.writer_slot.0, self.epoch.0, self.seq.0)
     }
 }
 
-impl fmt::Display for RecordId {
+impl fmt::Display for BulkPayloadId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{}", self.run.0, self.number)
+        write!(f, "{:016x}-{}", self.incarnation.0, self.number)
     }
 }
 
-impl fmt::Display for Position {
+impl fmt::Display for StreamPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.epoch.0, self.seq.0)
     }
 }
 
-impl fmt::Display for Vector {
+impl fmt::Display for VersionVector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seats: Vec<String> = self.iter().map(|(seat, at)| format!("{}/{at}", seat.0)).collect();
-        write!(f, "[{}]", seats.join(" "))
+        let writer_slots: Vec<String> =
+            self.iter().map(|(writer_slot, at)| format!("{}/{at}", writer_slot.0)).collect();
+        write!(f, "[{}]", writer_slots.join(" "))
     }
 }
 
-impl fmt::Debug for Vector {
+impl fmt::Debug for VersionVector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

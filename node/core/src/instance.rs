@@ -1,339 +1,349 @@
-//! All that an instance decides about its volume: its seat, its proposals, and what it reads.
+//! The instance state machine: an instance's writer slot, commits and reads from the volume.
 //!
 //! ```text
-//!            storage nodes: connected, gone, what they say ─┐              ┌─▶ send, close
-//!                                 sessions: what they ask ──┼─▶ [`Machine`] ─┼─▶ apply to the cache
-//!                                     a turn of the shell ──┘              └─▶ answer
+//! storage node connections and replies ─┐                        ┌─▶ send, close
+//!                     session requests ─┼─▶ InstanceStateMachine ─┼─▶ apply to the cache
+//!                       end of a batch ─┘                        └─▶ respond
 //! ```
 //!
-//! The machine puts together what the other modules decide one by one: votes and recovery ([`Coordinator`]), who
-//! becomes the writer ([`Election`]), connections ([`Links`]), reads ([`Blocks`], [`Present`]). Its own are the
-//! seat (`seat`: taking, opening, losing and handing it over) and who waits for which commit (`commits`). A shell
-//! tells it everything that happens, and does what it says, in that order.
+//! It combines voting and recovery ([`Coordinator`]), writer election ([`Election`]), connections
+//! ([`StorageLinks`]) and reads ([`BlockReads`], [`ReadIndexTracker`]). Its submodules manage the writer slot
+//! (`writer_slot`) and pending commits (`commits`). A driver feeds it every event and performs the resulting
+//! actions in order.
 //!
-//! Invariants: whoever is answered finds applied what the answer relies on; a writer's lease is struck off before
-//! the connection that it depends on is closed, and lasts until its sessions have been told that the seat is lost.
+//! Invariants: everything that a response relies on is applied before the response is sent. A writer stops
+//! counting a node's lease before it closes the connection to that node, and keeps enforcing its lease until
+//! its sessions know that the writer slot is lost.
 
 mod commits;
-mod seat;
 #[cfg(test)]
 mod tests;
+mod writer_slot;
 
 use std::time::Duration;
 
-use crate::blocks::Blocks;
-use crate::coordinator::{Action as Step, Coordinator, Millis, Proposal};
-use crate::election::{Election, WRITER_SEAT};
-use crate::ids::{Epoch, RunId, Seat, StorageId, StreamId, TxnId, Vector};
-use crate::links::{Links, Subscription};
-use crate::present::{self, Present, SLOW_MS};
-use crate::quorum::{Mode, Quorum};
-use crate::readers::Unread;
-use crate::wire::{Block, FeedItem, InstanceInfo, ReadBlock, Reply, Request, Role};
+use crate::block_reads::BlockReads;
+use crate::coordinator::{Coordinator, CoordinatorAction, Millis, Proposal};
+use crate::election::{Election, SINGLE_MASTER_SLOT};
+use crate::ids::{Epoch, Incarnation, StorageId, StreamId, TxnId, VersionVector, WriterSlot};
+use crate::links::{FeedSubscription, StorageLinks};
+use crate::quorum::{ClusterMode, Quorum};
+use crate::read_index::{self, ReadIndexTracker, SLOW_MS};
+use crate::read_leases::VisibilityTracker;
+use crate::wire::{BlockRequest, FeedItem, InstanceInfo, InstanceRole, Reply, Request, RowBlock};
 
-use commits::{Commits, Refusals};
-use seat::{HandOver, Tenure};
+use commits::{NodeRefusals, PendingCommits};
+use writer_slot::{PendingStepDown, WriterState};
 
 pub use commits::CommitError;
-pub use seat::Takeover;
+pub use writer_slot::Takeover;
 
-/// Who asks, as the shell knows them: it gets them back with the answer.
-pub trait Askers {
+/// The driver's handle types for each kind of request. A handle is returned with the response.
+pub trait ReplyHandles {
     type Commit;
-    type Present;
-    type Rows;
-    type HandOver;
+    type ReadIndex;
+    type BlockRead;
+    type StepDown;
 }
 
-/// Who the instance is, and how long its sessions wait.
+/// The instance's identity and its request timeouts.
 #[derive(Clone, Debug)]
-pub struct Config {
-    pub run: RunId,
+pub struct StateMachineConfig {
+    pub incarnation: Incarnation,
     pub name: String,
-    /// Its number: in multi-master mode that of its seat too.
+    /// The instance's number, which in multi-master mode is also its writer slot.
     pub ordinal: u16,
     pub quorum: Quorum,
-    /// How long a commit waits for its outcome, a large one while nothing more of it reaches the storage nodes.
+    /// How long a commit waits for its outcome. For a large transaction, upload progress restarts the
+    /// timeout.
     pub commit_timeout: Millis,
-    /// How long a read waits for rows or for the present.
+    /// Timeout for block reads and read index requests.
     pub read_timeout: Millis,
 }
 
-pub enum Ask<A: Askers> {
-    /// Commit this. The ticket is given later.
+pub enum SessionRequest<A: ReplyHandles> {
+    /// Commit the proposal. The state machine assigns its ticket.
     Commit(Proposal, A::Commit),
-    /// Apply everything that was acknowledged anywhere before now.
-    Present(A::Present),
-    /// Read rows. The id is given later.
-    Rows(ReadBlock, A::Rows),
-    /// Finish what is in flight and give up the seat; `for_good`: never take one again.
-    HandOver { for_good: bool, asker: A::HandOver },
-    /// The writer is about to resign, and its successor is named: this instance, or another.
+    /// Wait until every commit acknowledged anywhere before now is applied.
+    ReadIndex(A::ReadIndex),
+    /// Read a block of rows. The state machine assigns the request id.
+    BlockRead(BlockRequest, A::BlockRead),
+    /// Finish in-flight commits and release the writer slot. If `permanent` is set, never acquire one again.
+    StepDown { permanent: bool, requester: A::StepDown },
+    /// The writer is about to step down and has named a successor: this instance (`me`) or another one.
     Successor { me: bool },
 }
 
-pub enum Event<A: Askers> {
-    /// A storage node is connected and votes; `near`: it is in the instance's zone.
-    Up { node: StorageId, near: bool },
-    /// Its connection is gone, or about to be closed from here.
-    Down(StorageId),
-    /// It says something.
-    Said(StorageId, Reply),
-    /// A session asks.
-    Asked(Ask<A>),
-    /// No history is to be taken until the next turns: a fault that somebody has ordered.
-    Deaf,
-    /// Everything that was there has been dealt with. Comes every few milliseconds while the machine is
-    /// [`Machine::busy`], and many times a second otherwise.
-    Turn {
+pub enum InstanceEvent<A: ReplyHandles> {
+    /// A voting storage node has connected. `near` means that it is in the instance's zone.
+    NodeUp { node: StorageId, near: bool },
+    /// The connection to a storage node was lost or is about to be closed.
+    NodeDown(StorageId),
+    /// A storage node has sent a reply.
+    NodeReply(StorageId, Reply),
+    /// A session has sent a request.
+    Request(SessionRequest<A>),
+    /// An injected fault: ignore the feed for the next few batches.
+    SuspendFeed,
+    /// All queued events have been delivered. The driver sends this every few milliseconds while
+    /// [`InstanceStateMachine::is_busy`], and several times a second otherwise.
+    EndOfBatch {
         /// The oldest snapshot in use.
-        low: Vector,
+        low: VersionVector,
     },
 }
 
-pub enum Answer<A: Askers> {
-    /// How the commit ended.
+pub enum SessionResponse<A: ReplyHandles> {
+    /// The result of a commit.
     Commit(A::Commit, Result<TxnId, CommitError>),
-    /// A vector that includes the present, and is applied; or why there is none.
-    Present(A::Present, Result<Vector, String>),
-    /// The rows, or why there are none.
-    Rows(A::Rows, Result<Block, String>),
-    /// The seat is given up, and others know.
-    HandOver(A::HandOver),
+    /// An applied vector that covers the read index, or the reason for the failure.
+    ReadIndex(A::ReadIndex, Result<VersionVector, String>),
+    /// The block of rows, or the reason for the failure.
+    BlockRead(A::BlockRead, Result<RowBlock, String>),
+    /// The writer slot is released, and the storage nodes were notified.
+    StepDown(A::StepDown),
 }
 
-/// What to do, in this order.
-pub enum Action<A: Askers> {
+/// An effect that the driver must perform. Actions are performed in the order given.
+pub enum InstanceAction<A: ReplyHandles> {
     /// Send to a storage node, if it is connected.
     Send(StorageId, Request),
     /// Send to every connected storage node.
     Broadcast(Request),
-    /// Close the connection to a storage node, if it is still there, and make a new one.
+    /// Close the connection to a storage node, if it is still open, and reconnect.
     Close(StorageId),
     /// Apply decided transactions to the cache, in this order.
     Apply(Vec<FeedItem>),
-    /// Forget every cached row and go on from this vector.
-    Reset(Vector),
-    /// Nobody anywhere reads below this vector.
-    LowWater(Vector),
+    /// Drop all cached rows and continue from this vector.
+    Reset(VersionVector),
+    /// The new low-water mark: no instance reads a snapshot older than this vector.
+    LowWater(VersionVector),
     /// The volume purges tombstones: [`crate::cache::Cache::begin_purging`].
     Purging,
-    /// Reads may be served before this time; [`Millis::MAX`]: always.
+    /// Reads may be served until this time. [`Millis::MAX`] means no limit.
     ReadsUntil(Millis),
-    /// Multi-master: before this time whatever is applied is the present; 0: that has to be asked.
-    PresentUntil(Millis),
-    /// The seat is held and everything before it applied, writes may begin; `None`: it is lost, and open transactions
-    /// that wrote cannot commit any more.
-    Seat(Option<StreamId>),
-    /// Answer a session.
-    Answer(Answer<A>),
-    /// A line for the log: what, and details.
-    Log(Level, &'static str, String),
+    /// In multi-master mode, local reads are linearizable until this time. 0 means that they need a read
+    /// index.
+    ReadLeaseUntil(Millis),
+    /// With a stream, the writer slot is held, all earlier epochs are applied, and writes may begin. With
+    /// `None`, the slot is lost, and open transactions that have written can no longer commit.
+    WriterSlot(Option<StreamId>),
+    /// Send a response to a session.
+    Respond(SessionResponse<A>),
+    /// Write a log line with this message and details.
+    Log(LogLevel, &'static str, String),
 }
 
-/// How much a line of the log matters.
+/// Severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// Something has changed.
+pub enum LogLevel {
+    /// A normal state change.
     Info,
-    /// Something is wrong, and the instance goes on regardless.
+    /// A problem that does not stop the instance.
     Warn,
 }
 
-/// What an instance says of itself.
+/// An instance's view of its volume and of its own role.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Status {
-    /// Storage nodes that vote and are connected.
+pub struct VolumeStatus {
+    /// Number of connected, voting storage nodes.
     pub nodes_up: usize,
-    /// The seat held and open for writing, with its epoch.
-    pub seat: Option<(Seat, Epoch)>,
-    pub taking: bool,
-    /// True once the decided history is followed, has once been at the present, and a read quorum is connected.
+    /// The writer slot held and open for writing, with its epoch.
+    pub writer_slot: Option<(WriterSlot, Epoch)>,
+    pub acquiring: bool,
+    /// Whether the instance follows the feed, has caught up at least once, and is connected to a read quorum.
     pub following: bool,
-    /// The newest writer known (single-master), with its epoch.
+    /// In single-master mode, the name and epoch of the newest known writer.
     pub writer: Option<(String, Epoch)>,
     pub instances: Vec<InstanceInfo>,
-    /// Upper bound of this instance's lag behind the present when it was last measured, in microseconds.
+    /// Upper bound on this instance's replication lag at the last measurement, in microseconds.
     pub lag_us: Option<u64>,
-    /// How the seat was taken: from whom, why, and in how many milliseconds from noticing.
+    /// The failover or switchover by which this instance became the writer.
     pub takeover: Option<Takeover>,
 }
 
-pub struct Machine<A: Askers> {
-    config: Config,
+pub struct InstanceStateMachine<A: ReplyHandles> {
+    config: StateMachineConfig,
     time: Duration,
     now: Millis,
     coordinator: Coordinator,
     election: Election,
-    links: Links,
-    blocks: Blocks<A::Rows>,
-    present: Present<A::Present>,
-    /// When the last probe of the present began, which measures the lag.
-    probed: Duration,
+    links: StorageLinks,
+    blocks: BlockReads<A::BlockRead>,
+    read_index: ReadIndexTracker<A::ReadIndex>,
+    /// When the last read index probe, which measures replication lag, started.
+    probe_started: Duration,
     lag_us: Option<u64>,
-    /// What the shell has applied, once it has done what it was told.
-    applied: Vector,
-    /// The oldest snapshot in use when the last turn ended.
-    low: Vector,
-    /// The history was reset in this turn.
-    restarted: bool,
+    /// The vector that the driver has applied once it has performed all actions.
+    applied: VersionVector,
+    /// The oldest snapshot in use at the end of the last batch.
+    low: VersionVector,
+    /// Whether the feed was reset during this batch.
+    feed_was_reset: bool,
     reads_until: Millis,
-    present_until: Millis,
-    /// Others' transactions have been applied, and nobody was told yet.
-    news: bool,
-    tenure: Tenure,
-    handing_over: Vec<HandOver<A::HandOver>>,
-    commits: Commits<A::Commit>,
-    unread: Unread<A::Commit>,
-    refusals: Refusals,
+    read_lease_until: Millis,
+    /// Whether feed items were applied since the applied position was last reported.
+    applied_unreported: bool,
+    writer_state: WriterState,
+    step_downs: Vec<PendingStepDown<A::StepDown>>,
+    commits: PendingCommits<A::Commit>,
+    awaiting_readers: VisibilityTracker<A::Commit>,
+    refusals: NodeRefusals,
     jitter: u64,
 }
 
-impl<A: Askers> Machine<A> {
-    pub fn new(config: Config) -> Machine<A> {
-        let (quorum, run) = (config.quorum, config.run);
-        Machine {
+impl<A: ReplyHandles> InstanceStateMachine<A> {
+    pub fn new(config: StateMachineConfig) -> InstanceStateMachine<A> {
+        let (quorum, incarnation) = (config.quorum, config.incarnation);
+        InstanceStateMachine {
             time: Duration::ZERO,
             now: 0,
-            coordinator: Coordinator::new(quorum, run),
-            election: Election::new(run, quorum),
-            links: Links::new(quorum, usize::from(config.ordinal)),
-            blocks: Blocks::new(quorum.nodes(), config.read_timeout),
-            present: Present::new(quorum.read(), config.read_timeout),
-            probed: Duration::ZERO,
+            coordinator: Coordinator::new(quorum, incarnation),
+            election: Election::new(incarnation, quorum),
+            links: StorageLinks::new(quorum, usize::from(config.ordinal)),
+            blocks: BlockReads::new(quorum.nodes(), config.read_timeout),
+            read_index: ReadIndexTracker::new(quorum.read(), config.read_timeout),
+            probe_started: Duration::ZERO,
             lag_us: None,
-            applied: Vector::new(),
-            low: Vector::new(),
-            restarted: false,
+            applied: VersionVector::new(),
+            low: VersionVector::new(),
+            feed_was_reset: false,
             reads_until: Millis::MAX,
-            present_until: 0,
-            news: false,
-            tenure: Tenure::default(),
-            handing_over: Vec::new(),
-            commits: Commits::new(config.commit_timeout),
-            unread: Unread::new(run, quorum),
-            refusals: Refusals::new(quorum),
-            jitter: run.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
+            read_lease_until: 0,
+            applied_unreported: false,
+            writer_state: WriterState::default(),
+            step_downs: Vec::new(),
+            commits: PendingCommits::new(config.commit_timeout),
+            awaiting_readers: VisibilityTracker::new(incarnation, quorum),
+            refusals: NodeRefusals::new(quorum),
+            jitter: incarnation.0.wrapping_mul(0x9e37_79b9_7f4a_7c15),
             config,
         }
     }
-    /// Bulk records travel in pieces of this size.
-    pub fn with_pieces(mut self, bytes: usize) -> Machine<A> {
-        self.coordinator = self.coordinator.with_pieces(bytes);
+    /// Sets the fragment size for bulk payload uploads.
+    pub fn with_fragment_bytes(mut self, bytes: usize) -> InstanceStateMachine<A> {
+        self.coordinator = self.coordinator.with_fragment_bytes(bytes);
         self
     }
 
-    /// From now on nobody writes for so long after a writer is gone: at least, and at most. Zero: a failover is as quick as it
-    /// can be.
-    pub fn pause_failovers(&mut self, least: Millis, most: Millis) {
-        self.tenure.pause = (least, most.max(least));
+    /// Sets the minimum and maximum time without a writer after the writer is lost. Zero makes failovers as
+    /// fast as possible.
+    pub fn set_failover_delay(&mut self, min_ms: Millis, max_ms: Millis) {
+        self.writer_state.failover_delay = (min_ms, max_ms.max(min_ms));
     }
 
-    /// Something happens at `time`, which never goes back. What is to be done is added to `out`.
-    pub fn step(&mut self, event: Event<A>, time: Duration, out: &mut Vec<Action<A>>) {
+    /// Handles an event at the monotonic `time` and appends the resulting actions to `out`.
+    pub fn step(&mut self, event: InstanceEvent<A>, time: Duration, out: &mut Vec<InstanceAction<A>>) {
         self.time = time;
         self.now = Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
         match event {
-            Event::Up { node, near } => {
-                self.links.up(node, near, self.now);
-                self.coordinate(out, |coordinator| coordinator.node_up(node));
+            InstanceEvent::NodeUp { node, near } => {
+                self.links.on_connected(node, near, self.now);
+                self.with_coordinator(out, |coordinator| coordinator.node_up(node));
             }
-            Event::Down(node) => self.lost(node, out),
-            Event::Said(node, reply) => self.reply(node, reply, out),
-            Event::Asked(ask) => self.asked(ask, out),
-            Event::Deaf => self.deaf(out),
-            Event::Turn { low } => self.turn(low, out),
+            InstanceEvent::NodeDown(node) => self.on_connection_lost(node, out),
+            InstanceEvent::NodeReply(node, reply) => self.handle_reply(node, reply, out),
+            InstanceEvent::Request(request) => self.handle_request(request, out),
+            InstanceEvent::SuspendFeed => self.suspend_feed(out),
+            InstanceEvent::EndOfBatch { low } => self.end_batch(low, out),
         }
     }
-    /// Whether something is under way that a turn may bring on.
-    pub fn busy(&self) -> bool {
+    /// Returns whether work is pending that needs frequent batches to make progress.
+    pub fn is_busy(&self) -> bool {
         self.coordinator.in_flight() > 0
-            || self.taking()
-            || self.tenure.held().is_none() && self.election.waits()
+            || self.is_acquiring()
+            || self.writer_state.held_stream().is_none() && self.election.is_campaign_pending()
             || !self.commits.parked.is_empty()
-            || !self.unread.waiting.is_empty()
-            || self.present.awaits_feed()
-            || !self.handing_over.is_empty()
+            || !self.awaiting_readers.waiting.is_empty()
+            || self.read_index.is_waiting_for_feed()
+            || !self.step_downs.is_empty()
     }
-    /// How many commits have been proposed and are not answered.
-    pub fn proposed(&self) -> usize {
-        self.coordinator.proposed() + self.unread.waiting.len()
+    /// Returns the number of commits that are proposed but not yet acknowledged.
+    pub fn proposed_count(&self) -> usize {
+        self.coordinator.proposed_count() + self.awaiting_readers.waiting.len()
     }
-    /// What the shell has applied, if it has done what it was told.
-    pub fn applied(&self) -> &Vector {
+    /// Returns the vector that the driver has applied once it has performed all actions.
+    pub fn applied(&self) -> &VersionVector {
         &self.applied
     }
-    /// How many refused proposals have been made again.
-    pub fn proposed_again(&self) -> u64 {
-        self.commits.again
+    /// Returns how many rejected proposals have been retried.
+    pub fn reproposal_count(&self) -> u64 {
+        self.commits.reproposals
     }
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> VolumeStatus {
         let nodes_up = self.coordinator.nodes_up();
-        Status {
+        VolumeStatus {
             nodes_up,
-            seat: self.seat().map(|stream| (stream.seat, stream.epoch)),
-            taking: self.taking(),
-            // Not before it has been at the present once: until then its snapshots may be from before its time.
+            writer_slot: self.writer_slot().map(|stream| (stream.writer_slot, stream.epoch)),
+            acquiring: self.is_acquiring(),
+            // Until the instance has caught up once, its snapshots may predate its own start.
             following: self.links.feed.is_some()
                 && nodes_up >= self.config.quorum.read()
                 && self.lag_us.is_some(),
-            writer: self.writer(),
+            writer: self.current_writer(),
             instances: self.election.instances().into_iter().cloned().collect(),
             lag_us: self.lag_us,
-            takeover: self.tenure.takeover.clone(),
+            takeover: self.writer_state.takeover.clone(),
         }
     }
-    fn writer(&self) -> Option<(String, Epoch)> {
-        let holder = self.election.holder(WRITER_SEAT).filter(|_| self.mode() == Mode::SingleMaster)?;
-        let name = match holder.run == self.config.run {
+    fn current_writer(&self) -> Option<(String, Epoch)> {
+        let holder =
+            self.election.holder(SINGLE_MASTER_SLOT).filter(|_| self.mode() == ClusterMode::SingleMaster)?;
+        let name = match holder.incarnation == self.config.incarnation {
             true => &self.config.name,
-            false => &self.election.instance(holder.run)?.name,
+            false => &self.election.instance(holder.incarnation)?.name,
         };
         holder.active.then(|| (name.clone(), holder.epoch))
     }
-    /// What is under way, for a person who looks for what hangs.
+    /// Describes the operations in progress, for diagnosing stalls.
     pub fn describe(&self) -> String {
         format!(
-            "{:?}, applied {}, feed {:?}, {} commits proposed, {} parked and {} not read everywhere, {}",
-            self.tenure.standing,
+            "{:?}, applied {}, feed {:?}, commits: {} proposed, {} parked, {} waiting for readers; {}",
+            self.writer_state.phase,
             self.applied,
             self.links.feed,
             self.commits.proposed.len(),
             self.commits.parked.len(),
-            self.unread.waiting.len(),
+            self.awaiting_readers.waiting.len(),
             self.coordinator.describe()
         )
     }
 
-    fn mode(&self) -> Mode {
+    fn mode(&self) -> ClusterMode {
         self.config.quorum.mode()
     }
-    /// A number that is nobody else's.
+    /// Returns a pseudo-random number. The sequence differs between incarnations.
     fn jitter(&mut self) -> u64 {
         self.jitter = self.jitter.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         self.jitter >> 33
     }
 
-    /// Lets the coordinator do something, and does what it wants.
-    fn coordinate<R>(&mut self, out: &mut Vec<Action<A>>, act: impl FnOnce(&mut Coordinator) -> R) -> R {
+    /// Calls `act` on the coordinator and handles the actions that it produces.
+    fn with_coordinator<R>(
+        &mut self,
+        out: &mut Vec<InstanceAction<A>>,
+        act: impl FnOnce(&mut Coordinator) -> R,
+    ) -> R {
         self.coordinator.now = self.now;
         let result = act(&mut self.coordinator);
         let mut steps = std::mem::take(&mut self.coordinator.out);
         for step in steps.drain(..) {
             match step {
-                Step::Send(node, request) => out.push(Action::Send(node, request)),
-                Step::Broadcast(request) => out.push(Action::Broadcast(request)),
-                Step::Apply(item) => self.apply(vec![item], out),
-                Step::Finish(ticket, finish) => self.finish(ticket, finish, out),
-                Step::Progress(ticket) => self.commits.progress(ticket, self.now),
-                Step::Resolved(..) => {} // storage nodes have been told
-                Step::Seated(stream) => self.seat_taken(stream),
-                Step::TakeFailed(granted) => self.take_failed(granted),
-                Step::Unseated(_) => self.lose_seat("a storage node reports a newer epoch", out),
-                Step::NodeUnable(node, reason) => {
+                CoordinatorAction::Send(node, request) => out.push(InstanceAction::Send(node, request)),
+                CoordinatorAction::Broadcast(request) => out.push(InstanceAction::Broadcast(request)),
+                CoordinatorAction::Apply(item) => self.apply(vec![item], out),
+                CoordinatorAction::Finish(ticket, finish) => self.finish_commit(ticket, finish, out),
+                CoordinatorAction::UploadProgress(ticket) => self.commits.extend_deadline(ticket, self.now),
+                CoordinatorAction::Resolved(..) => {} // the coordinator has already broadcast the decision
+                CoordinatorAction::WriterSlotAcquired(stream) => self.on_writer_slot_acquired(stream),
+                CoordinatorAction::AcquireFailed(granted) => self.on_acquire_failed(granted),
+                CoordinatorAction::WriterSlotLost(_) => {
+                    self.lose_writer_slot("a storage node reports a newer epoch", out)
+                }
+                CoordinatorAction::NodeUnable(node, reason) => {
                     if self.refusals.unable(node, &reason, self.now) {
                         let details = format!("storage node {}: {reason}", node.0);
-                        out.push(Action::Log(Level::Warn, "a storage node cannot vote", details));
+                        out.push(InstanceAction::Log(LogLevel::Warn, "a storage node cannot vote", details));
                     }
                 }
             }
@@ -342,297 +352,331 @@ impl<A: Askers> Machine<A> {
         result
     }
 
-    fn apply(&mut self, items: Vec<FeedItem>, out: &mut Vec<Action<A>>) {
+    fn apply(&mut self, items: Vec<FeedItem>, out: &mut Vec<InstanceAction<A>>) {
         for item in &items {
-            let (seat, to) = item.reaches();
-            self.applied.advance(seat, to);
+            let (writer_slot, to) = item.end_position();
+            self.applied.advance(writer_slot, to);
         }
         match out.last_mut() {
-            Some(Action::Apply(before)) => before.extend(items),
-            _ => out.push(Action::Apply(items)),
+            Some(InstanceAction::Apply(before)) => before.extend(items),
+            _ => out.push(InstanceAction::Apply(items)),
         }
     }
 
-    /// Somebody waits for this transaction: at once if its writer is gone, else after some patience.
-    fn resolve(&mut self, txn: TxnId, out: &mut Vec<Action<A>>) {
-        let patience = self.election.patience(txn, self.present.rival_patience(self.now));
-        self.coordinate(out, |coordinator| coordinator.resolve(txn, patience));
+    /// Starts recovery of a transaction that blocks progress: immediately if its writer has failed, otherwise
+    /// after a delay.
+    fn resolve(&mut self, txn: TxnId, out: &mut Vec<InstanceAction<A>>) {
+        let delay = self.election.recovery_delay(txn, self.read_index.recovery_delay(self.now));
+        self.with_coordinator(out, |coordinator| coordinator.resolve(txn, delay));
     }
 
     // ---- storage nodes ----
 
-    /// The connection is gone, or is closed now: not before its lease counts no more.
-    fn lost(&mut self, node: StorageId, out: &mut Vec<Action<A>>) {
-        self.links.down(node);
-        self.tell_lease(out);
-        self.tell_present(out);
-        out.push(Action::Close(node));
-        self.node_gone(node, out);
+    /// Handles a lost connection. The node's leases are withdrawn before the connection is closed.
+    fn on_connection_lost(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
+        self.links.on_disconnected(node);
+        self.publish_writer_lease(out);
+        self.publish_read_lease(out);
+        out.push(InstanceAction::Close(node));
+        self.on_node_unavailable(node, out);
     }
 
-    fn node_gone(&mut self, node: StorageId, out: &mut Vec<Action<A>>) {
-        self.election.lost(node);
-        self.coordinate(out, |coordinator| coordinator.node_down(node));
-        self.links.left(node);
-        for id in self.blocks.asked_of(node) {
-            self.send_block(id, out);
+    fn on_node_unavailable(&mut self, node: StorageId, out: &mut Vec<InstanceAction<A>>) {
+        self.election.on_node_down(node);
+        self.with_coordinator(out, |coordinator| coordinator.node_down(node));
+        self.links.clear_feed_source(node);
+        for id in self.blocks.sent_to(node) {
+            self.send_block_read(id, out);
         }
     }
 
-    fn reply(&mut self, node: StorageId, reply: Reply, out: &mut Vec<Action<A>>) {
+    fn handle_reply(&mut self, node: StorageId, reply: Reply, out: &mut Vec<InstanceAction<A>>) {
         match reply {
             Reply::Beat { beat, lease } => {
-                let again = self.links.heard(node, beat, lease);
-                self.tell_lease(out);
-                if again {
-                    self.coordinate(out, |coordinator| coordinator.node_up(node));
+                let retry = self.links.on_heartbeat_reply(node, beat, lease);
+                self.publish_writer_lease(out);
+                if retry {
+                    self.with_coordinator(out, |coordinator| coordinator.node_up(node));
                 }
             }
-            Reply::Topology { seats, instances } => {
-                self.election.view(node, seats, instances);
+            Reply::Topology { writer_slots, instances } => {
+                self.election.update_view(node, writer_slots, instances);
                 let election = &self.election;
-                self.unread.keep(|run| election.instance(run).is_some());
+                self.awaiting_readers.retain_readers(|incarnation| election.instance(incarnation).is_some());
             }
             Reply::Index { id, committed, pending, current, lease } => {
-                let named = present::named(committed, &pending, self.coordinator.stream());
+                let named = read_index::reported_vector(committed, &pending, self.coordinator.stream());
                 if !current {
-                    self.lose_seat("storage has granted a newer epoch", out);
+                    self.lose_writer_slot("storage has granted a newer epoch", out);
                 }
-                self.present.answered(node, id, &named, self.now);
-                self.links.reads.answered(node, id, lease, &named);
+                self.read_index.on_reply(node, id, &named, self.now);
+                self.links.read_leases.on_read_index_reply(node, id, lease, &named);
             }
             Reply::Readers { txn, readers, earlier } => {
-                if txn.seat == self.own_seat() {
-                    self.unread.said(node, txn, &readers, earlier);
-                    self.tell_read(out);
+                if txn.writer_slot == self.own_writer_slot() {
+                    self.awaiting_readers.reports(node, txn, &readers, earlier);
+                    self.acknowledge_visible_commits(out);
                 }
             }
-            Reply::Applied { run, applied } => {
-                self.unread.applied(run, applied);
-                self.tell_read(out);
+            Reply::Applied { incarnation, applied } => {
+                self.awaiting_readers.applied(incarnation, applied);
+                self.acknowledge_visible_commits(out);
             }
-            Reply::Purging => out.push(Action::Purging),
-            Reply::Subscribed { number } => self.links.subscribed(node, number),
-            Reply::Feed { items, low } if self.links.feeds(node) => self.feed(items, low, out),
-            Reply::FeedReset { at } if self.links.feeds(node) => self.restart(node, at, out),
+            Reply::Purging => out.push(InstanceAction::Purging),
+            Reply::Subscribed { number } => self.links.on_subscribed(node, number),
+            Reply::Feed { items, low } if self.links.is_feed_source(node) => self.apply_feed(items, low, out),
+            Reply::FeedReset { at } if self.links.is_feed_source(node) => self.reset_feed(node, at, out),
             Reply::Feed { .. } | Reply::FeedReset { .. } => {}
             Reply::Block(block) => {
-                if let Some(reader) = self.blocks.answered(block.id) {
-                    out.push(Action::Answer(Answer::Rows(reader, Ok(block))));
+                if let Some(reader) = self.blocks.complete(block.id) {
+                    out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Ok(block))));
                 }
             }
             Reply::ReadRefused { id, reason } => {
-                if let Some(again) = self.blocks.refused(id) {
+                if let Some(retry) = self.blocks.on_refused(id) {
                     self.refusals.last = Some(reason);
-                    if again {
-                        self.send_block(id, out);
+                    if retry {
+                        self.send_block_read(id, out);
                     }
                 }
             }
             Reply::ReadLater { id } => {
-                if self.blocks.later(id, self.now) == Some(true) {
-                    self.send_block(id, out);
+                if self.blocks.on_read_later(id, self.now) == Some(true) {
+                    self.send_block_read(id, out);
                 }
             }
             Reply::Refused { reason } => self.refusals.last = Some(reason),
             other => {
                 if matches!(other, Reply::Voted { .. }) {
-                    self.refusals.able(node);
+                    self.refusals.mark_able(node);
                 }
-                self.coordinate(out, |coordinator| coordinator.reply(node, other));
+                self.with_coordinator(out, |coordinator| coordinator.handle_reply(node, other));
             }
         }
     }
 
-    fn feed(&mut self, items: Vec<FeedItem>, low: Vector, out: &mut Vec<Action<A>>) {
-        let own = self.own_seat();
-        let mine = |item: &&FeedItem| item.reaches().0 == own;
-        self.coordinate(out, |coordinator| {
-            items.iter().filter(mine).for_each(|item| coordinator.observe_own(item));
+    fn apply_feed(&mut self, items: Vec<FeedItem>, low: VersionVector, out: &mut Vec<InstanceAction<A>>) {
+        let own = self.own_writer_slot();
+        let mine = |item: &&FeedItem| item.end_position().0 == own;
+        self.with_coordinator(out, |coordinator| {
+            items.iter().filter(mine).for_each(|item| coordinator.on_own_feed_item(item));
         });
-        self.news = true;
+        self.applied_unreported = true;
         self.apply(items, out);
-        out.push(Action::LowWater(low));
+        out.push(InstanceAction::LowWater(low));
         let applied = self.applied.clone();
-        self.coordinate(out, |coordinator| coordinator.observe(&applied));
+        self.with_coordinator(out, |coordinator| coordinator.on_feed_applied(&applied));
     }
 
-    /// The history between what is applied and the vector is not to be had any more.
-    fn restart(&mut self, node: StorageId, at: Vector, out: &mut Vec<Action<A>>) {
-        let details = format!("storage node {} goes on from {at}", node.0);
-        out.push(Action::Log(Level::Info, "the history is gone: starting over with an empty cache", details));
-        self.coordinate(out, |coordinator| coordinator.observe_jump(&at));
+    /// Jumps to `at`, because the history between the applied position and `at` is no longer available.
+    fn reset_feed(&mut self, node: StorageId, at: VersionVector, out: &mut Vec<InstanceAction<A>>) {
+        let details = format!("storage node {} resumes the feed at {at}", node.0);
+        out.push(InstanceAction::Log(
+            LogLevel::Info,
+            "missed changes are no longer available; restarting with an empty cache",
+            details,
+        ));
+        self.with_coordinator(out, |coordinator| coordinator.on_feed_reset(&at));
         self.applied.join(&at);
-        (self.restarted, self.news) = (true, true);
-        out.push(Action::Reset(at));
+        (self.feed_was_reset, self.applied_unreported) = (true, true);
+        out.push(InstanceAction::Reset(at));
     }
 
     // ---- sessions ----
 
-    fn asked(&mut self, ask: Ask<A>, out: &mut Vec<Action<A>>) {
-        match ask {
-            Ask::Commit(proposal, asker) => self.commit(proposal, asker, out),
-            Ask::Present(asker) => self.present.ask(asker, self.now),
-            Ask::Rows(request, asker) => {
-                let id = self.blocks.arrive(request, asker, self.now);
-                self.send_block(id, out);
+    fn handle_request(&mut self, request: SessionRequest<A>, out: &mut Vec<InstanceAction<A>>) {
+        match request {
+            SessionRequest::Commit(proposal, requester) => self.commit(proposal, requester, out),
+            SessionRequest::ReadIndex(requester) => self.read_index.enqueue(requester, self.now),
+            SessionRequest::BlockRead(request, requester) => {
+                let id = self.blocks.register(request, requester, self.now);
+                self.send_block_read(id, out);
             }
-            Ask::HandOver { for_good, asker } => self.hand_over(for_good, asker),
-            Ask::Successor { me } => self.prepare_succession(me),
+            SessionRequest::StepDown { permanent, requester } => self.begin_step_down(permanent, requester),
+            SessionRequest::Successor { me } => self.prepare_succession(me),
         }
     }
 
-    fn send_block(&mut self, id: u64, out: &mut Vec<Action<A>>) {
-        let asked = self.blocks.send(id, |last| self.links.for_rows(last, self.now), &self.low, self.now);
-        if let Some((node, request)) = asked {
-            out.push(Action::Send(node, Request::Read(request)));
+    fn send_block_read(&mut self, id: u64, out: &mut Vec<InstanceAction<A>>) {
+        let next = self.blocks.next_request(
+            id,
+            |last| self.links.next_node_for_read(last, self.now),
+            &self.low,
+            self.now,
+        );
+        if let Some((node, request)) = next {
+            out.push(InstanceAction::Send(node, Request::Read(request)));
         }
     }
 
-    /// Not as the writer, and not without one: then this may be the next, and has to know everything.
-    fn deaf(&mut self, out: &mut Vec<Action<A>>) {
-        if self.seat().is_none() && self.writer().is_some() {
-            let feed = self.links.deaf(self.now);
-            out.extend(feed.map(|node| Action::Send(node, Request::Unsubscribe)));
+    /// Suspends the feed, unless this instance is the writer or there is no writer. In the second case it may
+    /// be promoted and must be up to date.
+    fn suspend_feed(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        if self.writer_slot().is_none() && self.current_writer().is_some() {
+            let feed = self.links.suspend_feed(self.now);
+            out.extend(feed.map(|node| InstanceAction::Send(node, Request::Unsubscribe)));
         }
     }
 
     // ---- time ----
 
-    fn turn(&mut self, low: Vector, out: &mut Vec<Action<A>>) {
+    fn end_batch(&mut self, low: VersionVector, out: &mut Vec<InstanceAction<A>>) {
         self.low = low;
-        self.coordinate(out, |coordinator| coordinator.tick());
-        self.heartbeat(out);
-        self.mind_links(out);
-        self.mind_seat(out);
-        self.mind_commits(out);
-        self.mind_handing_over(out);
-        self.mind_present(out);
-        self.mind_readers(out);
-        self.mind_blocks(out);
+        self.with_coordinator(out, |coordinator| coordinator.tick());
+        self.send_heartbeat_if_due(out);
+        self.poll_links(out);
+        self.poll_writer_slot(out);
+        self.poll_commits(out);
+        self.poll_step_downs(out);
+        self.poll_read_index(out);
+        self.poll_read_leases(out);
+        self.poll_block_reads(out);
     }
 
-    fn heartbeat(&mut self, out: &mut Vec<Action<A>>) {
-        let seated = self.tenure.held().filter(|_| self.mode() == Mode::SingleMaster);
-        let epoch = seated.map_or(Epoch(0), |stream| stream.epoch);
-        let Some(beat) = self.links.beat(epoch, self.now) else { return };
-        // From the moment it takes the seat, so that nobody takes the new holder for one that has resigned.
-        let holds = self.seat().is_some() || self.taking();
-        let role = if holds { Role::Writer } else { Role::Reader };
-        let lag = self.lag_us.filter(|_| self.seat().is_none() || self.mode() == Mode::MultiMaster);
+    fn send_heartbeat_if_due(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        let held_stream =
+            self.writer_state.held_stream().filter(|_| self.mode() == ClusterMode::SingleMaster);
+        let epoch = held_stream.map_or(Epoch(0), |stream| stream.epoch);
+        let Some(beat) = self.links.next_heartbeat(epoch, self.now) else { return };
+        // Report the writer role as soon as acquisition starts, so that the new holder is not mistaken for
+        // one that has stepped down.
+        let holds = self.writer_slot().is_some() || self.is_acquiring();
+        let role = if holds { InstanceRole::Writer } else { InstanceRole::Reader };
+        let lag =
+            self.lag_us.filter(|_| self.writer_slot().is_none() || self.mode() == ClusterMode::MultiMaster);
         let lag_us = lag.map_or(0, |us| u32::try_from(us).unwrap_or(u32::MAX));
-        // Storage nodes vote against a proposal that has not seen what they have purged.
+        // Include the dependencies of pending commits, because storage nodes reject a proposal that has not
+        // seen what they have purged.
         let low = match self.mode() {
-            Mode::MultiMaster => self.commits.deps().fold(self.low.clone(), |low, deps| low.meet(deps)),
-            Mode::SingleMaster => self.low.clone(),
+            ClusterMode::MultiMaster => {
+                self.commits.deps().fold(self.low.clone(), |low, deps| low.meet(deps))
+            }
+            ClusterMode::SingleMaster => self.low.clone(),
         };
         let applied = self.applied.clone();
-        out.push(Action::Broadcast(Request::Heartbeat { beat, role, epoch, applied, low, lag_us }));
+        out.push(InstanceAction::Broadcast(Request::Heartbeat { beat, role, epoch, applied, low, lag_us }));
     }
 
-    fn mind_links(&mut self, out: &mut Vec<Action<A>>) {
-        if let Some(milliseconds) = self.links.turn(self.now) {
+    fn poll_links(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        if let Some(milliseconds) = self.links.detect_stall(self.now) {
             let details = format!("for {milliseconds} ms");
-            out.push(Action::Log(Level::Warn, "the volume's thread was held up", details));
+            out.push(InstanceAction::Log(LogLevel::Warn, "the volume thread was stalled", details));
         }
-        while let Some(node) = self.links.fallen_silent(self.now) {
+        while let Some(node) = self.links.next_timed_out_node(self.now) {
             let details = format!("storage node {}", node.0);
-            out.push(Action::Log(Level::Warn, "a storage node is connected but silent", details));
-            self.node_gone(node, out);
+            out.push(InstanceAction::Log(
+                LogLevel::Warn,
+                "a connected storage node has stopped answering heartbeats",
+                details,
+            ));
+            self.on_node_unavailable(node, out);
         }
-        if let Some(Subscription { to, number, instead_of }) =
-            self.links.mind_feed(&mut self.present, self.now)
+        if let Some(FeedSubscription { to, number, instead_of }) =
+            self.links.select_feed_source(&mut self.read_index, self.now)
         {
-            out.extend(instead_of.map(|node| Action::Send(node, Request::Unsubscribe)));
-            out.push(Action::Send(to, Request::Subscribe { number, from: self.applied.clone() }));
+            out.extend(instead_of.map(|node| InstanceAction::Send(node, Request::Unsubscribe)));
+            out.push(InstanceAction::Send(to, Request::Subscribe { number, from: self.applied.clone() }));
         }
     }
 
-    fn mind_present(&mut self, out: &mut Vec<Action<A>>) {
+    fn poll_read_index(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let now = self.now;
-        if (self.seat().is_none() || self.mode() == Mode::MultiMaster) && self.present.probe(now) {
-            self.probed = self.time;
+        if (self.writer_slot().is_none() || self.mode() == ClusterMode::MultiMaster)
+            && self.read_index.start_probe_if_due(now)
+        {
+            self.probe_started = self.time;
         }
-        if let Some(id) = self.present.begin(now) {
-            let holds = self.seat().map(|stream| (stream.seat, stream.epoch));
-            self.links.reads.asked(id, now);
-            out.push(Action::Broadcast(Request::ReadIndex { id, holds }));
+        if let Some(id) = self.read_index.next_round(now) {
+            let holds = self.writer_slot().map(|stream| (stream.writer_slot, stream.epoch));
+            self.links.read_leases.on_request_sent(id, now);
+            out.push(InstanceAction::Broadcast(Request::ReadIndex { id, holds }));
         }
-        for asker in self.present.reached(&self.applied) {
-            match asker {
-                Some(asker) => {
-                    out.push(Action::Answer(Answer::Present(asker, Ok(self.applied.clone()))));
+        for requester in self.read_index.take_completed(&self.applied) {
+            match requester {
+                Some(requester) => {
+                    out.push(InstanceAction::Respond(SessionResponse::ReadIndex(
+                        requester,
+                        Ok(self.applied.clone()),
+                    )));
                 }
                 None => {
-                    let lag = self.time.saturating_sub(self.probed).as_micros();
+                    let lag = self.time.saturating_sub(self.probe_started).as_micros();
                     self.lag_us = Some(u64::try_from(lag).unwrap_or(u64::MAX));
                 }
             }
         }
-        for txn in self.present.unresolved(&self.applied, now) {
+        for txn in self.read_index.txns_to_recover(&self.applied, now) {
             self.resolve(txn, out);
         }
-        for (wanted, missing) in self.present.slow(&self.applied, now) {
-            let details = format!("wanted {wanted}, first missing {missing:?}; {}", self.describe());
-            out.push(Action::Log(Level::Warn, "reading the present takes long", details));
+        for (target, missing) in self.read_index.slow_targets(&self.applied, now) {
+            let details =
+                format!("target {target}, first missing transaction {missing:?}; {}", self.describe());
+            out.push(InstanceAction::Log(LogLevel::Warn, "a linearizable read is slow", details));
         }
-        for asker in self.present.expire(now) {
-            let reason = "no read quorum of storage nodes answered in time".to_owned();
-            out.push(Action::Answer(Answer::Present(asker, Err(reason))));
+        for requester in self.read_index.expire(now) {
+            let reason = "timed out waiting for a read quorum of storage nodes".to_owned();
+            out.push(InstanceAction::Respond(SessionResponse::ReadIndex(requester, Err(reason))));
         }
     }
 
-    // ---- reads that ask nobody (multi-master) ----
+    // ---- read leases (multi-master) ----
 
-    /// Answers those whose commits every reader sees now.
-    fn tell_read(&mut self, out: &mut Vec<Action<A>>) {
-        let seen = self.unread.seen().into_iter();
-        out.extend(seen.map(|(txn, asker)| Action::Answer(Answer::Commit(asker, Ok(txn)))));
+    /// Acknowledges the commits that every lease-holding reader now sees.
+    fn acknowledge_visible_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        let seen = self.awaiting_readers.take_visible().into_iter();
+        out.extend(
+            seen.map(|(txn, requester)| InstanceAction::Respond(SessionResponse::Commit(requester, Ok(txn)))),
+        );
     }
 
-    fn mind_readers(&mut self, out: &mut Vec<Action<A>>) {
-        if self.mode() == Mode::SingleMaster {
+    fn poll_read_leases(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        if self.mode() == ClusterMode::SingleMaster {
             return;
         }
-        self.tell_present(out);
-        if std::mem::take(&mut self.news)
+        self.publish_read_lease(out);
+        if std::mem::take(&mut self.applied_unreported)
             && let Some(node) = self.links.feed
         {
-            out.push(Action::Send(node, Request::Applied(self.applied.clone())));
+            out.push(InstanceAction::Send(node, Request::Applied(self.applied.clone())));
         }
-        out.extend(self.unread.ask(self.now).map(Action::Broadcast));
-        for asker in self.unread.expire(self.now) {
-            let reason = "it is committed, but not every instance may see it yet".to_owned();
-            out.push(Action::Answer(Answer::Commit(asker, Err(CommitError::Unknown(reason)))));
-        }
-    }
-
-    /// Says until when what is applied is the present, if that has changed.
-    fn tell_present(&mut self, out: &mut Vec<Action<A>>) {
-        let until = self.links.reads.until(&self.applied);
-        if until != self.present_until {
-            self.present_until = until;
-            out.push(Action::PresentUntil(until));
+        out.extend(self.awaiting_readers.next_query(self.now).map(InstanceAction::Broadcast));
+        for requester in self.awaiting_readers.expire(self.now) {
+            let reason =
+                "the transaction is committed but may not be visible on every instance yet".to_owned();
+            out.push(InstanceAction::Respond(SessionResponse::Commit(
+                requester,
+                Err(CommitError::Unknown(reason)),
+            )));
         }
     }
 
-    fn mind_blocks(&mut self, out: &mut Vec<Action<A>>) {
+    /// Publishes the expiry of the multi-master read lease if it has changed.
+    fn publish_read_lease(&mut self, out: &mut Vec<InstanceAction<A>>) {
+        let until = self.links.read_leases.valid_until(&self.applied);
+        if until != self.read_lease_until {
+            self.read_lease_until = until;
+            out.push(InstanceAction::ReadLeaseUntil(until));
+        }
+    }
+
+    fn poll_block_reads(&mut self, out: &mut Vec<InstanceAction<A>>) {
         for reader in self.blocks.expire(self.now) {
             let reason = self.refusals.last.clone();
-            let reason = reason.unwrap_or_else(|| "no storage node answered in time".to_owned());
-            out.push(Action::Answer(Answer::Rows(reader, Err(reason))));
+            let reason = reason
+                .unwrap_or_else(|| "timed out waiting for a storage node to return the rows".to_owned());
+            out.push(InstanceAction::Respond(SessionResponse::BlockRead(reader, Err(reason))));
         }
-        if std::mem::take(&mut self.restarted) {
-            // They were asked for snapshots that are gone now.
-            for id in self.blocks.refused_before() {
-                self.send_block(id, out);
+        if std::mem::take(&mut self.feed_was_reset) {
+            // The refused reads were for snapshots that no longer exist.
+            for id in self.blocks.refused_reads() {
+                self.send_block_read(id, out);
             }
         }
-        for (id, late) in self.blocks.slow(self.now) {
+        for (id, late) in self.blocks.due_for_retry(self.now) {
             if let Some(node) = late {
-                self.links.late(node, self.now);
+                self.links.mark_slow(node, self.now);
             }
-            self.send_block(id, out);
+            self.send_block_read(id, out);
         }
     }
 }

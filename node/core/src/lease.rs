@@ -1,123 +1,132 @@
-//! Single-master mode: until when the writer may serve reads from what it has, without asking anybody.
+//! The writer lease, which lets the single-master writer serve reads without contacting storage nodes.
 //!
-//! A heartbeat of the writer asks each storage node for a *lease*: a node that grants one lets nobody else take
-//! the seat for [`SILENT_MS`] from then on. The writer serves reads for [`LEASE_MS`] after it sent a heartbeat for
-//! which a read quorum granted one. Whoever takes the seat needs a write quorum, which meets every read quorum:
-//! so while the writer reads, nobody else can have committed.
+//! Each heartbeat of the writer requests a *lease*. A node that grants one refuses the writer slot to other
+//! instances for [`SILENT_MS`]. The writer serves reads for [`LEASE_MS`] after sending a heartbeat for which
+//! a read quorum granted a lease. Acquiring the writer slot needs a write quorum, which intersects every read
+//! quorum, so no other instance can have committed while the writer serves reads.
 //!
-//! A node lets go of its lease early if the writer says that it holds the seat no more, or has closed its
-//! connection, which a process that ends does too: either way the writer does not count on that node any more.
-//! A connection that ends otherwise says nothing about the writer. A node that starts again does not know what it
-//! granted before, and lets nobody take the seat until such a lease would be over.
+//! A node releases the lease early if the writer reports that it has stepped down, or closes its connection
+//! (as an exiting process does). In both cases the writer no longer counts on that node. A connection that
+//! fails in any other way does not release the lease. A restarted node does not know what it granted, so it
+//! refuses the writer slot until any such lease has expired.
 //!
-//! The idea is that of leader leases (Gray and Cheriton, *Leases*, SOSP 1989); clocks are compared with nobody's
-//! and need only run at nearly the same rate.
+//! This is a leader lease (Gray and Cheriton, *Leases*, SOSP 1989). Clocks need not be synchronized; they
+//! only have to run at nearly the same rate.
 
 use crate::coordinator::Millis;
 use crate::election::{LEASE_MS, SILENT_MS};
-use crate::ids::{Epoch, RunId, StorageId};
-use crate::mistakes::{Mistake, made};
+use crate::ids::{Epoch, Incarnation, StorageId};
+use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::quorum::Quorum;
 
-/// The writer's side: which storage nodes have granted it a lease, and when.
+/// The writer's side of the lease: which storage nodes have granted it, and when.
 #[derive(Clone, Debug)]
-pub(crate) struct Lease {
+pub(crate) struct WriterLease {
     quorum: Quorum,
     epoch: Epoch,
-    /// When the newest heartbeat was sent for which each node granted one over the connection that is there.
+    /// Per node, the send time of the newest heartbeat that was granted a lease on the current connection.
     granted: Vec<Option<Millis>>,
 }
 
-impl Lease {
-    pub(crate) fn new(quorum: Quorum) -> Lease {
-        Lease { quorum, epoch: Epoch(0), granted: vec![None; quorum.nodes()] }
+impl WriterLease {
+    pub(crate) fn new(quorum: Quorum) -> WriterLease {
+        WriterLease { quorum, epoch: Epoch(0), granted: vec![None; quorum.nodes()] }
     }
-    /// The seat was taken with this epoch: what was granted before is of another time.
+    /// Starts a new epoch and discards the grants of earlier ones.
     pub(crate) fn begin(&mut self, epoch: Epoch) {
         self.epoch = epoch;
         self.granted.fill(None);
     }
-    /// A storage node has granted a lease for the heartbeat of this epoch that was sent at `sent`.
+    /// Records a node's grant for the heartbeat of `epoch` that was sent at `sent`.
     pub(crate) fn granted(&mut self, node: StorageId, epoch: Epoch, sent: Millis) {
         if epoch == self.epoch {
             let granted = &mut self.granted[usize::from(node.0)];
             *granted = (*granted).max(Some(sent));
         }
     }
-    /// The connection to a storage node is gone. To be said before this side closes it: the node lets go then.
-    pub(crate) fn lost(&mut self, node: StorageId) {
+    /// Discards a node's grant. Call this before closing the connection, because the node then releases the
+    /// lease.
+    pub(crate) fn on_connection_lost(&mut self, node: StorageId) {
         self.granted[usize::from(node.0)] = None;
     }
-    /// Until when reads may be served; `None`: not now.
-    pub(crate) fn until(&self) -> Option<Millis> {
-        since(self.quorum, self.granted.iter().flatten().copied()).map(|since| since + LEASE_MS)
+    /// Returns until when reads may be served, or `None` without grants from a read quorum.
+    pub(crate) fn valid_until(&self) -> Option<Millis> {
+        quorum_grant_time(self.quorum, self.granted.iter().flatten().copied())
+            .map(|quorum_grant_time| quorum_grant_time + LEASE_MS)
     }
 }
 
-/// The time since when a read quorum of nodes has granted leases, by the newest one of each.
-pub(crate) fn since(quorum: Quorum, newest: impl Iterator<Item = Millis>) -> Option<Millis> {
+/// Given each node's newest grant time, returns the latest time that a read quorum has reached.
+pub(crate) fn quorum_grant_time(quorum: Quorum, newest: impl Iterator<Item = Millis>) -> Option<Millis> {
     let mut newest: Vec<Millis> = newest.collect();
     newest.sort_unstable_by(|a, b| b.cmp(a));
     newest.get(quorum.read() - 1).copied()
 }
 
-/// A node that starts again lets nobody take the seat for so long: what it granted before, however late, is over then,
-/// also by a clock that is a tenth slower.
-const UNKNOWN_MS: Millis = LEASE_MS + LEASE_MS / 10;
+/// How long a restarted node refuses the writer slot. Any earlier lease has expired by then, even on a clock
+/// that runs 10 % slower.
+const RESTART_GRACE_MS: Millis = LEASE_MS + LEASE_MS / 10;
 
-/// A storage node's side: to whom it has granted a lease.
+/// A storage node's side of the writer lease.
 #[derive(Clone, Debug)]
-pub(crate) struct Vigil {
-    /// Until when what an earlier run of the node granted may hold.
+pub(crate) struct WriterLeaseGrantor {
+    /// Until when a lease granted by an earlier incarnation of the node may be valid.
     unknown_until: Millis,
-    /// The newest epoch of the seat that the node has granted or heard of.
-    newest: Epoch,
-    /// To whom it granted a lease last, and when.
-    granted: Option<(RunId, Millis)>,
+    /// The newest epoch of the writer slot that the node has granted or learned of.
+    set_newest_epoch: Epoch,
+    /// The holder and time of the last grant.
+    granted: Option<(Incarnation, Millis)>,
 }
 
-impl Vigil {
-    pub(crate) fn new(now: Millis) -> Vigil {
-        Vigil { unknown_until: now + UNKNOWN_MS, newest: Epoch(0), granted: None }
+impl WriterLeaseGrantor {
+    pub(crate) fn new(now: Millis) -> WriterLeaseGrantor {
+        WriterLeaseGrantor {
+            unknown_until: now + RESTART_GRACE_MS,
+            set_newest_epoch: Epoch(0),
+            granted: None,
+        }
     }
-    /// The node's volume has formed in this run: no earlier one can have granted anything.
-    pub(crate) fn formed(&mut self) {
+    /// Ends the restart grace period: the volume was formed in this incarnation, so no earlier lease can
+    /// exist.
+    pub(crate) fn on_volume_formed(&mut self) {
         self.unknown_until = 0;
     }
-    /// What the node knows of the seat has changed. To be said before it answers whoever was granted it.
-    pub(crate) fn newest(&mut self, epoch: Epoch) {
-        self.newest = epoch;
+    /// Records the writer slot's newest epoch. Call this before replying to the instance that was granted it.
+    pub(crate) fn set_newest_epoch(&mut self, epoch: Epoch) {
+        self.set_newest_epoch = epoch;
     }
-    /// A heartbeat of an instance that holds the seat with this epoch (0: it does not hold it). Whether the node
-    /// grants it a lease.
-    pub(crate) fn heartbeat(&mut self, run: RunId, epoch: Epoch, now: Millis) -> bool {
-        let grants = epoch > Epoch(0) && epoch == self.newest;
+    /// Handles a heartbeat from an instance that holds the writer slot in `epoch` (0 if it does not). Returns
+    /// whether a lease is granted.
+    pub(crate) fn on_heartbeat(&mut self, incarnation: Incarnation, epoch: Epoch, now: Millis) -> bool {
+        let grants = epoch > Epoch(0) && epoch == self.set_newest_epoch;
         if grants {
-            self.granted = Some((run, now));
+            self.granted = Some((incarnation, now));
         } else if epoch == Epoch(0) {
-            self.ended(run);
+            self.release(incarnation);
         }
         grants
     }
-    /// The instance has closed its connection, or is gone. Not: the connection is gone.
-    pub(crate) fn ended(&mut self, run: RunId) {
-        self.granted.take_if(|(to, _)| *to == run);
+    /// Releases the instance's lease after it stepped down, closed its connection or exited. A mere
+    /// connection failure must not release it.
+    pub(crate) fn release(&mut self, incarnation: Incarnation) {
+        self.granted.take_if(|(to, _)| *to == incarnation);
     }
-    /// Whether the holder of the seat may read by itself on the word of this node.
-    pub(crate) fn is_kept(&self, now: Millis) -> bool {
-        let kept = |(_, at): (RunId, Millis)| now.saturating_sub(at) < Millis::from(SILENT_MS);
+    /// Returns whether the writer may be serving reads under a lease from this node.
+    pub(crate) fn is_lease_active(&self, now: Millis) -> bool {
+        let kept = |(_, at): (Incarnation, Millis)| now.saturating_sub(at) < Millis::from(SILENT_MS);
         now < self.unknown_until || self.granted.is_some_and(kept)
     }
-    /// Whether the node may grant the seat to the run. If so, the holder gets no lease from here on. An epoch that is
-    /// over is not a lease's business.
-    pub(crate) fn admits(&mut self, run: RunId, epoch: Epoch, now: Millis) -> bool {
-        let leased =
-            |(to, at): (RunId, Millis)| to != run && now.saturating_sub(at) < Millis::from(SILENT_MS);
+    /// Returns whether the node may grant `epoch` to the incarnation. If so, the previous holder gets no
+    /// further leases. Fences for epochs that are not newer pass, and are left to the acceptor.
+    pub(crate) fn admit_fence(&mut self, incarnation: Incarnation, epoch: Epoch, now: Millis) -> bool {
+        let leased = |(to, at): (Incarnation, Millis)| {
+            to != incarnation && now.saturating_sub(at) < Millis::from(SILENT_MS)
+        };
         let bound = now < self.unknown_until || self.granted.is_some_and(leased);
-        if epoch > self.newest && bound && !made(Mistake::LeaseForgotten) {
+        if epoch > self.set_newest_epoch && bound && !is_injected(InjectedBug::LeaseForgotten) {
             return false;
         }
-        self.newest = self.newest.max(epoch);
+        self.set_newest_epoch = self.set_newest_epoch.max(epoch);
         true
     }
 }
@@ -126,75 +135,75 @@ impl Vigil {
 mod tests {
     use super::*;
     use crate::fixtures::quorum;
-    use crate::quorum::Mode;
+    use crate::quorum::ClusterMode;
 
     const SILENT: Millis = SILENT_MS as Millis;
-    const OLD: RunId = RunId(1);
-    const NEW: RunId = RunId(2);
+    const OLD: Incarnation = Incarnation(1);
+    const NEW: Incarnation = Incarnation(2);
 
-    fn of_a_new_volume() -> Vigil {
-        let mut vigil = Vigil::new(0);
-        vigil.formed();
-        vigil
+    fn new_volume_grantor() -> WriterLeaseGrantor {
+        let mut grantor = WriterLeaseGrantor::new(0);
+        grantor.on_volume_formed();
+        grantor
     }
 
     #[test]
-    fn a_lease_counts_from_the_heartbeat_that_a_read_quorum_granted_and_without_lost_connections() {
-        let mut lease = Lease::new(quorum(6, Mode::SingleMaster));
+    fn lease_runs_from_the_heartbeat_granted_by_a_connected_read_quorum() {
+        let mut lease = WriterLease::new(quorum(6, ClusterMode::SingleMaster));
         lease.begin(Epoch(3));
-        assert_eq!(lease.until(), None, "nobody has granted one");
+        assert_eq!(lease.valid_until(), None, "no node has granted a lease");
         for (node, sent) in [(0, 100), (1, 300), (2, 200)] {
             lease.granted(StorageId(node), Epoch(2), 5_000);
             lease.granted(StorageId(node), Epoch(3), sent);
         }
-        assert_eq!(lease.until(), Some(100 + LEASE_MS));
+        assert_eq!(lease.valid_until(), Some(100 + LEASE_MS));
         lease.granted(StorageId(3), Epoch(3), 250);
         lease.granted(StorageId(3), Epoch(3), 150);
-        assert_eq!(lease.until(), Some(200 + LEASE_MS));
-        lease.lost(StorageId(1));
-        assert_eq!(lease.until(), Some(100 + LEASE_MS));
-        lease.lost(StorageId(2));
-        assert_eq!(lease.until(), None);
+        assert_eq!(lease.valid_until(), Some(200 + LEASE_MS));
+        lease.on_connection_lost(StorageId(1));
+        assert_eq!(lease.valid_until(), Some(100 + LEASE_MS));
+        lease.on_connection_lost(StorageId(2));
+        assert_eq!(lease.valid_until(), None);
         lease.granted(StorageId(2), Epoch(3), 400);
         lease.begin(Epoch(4));
-        assert_eq!(lease.until(), None);
+        assert_eq!(lease.valid_until(), None);
     }
 
     #[test]
-    fn nobody_is_granted_the_seat_while_its_holder_has_a_lease() {
-        let mut vigil = of_a_new_volume();
-        assert!(vigil.admits(OLD, Epoch(1), 0));
-        assert!(vigil.heartbeat(OLD, Epoch(1), 10));
-        assert!(!vigil.admits(NEW, Epoch(2), 10 + SILENT - 1));
-        assert!(vigil.admits(OLD, Epoch(1), 20), "the holder asks again");
-        assert!(vigil.admits(NEW, Epoch(2), 10 + SILENT));
-        assert!(!vigil.heartbeat(OLD, Epoch(1), 10 + SILENT), "it has been replaced");
-        // Refused after all: the acceptor knew better.
-        vigil.newest(Epoch(1));
-        assert!(vigil.heartbeat(OLD, Epoch(1), 20 + SILENT));
-        assert!(!vigil.heartbeat(NEW, Epoch(2), 20 + SILENT), "it has not heard of that epoch");
+    fn fence_is_refused_while_the_writer_has_a_lease() {
+        let mut grantor = new_volume_grantor();
+        assert!(grantor.admit_fence(OLD, Epoch(1), 0));
+        assert!(grantor.on_heartbeat(OLD, Epoch(1), 10));
+        assert!(!grantor.admit_fence(NEW, Epoch(2), 10 + SILENT - 1));
+        assert!(grantor.admit_fence(OLD, Epoch(1), 20), "the holder asks again");
+        assert!(grantor.admit_fence(NEW, Epoch(2), 10 + SILENT));
+        assert!(!grantor.on_heartbeat(OLD, Epoch(1), 10 + SILENT), "it has been replaced");
+        // The acceptor then rejects the fence.
+        grantor.set_newest_epoch(Epoch(1));
+        assert!(grantor.on_heartbeat(OLD, Epoch(1), 20 + SILENT));
+        assert!(!grantor.on_heartbeat(NEW, Epoch(2), 20 + SILENT), "it has not heard of that epoch");
     }
 
     #[test]
-    fn a_lease_ends_with_its_holders_word_and_with_its_end() {
-        let ends: [fn(&mut Vigil); 2] =
-            [|vigil| vigil.ended(OLD), |vigil| assert!(!vigil.heartbeat(OLD, Epoch(0), 20))];
+    fn lease_ends_when_the_writer_steps_down_or_disconnects() {
+        let ends: [fn(&mut WriterLeaseGrantor); 2] =
+            [|grantor| grantor.release(OLD), |grantor| assert!(!grantor.on_heartbeat(OLD, Epoch(0), 20))];
         for end in ends {
-            let mut vigil = of_a_new_volume();
-            vigil.newest(Epoch(1));
-            assert!(vigil.heartbeat(OLD, Epoch(1), 10));
-            vigil.ended(NEW);
-            assert!(!vigil.admits(NEW, Epoch(2), 20));
-            end(&mut vigil);
-            assert!(vigil.admits(NEW, Epoch(2), 20));
+            let mut grantor = new_volume_grantor();
+            grantor.set_newest_epoch(Epoch(1));
+            assert!(grantor.on_heartbeat(OLD, Epoch(1), 10));
+            grantor.release(NEW);
+            assert!(!grantor.admit_fence(NEW, Epoch(2), 20));
+            end(&mut grantor);
+            assert!(grantor.admit_fence(NEW, Epoch(2), 20));
         }
     }
 
     #[test]
-    fn a_node_that_starts_again_honours_what_it_may_have_granted() {
-        let mut vigil = Vigil::new(1_000);
-        vigil.newest(Epoch(1));
-        assert!(!vigil.admits(NEW, Epoch(2), 1_000 + UNKNOWN_MS - 1));
-        assert!(vigil.admits(NEW, Epoch(2), 1_000 + UNKNOWN_MS));
+    fn restarted_node_honors_leases_it_may_have_granted() {
+        let mut grantor = WriterLeaseGrantor::new(1_000);
+        grantor.set_newest_epoch(Epoch(1));
+        assert!(!grantor.admit_fence(NEW, Epoch(2), 1_000 + RESTART_GRACE_MS - 1));
+        assert!(grantor.admit_fence(NEW, Epoch(2), 1_000 + RESTART_GRACE_MS));
     }
 }

@@ -1,50 +1,51 @@
-//! When tombstones may be removed, and how a key is written that may have had one (`docs/rfcs/0016-purge.md`).
+//! Rules for purging tombstones and for writing a key that may have been purged (`docs/rfcs/0016-purge.md`).
 //!
-//! Every storage node and every cache purges on its own schedule, so two writers may find a tombstone and nothing for the
-//! same key. Three rules make that safe:
+//! Every storage node and every cache purges on its own schedule, so for the same key one writer may find a
+//! tombstone and another nothing. Three rules make that safe:
 //!
-//! - A write or check of a key without a version is based on a [`floor`], which is higher than every version that the
-//!   transaction can have seen. The heights of a key therefore still grow.
-//! - Where a floor is involved, conflicts are decided by what the transactions have seen, not by equal heights.
-//! - A storage node votes against a transaction that has not seen everything that the node may have purged.
+//! - A write or read check of a key without a version is based on a [`floor`], which is higher than every
+//!   version that the transaction can have seen. The heights of a key therefore still increase.
+//! - If a floor is involved, conflicts are decided by what the transactions have seen, not by equal heights.
+//! - A storage node rejects a transaction that has not seen everything that the node may have purged.
 //!
-//! Earlier releases know none of these rules, so a volume reaches [`Stage::Active`] only once they can no longer vote.
+//! Earlier releases do not follow these rules, so a volume reaches [`PurgeStage::Active`] only once they can
+//! no longer vote.
 
-use crate::ids::{Height, Position, StorageId, TxnId, Vector, Ver};
-use crate::membership::Generations;
-use crate::mistakes::{Mistake, made};
-use crate::txn::{Check, Write};
+use crate::ids::{Height, KeyVersion, StorageId, StreamPosition, TxnId, VersionVector};
+use crate::injected_bugs::{InjectedBug, is_injected};
+use crate::membership::DiskGenerations;
+use crate::txn::{ReadCheck, Write};
 use crate::wire::{RowVersion, wire_enum, wire_struct};
 
 /// The first wire version whose builds follow these rules.
-pub const WIRE_SINCE: u8 = 6;
+pub const MIN_WIRE_VERSION: u8 = 6;
 
-/// A stream has fewer transactions than two to this power: seven years at 10,000 a second.
+/// A stream must have fewer than 2^`SEQ_BITS` transactions, which is seven years at 10,000 per second.
 const SEQ_BITS: u32 = 41;
-/// The epochs of all seats add up to less than two to this power.
+/// The epochs of all writer slots must sum to less than 2^`EPOCH_BITS`.
 const EPOCH_BITS: u32 = 20;
 
-/// How far a storage node's disk is on the way to purging. It is durable and never goes back.
+/// A storage node's progress toward enabling purging. It is durable and never decreases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum PurgeStage {
     /// An earlier release can still open the disk.
     #[default]
     Inactive,
-    /// Earlier releases refuse the disk, and the node does not readmit a disk that runs one.
+    /// Earlier releases refuse to open the disk, and the node does not readmit a peer that runs one.
     Prepared,
     /// Every disk of the volume has been prepared: tombstones are purged.
     Active,
 }
-wire_enum!(Stage { 1 => Inactive, 2 => Prepared, 3 => Active });
+wire_enum!(PurgeStage { 1 => Inactive, 2 => Prepared, 3 => Active });
 
-/// What a member tells its peers with every status.
+/// The purge state that a member sends to its peers with every status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PurgeStatus {
-    pub stage: Stage,
-    /// Statuses count together only under equal generations, as votes do.
-    pub generations: Generations,
-    /// How far the archive has received the history from this node, if it has lately.
-    pub archived: Option<Vector>,
+    pub stage: PurgeStage,
+    /// The sender's disk generations. Like votes, statuses are combined only under equal generations.
+    pub generations: DiskGenerations,
+    /// How far the archive has received the change log from this node, if it has recently.
+    pub archived: Option<VersionVector>,
 }
 wire_struct!(PurgeStatus { stage, generations, archived });
 
@@ -56,24 +57,24 @@ impl PeerStatuses {
     pub(crate) fn new(nodes: usize) -> PeerStatuses {
         PeerStatuses(vec![None; nodes])
     }
-    /// `None`: the connection to the peer is gone.
+    /// Records a peer's status, or clears it with `None` when the peer disconnects.
     pub(crate) fn set(&mut self, peer: StorageId, status: Option<PurgeStatus>) {
         if let Some(entry) = self.0.get_mut(usize::from(peer.0)) {
             *entry = status;
         }
     }
-    /// The stage that follows this node's own, if every peer has reached the node's own.
-    pub(crate) fn next_stage(&self, own: &PurgeStatus) -> Option<Stage> {
-        let level = |peer: &&PurgeStatus| peer.generations == own.generations && peer.stage >= own.stage;
-        let all = self.0.iter().flatten().filter(level).count() + 1 == self.0.len();
+    /// Returns this node's next stage, if every peer has reached its current one.
+    pub(crate) fn next_stage(&self, own: &PurgeStatus) -> Option<PurgeStage> {
+        let caught_up = |peer: &&PurgeStatus| peer.generations == own.generations && peer.stage >= own.stage;
+        let all = self.0.iter().flatten().filter(caught_up).count() + 1 == self.0.len();
         match own.stage {
-            Stage::Inactive if all => Some(Stage::Prepared),
-            Stage::Prepared if all => Some(Stage::Active),
-            Stage::Inactive | Stage::Prepared | Stage::Active => None,
+            PurgeStage::Inactive if all => Some(PurgeStage::Prepared),
+            PurgeStage::Prepared if all => Some(PurgeStage::Active),
+            PurgeStage::Inactive | PurgeStage::Prepared | PurgeStage::Active => None,
         }
     }
-    /// How far the archive has come at any storage node; `None` if no node knows of an archive.
-    pub(crate) fn archived(&self, own: Option<&Vector>) -> Option<Vector> {
+    /// Returns the furthest archive position on any storage node, or `None` if no node knows of an archive.
+    pub(crate) fn archived(&self, own: Option<&VersionVector>) -> Option<VersionVector> {
         let mut positions = self.0.iter().flatten().filter_map(|peer| peer.archived.as_ref()).chain(own);
         let mut furthest = positions.next()?.clone();
         positions.for_each(|position| furthest.join(position));
@@ -81,9 +82,11 @@ impl PeerStatuses {
     }
 }
 
-/// Whether the version is a tombstone that every snapshot from `oldest` on sees: to those the key is absent either way.
-pub fn is_purgeable(version: &RowVersion, oldest: &Vector) -> bool {
-    version.value.is_none() && (oldest.sees(version.ver.txn) || made(Mistake::TombstonePurgedEarly))
+/// Returns whether the version is a tombstone that is visible to every snapshot from `oldest` on, so that
+/// removing it changes no read.
+pub fn is_purgeable(version: &RowVersion, oldest: &VersionVector) -> bool {
+    version.value.is_none()
+        && (oldest.sees(version.ver.txn) || is_injected(InjectedBug::TombstonePurgedEarly))
 }
 
 /// The base of a key that has no version as of `deps`.
@@ -92,15 +95,15 @@ pub fn is_purgeable(version: &RowVersion, oldest: &Vector) -> bool {
 /// one more than its own floor. So the height is above that of every version which `deps` sees.
 ///
 /// Panics beyond `SEQ_BITS` or `EPOCH_BITS`, where that would no longer hold.
-pub fn floor(deps: &Vector) -> Ver {
+pub fn floor(deps: &VersionVector) -> KeyVersion {
     let height =
         floor_height(deps).unwrap_or_else(|| panic!("too many epochs or transactions for a floor: {deps}"));
-    Ver { height, txn: TxnId::default() }
+    KeyVersion { height, txn: TxnId::default() }
 }
 
-fn floor_height(deps: &Vector) -> Option<Height> {
+fn floor_height(deps: &VersionVector) -> Option<Height> {
     let mut sum = 0;
-    for (_, Position { epoch, seq }) in deps.iter() {
+    for (_, StreamPosition { epoch, seq }) in deps.iter() {
         if seq.0 >> SEQ_BITS != 0 || epoch.0 >> EPOCH_BITS != 0 {
             return None;
         }
@@ -109,19 +112,20 @@ fn floor_height(deps: &Vector) -> Option<Height> {
     Some(Height(2 * sum))
 }
 
-/// Whether a base is a [`floor`]: no transaction has epoch 0.
-pub fn is_floor(base: Option<Ver>) -> bool {
+/// Returns whether a base is a [`floor`]. Floors use epoch 0, which no real transaction has.
+pub fn is_floor(base: Option<KeyVersion>) -> bool {
     base.is_some_and(|base| base.txn == TxnId::default())
 }
 
-/// Whether a version of this height, written by a transaction with these `deps`, is based on a floor.
-pub fn is_above_floor(height: Height, deps: &Vector) -> bool {
+/// Returns whether a version of this height, written by a transaction with these `deps`, is based on a floor.
+pub fn is_above_floor(height: Height, deps: &VersionVector) -> bool {
     floor_height(deps).is_some_and(|floor| height.0 == floor.0 + 1)
 }
 
-/// Bases the keys without a version on the floor. Required once the instance may have missed a tombstone.
-pub fn base_on_floor(writes: &mut [Write], checks: &mut [Check], deps: &Vector) {
-    if made(Mistake::HeightsRestart) {
+/// Sets the floor as the base of every key without a version. This is required once the instance may have
+/// missed a tombstone.
+pub fn base_on_floor(writes: &mut [Write], checks: &mut [ReadCheck], deps: &VersionVector) {
+    if is_injected(InjectedBug::HeightsRestart) {
         return;
     }
     let floor = floor(deps);

@@ -1,28 +1,30 @@
-//! Quorum arithmetic and nothing else.
+//! Quorum sizes.
 //!
 //! Three inequalities make the protocol safe and live (`docs/rfcs/0001-commit-protocol.md`, section 0):
-//! two commits of one slot meet in a node (I1), at most one of two conflicting transactions can look
-//! fast-committed in one view (I2), and what only unseen nodes accepted can never look fast-committed (I3).
+//!
+//! - I1: two commits of one version slot share a node.
+//! - I2: at most one of two conflicting transactions can look fast-committed in one view.
+//! - I3: a transaction accepted only by nodes outside the view can never look fast-committed.
 
-/// Who may write to the volume; fixes how many fast votes commit.
+/// Whether a volume has one writer or many. This determines the size of the fast quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Mode {
+pub enum ClusterMode {
     /// One writer at a time, fenced by epochs: a write quorum of fast votes commits.
     SingleMaster,
     /// Every instance writes: conflicting proposals compete, so a fast commit needs a larger quorum.
     MultiMaster,
 }
 
-/// The sizes of a volume's quorums, checked once.
+/// The validated quorum sizes of a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorum {
     nodes: usize,
     write: usize,
     fast: usize,
-    mode: Mode,
+    mode: ClusterMode,
 }
 
-/// A volume of this size is not possible.
+/// The error for an unsupported number of storage nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a volume has 3 or 6 storage nodes, not {nodes}")]
 pub struct QuorumError {
@@ -30,51 +32,52 @@ pub struct QuorumError {
 }
 
 impl Quorum {
-    /// The quorums of a volume of `nodes` storage nodes: 3 or 6.
-    pub fn new(nodes: usize, mode: Mode) -> Result<Quorum, QuorumError> {
+    /// Returns the quorums for a volume of `nodes` storage nodes, which must be 3 or 6.
+    pub fn new(nodes: usize, mode: ClusterMode) -> Result<Quorum, QuorumError> {
         let (write, fast_multi) = match nodes {
             3 => (2, 3),
             6 => (4, 5),
             _ => return Err(QuorumError { nodes }),
         };
         let fast = match mode {
-            Mode::SingleMaster => write,
-            Mode::MultiMaster => fast_multi,
+            ClusterMode::SingleMaster => write,
+            ClusterMode::MultiMaster => fast_multi,
         };
-        assert!(2 * write > nodes, "I1: two write quorums meet");
+        assert!(2 * write > nodes, "I1: two write quorums must intersect");
         assert!(2 * fast_multi + write > 2 * nodes, "I2: one fast commit in a view");
         assert!(fast_multi + 2 * write > 2 * nodes, "I3: unseen nodes cannot fast-commit");
         Ok(Quorum { nodes, write, fast, mode })
     }
-    /// N: storage nodes of the volume.
+    /// Returns N, the number of storage nodes.
     pub fn nodes(self) -> usize {
         self.nodes
     }
-    /// Q: accepts of one classic ballot that choose a value.
+    /// Returns Q, the number of accepts that choose a value in a classic ballot.
     pub fn write(self) -> usize {
         self.write
     }
-    /// F: fast accepts that commit in one round trip.
+    /// Returns F, the number of fast accepts that commit in one round trip.
     pub fn fast(self) -> usize {
         self.fast
     }
-    /// R = N-Q+1: answers that meet every write quorum.
+    /// Returns R = N-Q+1, the number of replies that intersects every write quorum.
     pub fn read(self) -> usize {
         self.nodes - self.write + 1
     }
-    /// X = 2N-Q-F+1: durable rejects after which nobody can commit any more (multi-master only).
+    /// Returns X = 2N-Q-F+1, the number of durable rejects that make a commit impossible (multi-master mode
+    /// only).
     pub fn fast_abort(self) -> Option<usize> {
         match self.mode {
-            Mode::MultiMaster => Some(2 * self.nodes + 1 - self.write - self.fast),
-            Mode::SingleMaster => None,
+            ClusterMode::MultiMaster => Some(2 * self.nodes + 1 - self.write - self.fast),
+            ClusterMode::SingleMaster => None,
         }
     }
-    /// Whether a view of `promises` with `accepts` fast accepts forces COMMIT: the unseen nodes could
-    /// have completed a fast commit.
+    /// Returns whether a view of `promises` nodes with `accepts` fast accepts forces COMMIT, because the
+    /// other nodes could have completed a fast commit.
     pub fn must_commit(self, promises: usize, accepts: usize) -> bool {
         accepts + (self.nodes - promises) >= self.fast
     }
-    pub fn mode(self) -> Mode {
+    pub fn mode(self) -> ClusterMode {
         self.mode
     }
 }

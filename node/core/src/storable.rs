@@ -1,34 +1,35 @@
-//! What the row store takes: said once, for whoever writes, votes or applies.
+//! The row store's limits on keys and values, shared by the code that writes, votes and applies.
 //!
-//! A statement that writes something else fails, and a storage node votes against it. What was decided all the same, by
-//! builds that did not ask, is set aside where it is applied; everything else goes on.
+//! A statement that exceeds them fails, and storage nodes reject its proposal. If a build without these
+//! checks committed such a write, it is quarantined when applied and the rest continues.
 
 use crate::txn::Write;
 
-/// The longest key, in bytes: the store counts them in 16 bits. Superseded versions of long keys have shorter ones.
+/// Maximum key length, because the row store encodes it in 16 bits. Superseded versions of long keys are
+/// stored under shorter keys.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
-/// The longest value, in bytes: the store counts them in 32 bits, and what a version is called comes on top.
+/// Maximum value length. The row store encodes it in 32 bits, including the version header.
 pub const VALUE_BYTES_MAX: usize = u32::MAX as usize - 64;
-/// The longest value that a statement writes, in bytes: it is read back in one message.
+/// Maximum length of a value that a statement writes, because it must be read back in one message.
 pub const ROW_BYTES_MAX: usize = 255 << 20;
 
-/// Whether the store takes the key.
-pub fn takes_key(key: &[u8]) -> bool {
-    takes_lengths(key.len(), 0)
+/// Returns whether the key's length is within the row store's limits.
+pub fn is_key_storable(key: &[u8]) -> bool {
+    are_lengths_storable(key.len(), 0)
 }
 
-/// Whether the store takes what is written.
-pub fn takes(write: &Write) -> bool {
-    takes_lengths(write.key.len(), write.value.as_ref().map_or(0, |value| value.len() as u64))
+/// Returns whether the write's key and value are within the row store's limits.
+pub fn is_storable(write: &Write) -> bool {
+    are_lengths_storable(write.key.len(), write.value.as_ref().map_or(0, |value| value.len() as u64))
 }
 
-/// Whether the store takes a transaction's changes: each, and in the order of their keys, one for a key.
-pub fn takes_all(writes: &[Write]) -> bool {
-    writes.iter().all(takes) && writes.is_sorted_by(|a, b| a.key < b.key)
+/// Returns whether every write is storable and the keys are strictly ascending.
+pub fn are_storable(writes: &[Write]) -> bool {
+    writes.iter().all(is_storable) && writes.is_sorted_by(|a, b| a.key < b.key)
 }
 
-/// [`takes`], of something that has not been read yet.
-pub fn takes_lengths(key: usize, value: u64) -> bool {
+/// Like [`is_storable`], for a write of which only the lengths are known.
+pub fn are_lengths_storable(key: usize, value: u64) -> bool {
     (1..=KEY_BYTES_MAX).contains(&key) && value <= VALUE_BYTES_MAX as u64
 }
 
@@ -37,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_and_values_up_to_their_limits_are_taken_and_no_others() {
+    fn keys_and_values_are_storable_exactly_up_to_their_limits() {
         for (key, value, taken) in [
             (0, 0, false),
             (1, 0, true),
@@ -45,8 +46,8 @@ mod tests {
             (KEY_BYTES_MAX + 1, 0, false),
             (1, VALUE_BYTES_MAX as u64 + 1, false),
         ] {
-            assert_eq!(takes_lengths(key, value), taken, "{key} {value}");
+            assert_eq!(are_lengths_storable(key, value), taken, "{key} {value}");
         }
-        assert!(takes_key(&vec![0; KEY_BYTES_MAX]) && !takes_key(&vec![0; KEY_BYTES_MAX + 1]));
+        assert!(is_key_storable(&vec![0; KEY_BYTES_MAX]) && !is_key_storable(&vec![0; KEY_BYTES_MAX + 1]));
     }
 }

@@ -1,8 +1,8 @@
-//! The instance role: a MySQL server without rows of its own.
+//! The instance role: a MySQL server without local storage.
 //!
-//! [`volume`] talks to the storage nodes (one thread, one runtime); [`engine`] holds the cache, the locks
-//! and the transactions, and is what `node-sql` calls through its `Store` trait; [`server`] puts both under
-//! the MySQL protocol. [`volume_api`] is the boundary between the first two.
+//! [`volume`] communicates with the storage nodes on one thread. [`engine`] holds the cache, locks and
+//! transactions, and implements `node-sql`'s `Store` trait. [`server`] exposes them through the MySQL
+//! protocol. [`volume_api`] is the interface between the engine and the volume.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -13,4 +13,4 @@ pub mod server;
 pub mod volume;
 pub mod volume_api;
 
-pub use node_sql::LiveRows;
+pub use node_sql::LiveRowFilter;

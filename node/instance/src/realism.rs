@@ -1,55 +1,59 @@
-//! Manners of Aurora's, on request: how long a failover takes, how far a replica is behind, and how long the cluster endpoint
-//! leads to the old writer. They are server variables, all zero by default, so that a manifest, a command and SQL may set them.
+//! Optional simulation of Aurora's delays: failover time, replica lag, and a stale cluster endpoint. They are
+//! server variables, all zero by default, so that a manifest, a command or SQL can set them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use node_sql::variables::GlobalVariables;
 
-use crate::server::number;
+use crate::server::integer_variable;
 
-/// What is asked for at the moment.
+/// The current values of the simulated delays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Realism {
-    /// For how long endpoints do not lead to a new writer.
+pub(crate) struct RealismSettings {
+    /// How long endpoints wait before routing to a new writer.
     pub(crate) stale_endpoint: Duration,
     pub(crate) replica_lag: Duration,
-    /// For how long nobody writes, at least and at most.
+    /// Minimum and maximum time without a writer during a failover.
     pub(crate) failover: (Duration, Duration),
 }
 
-impl Realism {
-    pub(crate) fn of(variables: &GlobalVariables) -> Realism {
-        let seconds = |name| Duration::from_secs(number(variables, name, 0));
-        Realism {
+impl RealismSettings {
+    pub(crate) fn from_variables(variables: &GlobalVariables) -> RealismSettings {
+        let seconds = |name| Duration::from_secs(integer_variable(variables, name, 0));
+        RealismSettings {
             stale_endpoint: seconds("borealis_stale_endpoint_seconds"),
-            replica_lag: Duration::from_millis(number(variables, "borealis_replica_lag_milliseconds", 0)),
+            replica_lag: Duration::from_millis(integer_variable(
+                variables,
+                "borealis_replica_lag_milliseconds",
+                0,
+            )),
             failover: (seconds("borealis_min_failover_seconds"), seconds("borealis_max_failover_seconds")),
         }
     }
 }
 
-/// What the volume's thread has to know of it, in milliseconds.
+/// The delays that the volume thread reads, in milliseconds.
 #[derive(Debug, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct SharedRealismSettings {
     lag: AtomicU64,
     failover: [AtomicU64; 2],
 }
 
-impl Wanted {
-    pub(crate) fn set(&self, realism: &Realism) {
+impl SharedRealismSettings {
+    pub(crate) fn set(&self, realism: &RealismSettings) {
         let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.lag.store(milliseconds(realism.replica_lag), Ordering::Relaxed);
-        let (least, most) = realism.failover;
-        for (place, time) in self.failover.iter().zip([least, most.max(least)]) {
-            place.store(milliseconds(time), Ordering::Relaxed);
+        let (min, max) = realism.failover;
+        for (slot, time) in self.failover.iter().zip([min, max.max(min)]) {
+            slot.store(milliseconds(time), Ordering::Relaxed);
         }
     }
     pub(crate) fn lag(&self) -> Duration {
         Duration::from_millis(self.lag.load(Ordering::Relaxed))
     }
     pub(crate) fn failover(&self) -> (u64, u64) {
-        let [least, most] = &self.failover;
-        (least.load(Ordering::Relaxed), most.load(Ordering::Relaxed))
+        let [min, max] = &self.failover;
+        (min.load(Ordering::Relaxed), max.load(Ordering::Relaxed))
     }
 }

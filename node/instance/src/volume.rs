@@ -1,18 +1,18 @@
-//! The instance's side of the volume: one thread with one runtime talks to all storage nodes.
+//! The instance's volume client: one thread with its own runtime communicates with all storage nodes.
 //!
-//! [`VolumeHandle`] is what SQL threads call (through [`Volume`]); each call is a command to the thread and a
-//! wait for its answer, which never comes once the thread has ended. What the instance does is decided by
-//! `node_core::instance`: [`driver`] tells it what happens and does what it says, [`links`] keeps the connections, and
-//! [`gather`] has commits leave together. [`follow`] shows how a single one is decided.
+//! SQL threads call [`VolumeHandle`] through the [`Volume`] trait. Each call sends a request to the thread
+//! and waits for the response; none arrives once the thread has exited. `node_core::instance` makes the
+//! decisions. [`driver`] feeds it events and performs its actions, [`links`] maintains the connections,
+//! [`group_commit`] batches commits, and [`write_trace`] records how a single commit is decided.
 //!
-//! Everything that is queued is taken in one go, so that proposals, votes and decisions travel in batches.
+//! The thread drains its queues in one pass, so that proposals, votes and decisions are sent in batches.
 
+mod apply_delay;
 mod driver;
 mod faults;
-mod follow;
-mod gather;
-mod late;
+mod group_commit;
 mod links;
+mod write_trace;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -21,183 +21,190 @@ use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use node_core::coordinator::Proposal;
-use node_core::ids::{Position, Seat, TxnId, Vector};
-use node_core::instance::{Ask, Askers};
-use node_core::txn::{BULK_BYTES_MIN, BulkRecord, changes_bytes};
-use node_core::wire::{Block, ReadBlock};
-use node_sql::store::StoreError;
+use node_core::ids::{StreamPosition, TxnId, VersionVector, WriterSlot};
+use node_core::instance::{ReplyHandles, SessionRequest};
+use node_core::txn::{BULK_BYTES_MIN, BulkPayload, changes_bytes};
+use node_core::wire::{BlockRequest, RowBlock};
+use node_sql::row_store::StoreError;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::engine::KILL_POLL;
-use crate::realism::{Realism, Wanted};
+use crate::realism::{RealismSettings, SharedRealismSettings};
 use crate::volume_api::{CommitError, Volume};
-pub(crate) use faults::Disks;
+pub(crate) use faults::DiskFaults;
 
 pub use driver::start;
-pub use follow::Followed;
-use follow::Following;
-pub use node_core::instance::Status as VolumeStatus;
+pub use node_core::instance::VolumeStatus;
+use write_trace::TraceRegistry;
+pub use write_trace::WriteTrace;
 
-/// How long a commit waits for its outcome, a large one while nothing more of it reaches the storage nodes.
+/// How long a commit waits for its outcome. For a large transaction, upload progress restarts the timeout.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// More than this is given back to the system by a thread of its own.
-const FREED_AT_ONCE: usize = 4 << 20;
-/// How long a read waits for rows or for the present.
+/// Larger buffers are freed on a separate thread.
+const INLINE_FREE_BYTES_MAX: usize = 4 << 20;
+/// Timeout for block reads and read index requests.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub struct VolumeCounters {
     pub committed: AtomicU64,
-    /// Transactions refused because another won.
+    /// Transactions that lost a write conflict.
     pub conflicts: AtomicU64,
-    /// Proposals made again after an undecided rival stood in the way.
+    /// Proposals retried after a conflict with an undecided transaction.
     pub reproposed: AtomicU64,
-    /// Questions for the present asked.
+    /// Read index requests sent for linearizable reads.
     pub read_indexes: AtomicU64,
     pub blocks: AtomicU64,
-    /// How long commits took, in microseconds.
+    /// Total duration of successful commits, in microseconds.
     pub commit_us: AtomicU64,
 }
 
-/// Those who wait for the thread's answers.
-struct Sessions;
+/// The channel types on which sessions wait for the volume thread's responses.
+struct SessionChannels;
 
-impl Askers for Sessions {
+impl ReplyHandles for SessionChannels {
     type Commit = SyncSender<Result<TxnId, CommitError>>;
-    type Present = SyncSender<Result<Vector, String>>;
-    type Rows = SyncSender<Result<Block, String>>;
-    type HandOver = SyncSender<()>;
+    type ReadIndex = SyncSender<Result<VersionVector, String>>;
+    type BlockRead = SyncSender<Result<RowBlock, String>>;
+    type StepDown = SyncSender<()>;
 }
 
-/// What the thread tells everybody without being asked.
-struct Told {
+/// State shared between the volume thread and the SQL threads.
+struct VolumeSharedState {
     counters: VolumeCounters,
-    following: Following,
+    traces: TraceRegistry,
     started: Instant,
     /// Until when reads may be served, in milliseconds since `started`.
     reads_until: AtomicU64,
-    /// Until when what is applied is the present, whatever others write.
-    present_until: AtomicU64,
+    /// Until when local reads are linearizable in multi-master mode, in milliseconds since `started`.
+    read_lease_until: AtomicU64,
     /// The promotion tier.
     tier: AtomicU8,
-    realism: Wanted,
+    realism: SharedRealismSettings,
 }
 
-impl Told {
+impl VolumeSharedState {
     fn is_before(&self, until: &AtomicU64) -> bool {
         self.started.elapsed().as_millis() < u128::from(until.load(Ordering::Acquire))
     }
 }
 
-/// What SQL threads hold of the volume.
+/// The SQL threads' handle to the volume thread.
 pub struct VolumeHandle {
-    asks: mpsc::UnboundedSender<Ask<Sessions>>,
+    requests: mpsc::UnboundedSender<SessionRequest<SessionChannels>>,
     status: watch::Receiver<VolumeStatus>,
-    told: Arc<Told>,
-    /// For faults of storage nodes, as this instance meets them.
-    pub(crate) disks: Disks,
-    /// How many storage nodes there are.
+    shared: Arc<VolumeSharedState>,
+    /// Simulated storage node faults, which affect only this instance.
+    pub(crate) disk_faults: DiskFaults,
+    /// Number of storage nodes.
     pub(crate) nodes: usize,
 }
 
 impl VolumeHandle {
-    /// What the thread last said.
+    /// Subscribes to the volume's status.
     pub fn status(&self) -> watch::Receiver<VolumeStatus> {
         self.status.clone()
     }
     pub fn counters(&self) -> &VolumeCounters {
-        &self.told.counters
+        &self.shared.counters
     }
-    /// How the next write of this instance is decided.
-    pub fn next_write(&self) -> oneshot::Receiver<Followed> {
-        self.told.following.next()
+    /// Traces the votes and the decision of this instance's next write.
+    pub fn trace_next_write(&self) -> oneshot::Receiver<WriteTrace> {
+        self.shared.traces.subscribe()
     }
-    /// When this instance had applied a seat's transactions up to there, if it still knows.
-    pub fn arrival(&self, seat: Seat, position: Position) -> Option<SystemTime> {
-        self.told.following.arrival(seat, position)
+    /// Returns when this instance applied the writer slot up to `position`, if that is still recorded.
+    pub fn apply_time(&self, writer_slot: WriterSlot, position: StreamPosition) -> Option<SystemTime> {
+        self.shared.traces.apply_time(writer_slot, position)
     }
-    /// Its promotion tier from now on, 0 to 15.
+    /// Sets the instance's promotion tier, 0 to 15.
     pub fn set_tier(&self, tier: u8) {
-        self.told.tier.store(tier, Ordering::Relaxed);
+        self.shared.tier.store(tier, Ordering::Relaxed);
     }
-    /// How slow failovers and this replica are to be from now on.
-    pub(crate) fn set_realism(&self, realism: &Realism) {
-        self.told.realism.set(realism);
+    /// Sets the simulated failover time and replica lag.
+    pub(crate) fn set_realism(&self, realism: &RealismSettings) {
+        self.shared.realism.set(realism);
     }
-    /// Finishes what is in flight, bounded by the timeout, and gives the seat up. Unless it is `for_good`, the
-    /// instance may become the writer again when nobody else does.
-    pub fn hand_over(&self, for_good: bool, timeout: Duration) {
-        let _ = self.ask(|asker| Ask::HandOver { for_good, asker }).recv_timeout(timeout);
+    /// Finishes in-flight commits and releases the writer slot, waiting at most `timeout`. Unless `permanent`
+    /// is set, the instance may become the writer again if no other does.
+    pub fn step_down(&self, permanent: bool, timeout: Duration) {
+        let _ = self
+            .send_request(|requester| SessionRequest::StepDown { permanent, requester })
+            .recv_timeout(timeout);
     }
-    /// The writer resigns now: follows it, or leaves its seat to another instance.
-    pub fn successor(&self, me: bool) {
-        // If the thread has ended, this instance takes no seat anyway.
-        let _ = self.asks.send(Ask::Successor { me });
+    /// Announces that the writer is stepping down, and whether this instance is its successor.
+    pub fn announce_successor(&self, me: bool) {
+        // If the thread has exited, this instance cannot become the writer anyway.
+        let _ = self.requests.send(SessionRequest::Successor { me });
     }
-    fn ask<T>(&self, make: impl FnOnce(SyncSender<T>) -> Ask<Sessions>) -> Receiver<T> {
-        let (asker, answer) = sync_channel(1);
-        // If the thread has ended, the asker is dropped here, and there will be no answer.
-        let _ = self.asks.send(make(asker));
-        answer
+    fn send_request<T>(
+        &self,
+        build: impl FnOnce(SyncSender<T>) -> SessionRequest<SessionChannels>,
+    ) -> Receiver<T> {
+        let (requester, response) = sync_channel(1);
+        // If the thread has exited, the sender is dropped here and the receiver gets an error.
+        let _ = self.requests.send(build(requester));
+        response
     }
 }
 
-/// Bytes that the volume's thread lets go of. To free a gibibyte takes a good part of a second of processor
-/// time, and on a busy machine the writer lost its lease over that: so another thread does it.
-struct FreedAside(Bytes);
+/// A buffer that is freed on another thread if it is large. Freeing a gibibyte takes a large fraction of a
+/// second of CPU time, which on a busy host can cost the writer its lease.
+struct FreeInBackground(Bytes);
 
-impl AsRef<[u8]> for FreedAside {
+impl AsRef<[u8]> for FreeInBackground {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for FreedAside {
+impl Drop for FreeInBackground {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.0);
-        if bytes.len() > FREED_AT_ONCE {
-            // If there can be no thread it is done here.
+        if bytes.len() > INLINE_FREE_BYTES_MAX {
+            // If no thread can be spawned, the buffer is freed here.
             drop(std::thread::Builder::new().name("free".to_owned()).spawn(move || drop(bytes)));
         }
     }
 }
 
 impl Volume for VolumeHandle {
-    fn read_block(&self, request: ReadBlock) -> Result<Block, StoreError> {
-        self.told.counters.blocks.fetch_add(1, Ordering::Relaxed);
-        // Without a limit: the thread knows whether the rows are on their way.
-        let answer = self.ask(|asker| Ask::Rows(request, asker)).recv();
-        let answer = answer.unwrap_or_else(|_| Err("no storage node answered the read".to_owned()));
-        answer.map_err(|reason| StoreError::Unavailable { reason })
+    fn read_block(&self, request: BlockRequest) -> Result<RowBlock, StoreError> {
+        self.shared.counters.blocks.fetch_add(1, Ordering::Relaxed);
+        // No timeout here: the volume thread enforces it, and extends it while the rows are being applied.
+        let response = self.send_request(|requester| SessionRequest::BlockRead(request, requester)).recv();
+        let response = response.unwrap_or_else(|_| Err("no storage node answered the read".to_owned()));
+        response.map_err(|reason| StoreError::Unavailable { reason })
     }
     fn commit(&self, mut proposal: Proposal) -> Result<TxnId, CommitError> {
         let begun = Instant::now();
-        // Here and not in the volume's thread: it takes as long as the transaction is large.
+        // Encode on the session's thread, because the time grows with the transaction and would stall the
+        // volume thread.
         if changes_bytes(&proposal.writes, &proposal.checks) > BULK_BYTES_MIN {
-            let record = BulkRecord::new(&proposal.writes, &proposal.checks);
-            proposal.bulk = Some(BulkRecord { bytes: Bytes::from_owner(FreedAside(record.bytes)), ..record });
+            let record = BulkPayload::new(&proposal.writes, &proposal.checks);
+            proposal.bulk =
+                Some(BulkPayload { bytes: Bytes::from_owner(FreeInBackground(record.bytes)), ..record });
             (proposal.writes, proposal.checks) = (Vec::new(), Vec::new());
         }
-        // Without a limit: the thread knows whether a large one still gets on.
-        let answer = self.ask(|asker| Ask::Commit(proposal, asker)).recv();
-        if matches!(answer, Ok(Ok(_))) {
+        // No timeout here: the volume thread enforces it, and extends it while an upload makes progress.
+        let response = self.send_request(|requester| SessionRequest::Commit(proposal, requester)).recv();
+        if matches!(response, Ok(Ok(_))) {
             let took = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-            self.told.counters.commit_us.fetch_add(took, Ordering::Relaxed);
+            self.shared.counters.commit_us.fetch_add(took, Ordering::Relaxed);
         }
-        answer.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
+        response.unwrap_or_else(|_| Err(CommitError::Unknown("the instance is stopping".into())))
     }
     fn read_index(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        if self.told.is_before(&self.told.present_until) {
+        if self.shared.is_before(&self.shared.read_lease_until) {
             return Ok(());
         }
         self.barrier(killed)
     }
     fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        self.told.counters.read_indexes.fetch_add(1, Ordering::Relaxed);
-        let answer = self.ask(Ask::Present);
+        self.shared.counters.read_indexes.fetch_add(1, Ordering::Relaxed);
+        let response = self.send_request(SessionRequest::ReadIndex);
         let deadline = Instant::now() + READ_TIMEOUT;
         loop {
-            let reason = match answer.recv_timeout(KILL_POLL) {
+            let reason = match response.recv_timeout(KILL_POLL) {
                 Ok(Ok(_)) => return Ok(()),
                 Ok(Err(reason)) => reason,
                 Err(_) if killed.load(Ordering::Relaxed) => return Err(StoreError::Killed),
@@ -207,7 +214,7 @@ impl Volume for VolumeHandle {
             return Err(StoreError::Unavailable { reason });
         }
     }
-    fn lease_valid(&self) -> bool {
-        self.told.is_before(&self.told.reads_until)
+    fn is_lease_valid(&self) -> bool {
+        self.shared.is_before(&self.shared.reads_until)
     }
 }

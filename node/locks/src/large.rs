@@ -1,8 +1,9 @@
-//! Memory for large values, of which a process in a container has little.
+//! Memory reservations for large values, which keep a process within its container's limit.
 //!
-//! A value of megabytes is there several times while a statement deals with it: in the packet, as text, in SQLite, in the
-//! row. A few at once had a small pod killed. So whoever takes or makes one *holds* memory for it before, waits a moment
-//! for others to end theirs, and fails where there is none. Cached rows make room; open transactions do not.
+//! A statement keeps several copies of a multi-megabyte value: in the packet, as text, in SQLite and in the
+//! row. A few such statements can get a small pod OOM-killed. Code that receives or creates a large value
+//! therefore reserves memory first, waits briefly for other reservations to end, and fails if there is not
+//! enough. Cached rows are evicted to free memory; open transactions are not.
 
 use std::cell::{Cell, RefCell};
 use std::sync::OnceLock;
@@ -11,157 +12,162 @@ use std::time::{Duration, Instant};
 
 use crate::{Condvar, Mutex};
 
-/// Smaller values need not ask.
-pub const LARGE: usize = 1 << 20;
-/// How often a value is there at once: where it was made or read, in SQLite, as a result, and in the answer. With two or
-/// three instead, statements with values of 8 to 60 MB had an instance of 256 MiB killed.
-const COPIES: usize = 4;
-/// The same of a packet with a statement: as it came, its parts joined, and as text.
+/// Smaller values need no reservation.
+pub const LARGE_VALUE_BYTES: usize = 1 << 20;
+/// Copies of a value that exist at once: where it was created or read, in SQLite, as a result, and in the
+/// response. With a factor of two or three, values of 8 to 60 MB get a 256 MiB instance OOM-killed.
+const VALUE_COPIES: usize = 4;
+/// Copies of a statement's packet that exist at once: as received, reassembled, and as text.
 const PACKET_COPIES: usize = 3;
-/// Memory is held in such steps, so that a value that grows rarely asks.
-const STEP: usize = 4 << 20;
-/// What can be done without takes no more than this part of the memory.
-const SPARE: usize = 4;
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Reservations are rounded up to this step, so that a growing value rarely has to extend its reservation.
+const RESERVATION_STEP_BYTES: usize = 4 << 20;
+/// Optional reservations succeed only while the total stays within the limit divided by this.
+const OPTIONAL_SHARE_DIVISOR: usize = 4;
+const RESERVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Makes room for so many bytes, and says how many there may be.
-type Room = Box<dyn Fn(usize) -> usize + Send + Sync>;
+/// Frees memory for the given number of bytes and returns the current limit for large values.
+type MemoryLimitFn = Box<dyn Fn(usize) -> usize + Send + Sync>;
 
-static ROOM: OnceLock<Room> = OnceLock::new();
-static HELD: Amount = Amount { bytes: AtomicUsize::new(0), turn: Mutex::new(()), less: Condvar::new() };
+static MEMORY_LIMIT: OnceLock<MemoryLimitFn> = OnceLock::new();
+static RESERVED: ReservedTotal =
+    ReservedTotal { bytes: AtomicUsize::new(0), guard: Mutex::new(()), released: Condvar::new() };
 
-struct Amount {
-    /// Changed by whoever has the turn.
+struct ReservedTotal {
+    /// Total reserved bytes. It is modified only while `guard` is locked.
     bytes: AtomicUsize,
-    turn: Mutex<()>,
-    less: Condvar,
+    guard: Mutex<()>,
+    released: Condvar,
 }
 
-/// Says where memory for large values comes from; before that, and elsewhere, there is no limit.
-pub fn bound(room: impl Fn(usize) -> usize + Send + Sync + 'static) {
-    // The first instance of a process is the only one.
-    let _ = ROOM.set(Box::new(room));
+/// Installs the callback that frees memory and returns the limit. Without one, reservations are unlimited.
+pub fn set_memory_limit(limit: impl Fn(usize) -> usize + Send + Sync + 'static) {
+    // A process runs only one instance, so later calls are ignored.
+    let _ = MEMORY_LIMIT.set(Box::new(limit));
 }
 
-/// What is held by all.
-pub fn held() -> usize {
-    HELD.bytes.load(Ordering::Relaxed)
+/// Returns the total size of all reservations.
+pub fn reserved_bytes() -> usize {
+    RESERVED.bytes.load(Ordering::Relaxed)
 }
 
-fn in_steps(bytes: usize) -> usize {
-    bytes.div_ceil(STEP).saturating_mul(STEP)
+fn round_up_to_step(bytes: usize) -> usize {
+    bytes.div_ceil(RESERVATION_STEP_BYTES).saturating_mul(RESERVATION_STEP_BYTES)
 }
 
-/// Memory that somebody holds, until it is dropped.
+/// A memory reservation that is released on drop.
 #[derive(Debug, Default)]
-pub struct Held(usize);
+pub struct MemoryReservation(usize);
 
-impl Held {
-    /// Holds enough for a packet of so many bytes.
+impl MemoryReservation {
+    /// Reserves memory for handling a packet of `bytes` bytes. Returns false if there is not enough.
     #[must_use]
-    pub fn packet(&mut self, bytes: usize) -> bool {
-        bytes < LARGE || self.at_least(bytes.saturating_mul(PACKET_COPIES))
+    pub fn reserve_for_packet(&mut self, bytes: usize) -> bool {
+        bytes < LARGE_VALUE_BYTES || self.ensure_at_least(bytes.saturating_mul(PACKET_COPIES))
     }
-    /// Holds enough to keep so many bytes, and no more.
+    /// Grows or shrinks the reservation to fit `bytes` retained bytes. Returns false if there is not enough
+    /// memory.
     #[must_use]
-    pub fn kept(&mut self, bytes: usize) -> bool {
-        let wanted = if bytes < LARGE { 0 } else { in_steps(bytes) };
-        if wanted < self.0 {
-            self.give_back_but(wanted);
+    pub fn resize(&mut self, bytes: usize) -> bool {
+        let needed = if bytes < LARGE_VALUE_BYTES { 0 } else { round_up_to_step(bytes) };
+        if needed < self.0 {
+            self.shrink_to(needed);
         }
-        self.at_least(wanted)
+        self.ensure_at_least(needed)
     }
-    /// Holds enough to keep so many bytes, for what can be done without: only if all that is held is a small part of what
-    /// there is, and without waiting.
+    /// Reserves `bytes` for optional data, without waiting. It succeeds only if all reservations together
+    /// stay a small share of the limit.
     #[must_use]
-    pub fn spare(&mut self, bytes: usize) -> bool {
-        let (Some(room), wanted) = (ROOM.get(), in_steps(bytes)) else { return true };
-        if wanted <= self.0 {
+    pub fn try_reserve_optional(&mut self, bytes: usize) -> bool {
+        let (Some(limit), needed) = (MEMORY_LIMIT.get(), round_up_to_step(bytes)) else { return true };
+        if needed <= self.0 {
             return true;
         }
-        let _turn = HELD.turn.lock();
-        let all = held() + wanted - self.0;
-        if all > room(0) / SPARE || all > room(all) {
+        let _guard = RESERVED.guard.lock();
+        let all = reserved_bytes() + needed - self.0;
+        if all > limit(0) / OPTIONAL_SHARE_DIVISOR || all > limit(all) {
             return false;
         }
-        HELD.bytes.store(all, Ordering::Relaxed);
-        self.0 = wanted;
+        RESERVED.bytes.store(all, Ordering::Relaxed);
+        self.0 = needed;
         true
     }
     pub fn is_empty(&self) -> bool {
         self.0 == 0
     }
-    pub fn give_back(&mut self) {
+    pub fn release(&mut self) {
         if self.0 > 0 {
-            self.give_back_but(0);
+            self.shrink_to(0);
         }
     }
-    fn give_back_but(&mut self, bytes: usize) {
-        let _turn = HELD.turn.lock();
-        HELD.bytes.fetch_sub(std::mem::replace(&mut self.0, bytes) - bytes, Ordering::Relaxed);
-        HELD.less.notify_all();
+    fn shrink_to(&mut self, bytes: usize) {
+        let _guard = RESERVED.guard.lock();
+        RESERVED.bytes.fetch_sub(std::mem::replace(&mut self.0, bytes) - bytes, Ordering::Relaxed);
+        RESERVED.released.notify_all();
     }
-    fn at_least(&mut self, bytes: usize) -> bool {
-        match ROOM.get() {
-            Some(room) if bytes > self.0 => self.grow(in_steps(bytes), room),
+    fn ensure_at_least(&mut self, bytes: usize) -> bool {
+        match MEMORY_LIMIT.get() {
+            Some(limit) if bytes > self.0 => self.grow(round_up_to_step(bytes), limit),
             _ => true,
         }
     }
-    fn grow(&mut self, bytes: usize, room: &Room) -> bool {
-        let (more, until) = (bytes - self.0, Instant::now() + PATIENCE);
-        let mut turn = HELD.turn.lock();
+    fn grow(&mut self, bytes: usize, limit: &MemoryLimitFn) -> bool {
+        let (more, until) = (bytes - self.0, Instant::now() + RESERVE_TIMEOUT);
+        let mut guard = RESERVED.guard.lock();
         loop {
-            let others = held();
+            let others = reserved_bytes();
             let all = others.saturating_add(more);
-            if all <= room(all) {
-                HELD.bytes.store(all, Ordering::Relaxed);
+            if all <= limit(all) {
+                RESERVED.bytes.store(all, Ordering::Relaxed);
                 self.0 = bytes;
                 return true;
             }
-            // Nobody will give anything back.
+            // If this is the only reservation, waiting cannot free anything.
             if others == self.0 || Instant::now() >= until {
                 return false;
             }
-            turn = HELD.less.wait_until(turn, until).0;
+            guard = RESERVED.released.wait_until(guard, until).0;
         }
     }
 }
 
-/// A copy holds nothing yet.
-impl Clone for Held {
-    fn clone(&self) -> Held {
-        Held::default()
+/// A clone starts with an empty reservation.
+impl Clone for MemoryReservation {
+    fn clone(&self) -> MemoryReservation {
+        MemoryReservation::default()
     }
 }
 
-impl Drop for Held {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        self.give_back();
+        self.release();
     }
 }
 
 thread_local! {
-    /// Of the statement that the thread carries out.
-    static STATEMENT: RefCell<Held> = const { RefCell::new(Held(0)) };
-    /// What is held for the packet that it came in: by the time that there are values of it, most of that is free again.
+    /// The reservation of the statement that this thread is executing.
+    static STATEMENT: RefCell<MemoryReservation> = const { RefCell::new(MemoryReservation(0)) };
+    /// Bytes reserved for the current statement's packet. Most of that is free again by the time its values
+    /// are created.
     static PACKET: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The thread begins with a statement, for whose packet this is held.
-pub fn begin_statement(packet: &Held) {
+/// Starts a statement on this thread. `packet` is the reservation for its packet.
+pub fn begin_statement(packet: &MemoryReservation) {
     PACKET.set(packet.0);
 }
 
-/// Holds enough to deal with a value of so many bytes until the thread's statement ends. False: there is none.
+/// Reserves memory for a value of `bytes` bytes until this thread's statement ends. Returns false if there is
+/// not enough.
 #[must_use]
-pub fn value(bytes: usize) -> bool {
-    let wanted = || bytes.saturating_mul(COPIES).saturating_sub(PACKET.get());
-    bytes < LARGE || STATEMENT.with_borrow_mut(|held| held.at_least(wanted()))
+pub fn reserve_for_value(bytes: usize) -> bool {
+    let needed = || bytes.saturating_mul(VALUE_COPIES).saturating_sub(PACKET.get());
+    bytes < LARGE_VALUE_BYTES
+        || STATEMENT.with_borrow_mut(|reservation| reservation.ensure_at_least(needed()))
 }
 
-/// The thread's statement has ended.
+/// Releases the reservation of this thread's statement.
 pub fn end_statement() {
-    STATEMENT.with_borrow_mut(Held::give_back);
+    STATEMENT.with_borrow_mut(MemoryReservation::release);
 }
 
 #[cfg(test)]
@@ -169,41 +175,48 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_values_share_what_there_is_wait_for_each_other_and_fail_in_the_end() {
+    fn reservations_share_the_limit_wait_and_time_out() {
         const ALL: usize = 100 << 20;
-        bound(|_| ALL);
-        assert!(value(LARGE - 1) && held() == 0, "small ones need nothing");
-        assert!(!value(ALL), "four times as much is not there");
-        assert!(value(10 << 20) && value(5 << 20));
-        assert_eq!(held(), 40 << 20, "a statement holds what its largest value needs");
+        set_memory_limit(|_| ALL);
+        assert!(reserve_for_value(LARGE_VALUE_BYTES - 1) && reserved_bytes() == 0, "small ones need nothing");
+        assert!(!reserve_for_value(ALL), "four times as much is not there");
+        assert!(reserve_for_value(10 << 20) && reserve_for_value(5 << 20));
+        assert_eq!(reserved_bytes(), 40 << 20, "a statement holds what its largest value needs");
         end_statement();
-        let mut packet = Held::default();
-        assert!(packet.packet(16 << 20));
+        let mut packet = MemoryReservation::default();
+        assert!(packet.reserve_for_packet(16 << 20));
         begin_statement(&packet);
-        assert!(value(12 << 20) && held() == 48 << 20, "its packet's memory is free again");
-        assert!(value(20 << 20) && held() == 80 << 20);
+        assert!(
+            reserve_for_value(12 << 20) && reserved_bytes() == 48 << 20,
+            "its packet's memory is free again"
+        );
+        assert!(reserve_for_value(20 << 20) && reserved_bytes() == 80 << 20);
         drop(packet);
         let waited = std::thread::scope(|scope| {
             let other = scope.spawn(|| {
                 let begin = Instant::now();
-                assert!(value(20 << 20));
+                assert!(reserve_for_value(20 << 20));
                 end_statement();
                 begin.elapsed()
             });
-            while !HELD.less.is_awaited() {
+            while !RESERVED.released.has_waiters() {
                 std::thread::yield_now();
             }
             end_statement();
             other.join().expect("there is memory then")
         });
-        assert!(waited < PATIENCE);
-        let mut kept = Held::default();
-        assert!(kept.kept(50 << 20) && held() == 52 << 20);
-        assert!(kept.kept(9 << 20) && held() == 12 << 20);
-        drop(kept);
-        assert_eq!(held(), 0);
-        let mut spare = Held::default();
-        assert!(spare.spare(23 << 20) && !spare.spare(25 << 20), "a quarter of what there is, in steps");
-        assert_eq!(held(), 24 << 20);
+        assert!(waited < RESERVE_TIMEOUT);
+        let mut resize = MemoryReservation::default();
+        assert!(resize.resize(50 << 20) && reserved_bytes() == 52 << 20);
+        assert!(resize.resize(9 << 20) && reserved_bytes() == 12 << 20);
+        drop(resize);
+        assert_eq!(reserved_bytes(), 0);
+        let mut try_reserve_optional = MemoryReservation::default();
+        assert!(
+            try_reserve_optional.try_reserve_optional(23 << 20)
+                && !try_reserve_optional.try_reserve_optional(25 << 20),
+            "a quarter of what there is, in steps"
+        );
+        assert_eq!(reserved_bytes(), 24 << 20);
     }
 }

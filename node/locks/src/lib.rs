@@ -1,12 +1,13 @@
-//! Locks for a machine with more to do than it can: the standard library's, without poisoning, and with turns.
+//! Locks for CPU-oversubscribed hosts: the standard library's locks without poisoning, and with fair
+//! yielding.
 //!
-//! Who finds a lock taken sleeps until it is free. `parking_lot` yields the processor some seven times before that, and
-//! where ten threads want each processor, every one of these takes tens of milliseconds: one lock that two threads met at
-//! cost a writer's heartbeats a third of a second.
+//! A thread that finds a lock taken sleeps until it is free. `parking_lot` first yields the CPU about seven
+//! times, and with ten runnable threads per core each yield takes tens of milliseconds. One contended lock
+//! can then delay a writer's heartbeats by a third of a second.
 //!
-//! The standard library's locks are free to whoever comes next, so a thread that lets go of one only to take it again
-//! gets it nearly always. [`Mutex::pass`] and [`RwLock::pass`] let those go first who wait: whoever does holds `turn`,
-//! which whoever passes has to take.
+//! The standard library's locks are unfair: a thread that unlocks and immediately relocks nearly always wins.
+//! [`Mutex::yield_to_waiters`] and [`RwLock::yield_to_waiters`] let a waiter go first. A waiter holds
+//! `turnstile`, which the yielding thread must acquire.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -21,50 +22,50 @@ pub use std::sync::{MutexGuard, RwLockReadGuard, RwLockWriteGuard};
 /// A [`std::sync::Mutex`] that a panic does not poison.
 #[derive(Debug, Default)]
 pub struct Mutex<T> {
-    turn: sync::Mutex<()>,
+    turnstile: sync::Mutex<()>,
     value: sync::Mutex<T>,
 }
 
 impl<T> Mutex<T> {
     pub const fn new(value: T) -> Mutex<T> {
-        Mutex { turn: sync::Mutex::new(()), value: sync::Mutex::new(value) }
+        Mutex { turnstile: sync::Mutex::new(()), value: sync::Mutex::new(value) }
     }
     pub fn lock(&self) -> MutexGuard<'_, T> {
         match self.value.try_lock() {
             Ok(guard) => guard,
             Err(TryLockError::Poisoned(error)) => error.into_inner(),
-            Err(TryLockError::WouldBlock) => self.lock_in_turn(),
+            Err(TryLockError::WouldBlock) => self.lock_fair(),
         }
     }
-    /// Lets those go first who wait for it.
-    pub fn pass<'a>(&'a self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {
+    /// Releases the lock, lets a waiting thread acquire it, and locks it again.
+    pub fn yield_to_waiters<'a>(&'a self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {
         drop(guard);
-        self.lock_in_turn()
+        self.lock_fair()
     }
-    fn lock_in_turn(&self) -> MutexGuard<'_, T> {
-        let _turn = whole(self.turn.lock());
-        whole(self.value.lock())
+    fn lock_fair(&self) -> MutexGuard<'_, T> {
+        let _turnstile = ignore_poison(self.turnstile.lock());
+        ignore_poison(self.value.lock())
     }
 }
 
 /// A [`std::sync::RwLock`] that a panic does not poison.
 #[derive(Debug, Default)]
 pub struct RwLock<T> {
-    turn: sync::Mutex<()>,
+    turnstile: sync::Mutex<()>,
     value: sync::RwLock<T>,
 }
 
 impl<T> RwLock<T> {
     pub const fn new(value: T) -> RwLock<T> {
-        RwLock { turn: sync::Mutex::new(()), value: sync::RwLock::new(value) }
+        RwLock { turnstile: sync::Mutex::new(()), value: sync::RwLock::new(value) }
     }
     pub fn read(&self) -> RwLockReadGuard<'_, T> {
         match self.value.try_read() {
             Ok(guard) => guard,
             Err(TryLockError::Poisoned(error)) => error.into_inner(),
             Err(TryLockError::WouldBlock) => {
-                let _turn = whole(self.turn.lock());
-                whole(self.value.read())
+                let _turnstile = ignore_poison(self.turnstile.lock());
+                ignore_poison(self.value.read())
             }
         }
     }
@@ -72,26 +73,27 @@ impl<T> RwLock<T> {
         match self.value.try_write() {
             Ok(guard) => guard,
             Err(TryLockError::Poisoned(error)) => error.into_inner(),
-            Err(TryLockError::WouldBlock) => self.write_in_turn(),
+            Err(TryLockError::WouldBlock) => self.write_fair(),
         }
     }
-    /// Lets those go first who wait for it.
-    pub fn pass<'a>(&'a self, guard: RwLockWriteGuard<'a, T>) -> RwLockWriteGuard<'a, T> {
+    /// Releases the write lock, lets a waiting thread acquire it, and locks it again.
+    pub fn yield_to_waiters<'a>(&'a self, guard: RwLockWriteGuard<'a, T>) -> RwLockWriteGuard<'a, T> {
         drop(guard);
-        self.write_in_turn()
+        self.write_fair()
     }
-    fn write_in_turn(&self) -> RwLockWriteGuard<'_, T> {
-        let _turn = whole(self.turn.lock());
-        whole(self.value.write())
+    fn write_fair(&self) -> RwLockWriteGuard<'_, T> {
+        let _turnstile = ignore_poison(self.turnstile.lock());
+        ignore_poison(self.value.write())
     }
 }
 
-/// A [`std::sync::Condvar`] for a [`Mutex`], under which whatever is waited for has to change. To notify costs nothing
-/// while nobody waits: the standard library calls the system each time.
+/// A [`std::sync::Condvar`] that skips the system call when notifying with no waiters. The awaited condition
+/// must only change while the associated [`Mutex`] is held.
 #[derive(Debug, Default)]
 pub struct Condvar {
     condvar: sync::Condvar,
-    /// Changed with the mutex held: who changes something after that sees it.
+    /// Number of waiters. It changes with the mutex held, so a thread that later changes the condition sees
+    /// it.
     waiting: AtomicUsize,
 }
 
@@ -109,32 +111,31 @@ impl Condvar {
             self.condvar.notify_all();
         }
     }
-    /// Whether anybody waits.
     #[cfg(test)]
-    fn is_awaited(&self) -> bool {
+    fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::SeqCst) > 0
     }
-    /// Waits for a notice; it may also return without one.
+    /// Waits for a notification. Spurious wakeups are possible.
     pub fn wait<'a, T>(&self, guard: MutexGuard<'a, T>) -> MutexGuard<'a, T> {
         self.waiting.fetch_add(1, Ordering::SeqCst);
-        let guard = whole(self.condvar.wait(guard));
+        let guard = ignore_poison(self.condvar.wait(guard));
         self.waiting.fetch_sub(1, Ordering::SeqCst);
         guard
     }
-    /// The same, for so long at most. True if there was none.
+    /// Waits for a notification for at most `time`. Also returns whether the wait timed out.
     pub fn wait_for<'a, T>(&self, guard: MutexGuard<'a, T>, time: Duration) -> (MutexGuard<'a, T>, bool) {
         self.waiting.fetch_add(1, Ordering::SeqCst);
-        let (guard, result) = whole(self.condvar.wait_timeout(guard, time));
+        let (guard, result) = ignore_poison(self.condvar.wait_timeout(guard, time));
         self.waiting.fetch_sub(1, Ordering::SeqCst);
         (guard, result.timed_out())
     }
-    /// The same, until then at most.
+    /// Waits for a notification until the deadline `time`. Also returns whether the wait timed out.
     pub fn wait_until<'a, T>(&self, guard: MutexGuard<'a, T>, time: Instant) -> (MutexGuard<'a, T>, bool) {
         self.wait_for(guard, time.saturating_duration_since(Instant::now()))
     }
 }
 
-fn whole<G>(result: Result<G, PoisonError<G>>) -> G {
+fn ignore_poison<G>(result: Result<G, PoisonError<G>>) -> G {
     result.unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -145,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_passes_a_lock_goes_behind_those_who_wait() {
+    fn yielding_thread_requeues_behind_waiters() {
         let (lock, done) = (Mutex::new(0), AtomicBool::new(false));
         std::thread::scope(|scope| {
             let mut guard = lock.lock();
@@ -156,7 +157,7 @@ mod tests {
                 done.store(true, Ordering::SeqCst);
             });
             while !done.load(Ordering::SeqCst) {
-                guard = lock.pass(guard);
+                guard = lock.yield_to_waiters(guard);
             }
             assert_eq!(*guard, 100);
             other.join().expect("it only counts");
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_leaves_locks_as_they_are() {
+    fn panic_does_not_poison_locks() {
         let (mutex, shared) = (Mutex::new(1), RwLock::new(2));
         let thread = std::thread::scope(|scope| {
             let panics = || {
@@ -175,11 +176,11 @@ mod tests {
         });
         assert!(thread.is_err());
         assert_eq!((*mutex.lock(), *shared.read()), (1, 2));
-        assert_eq!(*shared.pass(shared.write()), 2);
+        assert_eq!(*shared.yield_to_waiters(shared.write()), 2);
     }
 
     #[test]
-    fn a_wait_ends_with_a_notice_or_in_time() {
+    fn wait_ends_on_notification_or_timeout() {
         let (lock, told) = (Mutex::new(false), Condvar::new());
         let (guard, timed_out) = told.wait_until(lock.lock(), Instant::now());
         assert!(timed_out && !*guard);

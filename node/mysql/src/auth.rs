@@ -1,4 +1,4 @@
-//! Passwords: what is kept of them, and how a client proves that it knows one.
+//! Password authentication: stored password digests and the challenge-response checks of MySQL's plugins.
 
 use std::io;
 
@@ -7,22 +7,22 @@ use sha2::{Digest, Sha256};
 
 use crate::error::MysqlError;
 
-/// The plugin of clients that asks for a token.
-pub(crate) const CLEAR_TEXT: &str = "mysql_clear_password";
+/// Name of the client plugin that sends an authentication token in clear text.
+pub(crate) const CLEAR_PASSWORD_PLUGIN: &str = "mysql_clear_password";
 
-/// A connection's challenge.
+/// The random challenge (scramble) of a connection.
 pub(crate) type Salt = [u8; 20];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AuthPlugin {
-    /// `mysql_native_password`: SHA-1 challenge and response. It is the one that the greeting announces.
+    /// `mysql_native_password`: SHA-1 challenge-response. The server greeting announces this plugin.
     Native,
     /// `caching_sha2_password`: SHA-256 challenge and response.
     CachingSha2,
 }
 
 impl AuthPlugin {
-    /// Its name in the protocol.
+    /// Returns the plugin's name on the wire.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Native => "mysql_native_password",
@@ -34,27 +34,29 @@ impl AuthPlugin {
     }
 }
 
-/// What is kept of an account: digests of its password with which a plugin's challenge can be checked, and what else a
-/// login needs.
+/// The credentials and login restrictions of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// SHA-1 of the SHA-1 of the password. Without any digest there is no password.
+    /// SHA1(SHA1(password)). An account without any digest has no password.
     pub native: Option<[u8; 20]>,
-    /// SHA-256 of the SHA-256.
+    /// SHA256(SHA256(password)).
     pub sha2: Option<[u8; 32]>,
-    /// There is a hash that only the password itself can be checked with ([`Backend::has_password`](crate::Backend)).
-    pub salted: bool,
-    /// A token is asked for, in clear text and by TLS only ([`Backend::has_token`](crate::Backend)).
-    pub by_token: bool,
+    /// The account has a salted hash, which can only be verified against the plaintext password
+    /// ([`Backend::verify_password`](crate::Backend)).
+    pub has_salted_hash: bool,
+    /// The account authenticates with a token, sent in clear text and only over TLS
+    /// ([`Backend::verify_token`](crate::Backend)).
+    pub uses_token: bool,
     pub requires_tls: bool,
-    /// Another server of the same cluster, which is let in without TLS whatever clients need.
-    pub of_cluster: bool,
-    /// Why nobody is admitted: told to whoever knows the password.
-    pub closed: Option<MysqlError>,
+    /// The account belongs to another instance of this cluster, and may connect without TLS even if clients
+    /// may not.
+    pub is_cluster_peer: bool,
+    /// If set, logins are refused with this error, but only after the password has been verified.
+    pub login_error: Option<MysqlError>,
 }
 
 impl Account {
-    /// An account with that password; an empty one is none.
+    /// Creates an account with the given password. An empty string means no password.
     pub fn new(password: &str) -> Self {
         if password.is_empty() {
             return Self::default();
@@ -64,52 +66,53 @@ impl Account {
         Self { native: Some(native), sha2: Some(sha2), ..Self::default() }
     }
     pub(crate) fn has_password(&self) -> bool {
-        self.native.is_some() || self.sha2.is_some() || self.salted || self.by_token
+        self.native.is_some() || self.sha2.is_some() || self.has_salted_hash || self.uses_token
     }
-    /// Whether the plugin's challenge can be checked.
-    pub(crate) fn knows(&self, plugin: AuthPlugin) -> bool {
+    /// Returns whether the stored credentials can be checked with `plugin`.
+    pub(crate) fn supports_plugin(&self, plugin: AuthPlugin) -> bool {
         let digest = match plugin {
             AuthPlugin::Native => self.native.is_some(),
-            AuthPlugin::CachingSha2 => self.sha2.is_some() || self.salted,
+            AuthPlugin::CachingSha2 => self.sha2.is_some() || self.has_salted_hash,
         };
         digest || !self.has_password()
     }
-    /// Whether the response to a challenge is that of somebody who knows the password.
-    pub(crate) fn admits(&self, plugin: AuthPlugin, response: &[u8], salt: &Salt) -> bool {
+    /// Returns whether `response` to the challenge `salt` proves knowledge of the password.
+    pub(crate) fn verify_response(&self, plugin: AuthPlugin, response: &[u8], salt: &Salt) -> bool {
         if !self.has_password() {
             return response.is_empty();
         }
         match plugin {
             AuthPlugin::Native => self.native.is_some_and(|digest| {
-                proves(response, Sha1::new().chain_update(salt).chain_update(digest), &digest)
+                verify_scramble(response, Sha1::new().chain_update(salt).chain_update(digest), &digest)
             }),
             AuthPlugin::CachingSha2 => self.sha2.is_some_and(|digest| {
-                proves(response, Sha256::new().chain_update(digest).chain_update(salt), &digest)
+                verify_scramble(response, Sha256::new().chain_update(digest).chain_update(salt), &digest)
             }),
         }
     }
 }
 
-/// Whether the response is the password's hash XOR `mask`, given the hash of that hash.
-fn proves<H: Digest>(response: &[u8], mask: H, digest: &[u8]) -> bool {
+/// Returns whether `response` equals H(password) XOR `mask`, given `digest` = H(H(password)).
+fn verify_scramble<H: Digest>(response: &[u8], mask: H, digest: &[u8]) -> bool {
     let mask = mask.finalize();
     let once: Vec<u8> = response.iter().zip(&mask).map(|(a, b)| a ^ b).collect();
     let twice = H::digest(once);
-    // Without stopping at the first difference, so that time tells nothing.
+    // Compare in constant time to avoid a timing side channel.
     response.len() == mask.len() && twice.iter().zip(digest).fold(0, |all, (a, b)| all | (a ^ b)) == 0
 }
 
-/// What whoever knows the password answers to `mysql_native_password`'s challenge.
+/// Computes the client's response to a `mysql_native_password` challenge.
 pub(crate) fn native_response(password: &str, salt: &[u8]) -> Vec<u8> {
     let once = Sha1::digest(password);
     let mask = Sha1::new().chain_update(salt).chain_update(Sha1::digest(once)).finalize();
     once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
 }
 
-/// A new challenge: printable, and without `$` and zero bytes, which old clients end it at.
+/// Generates a random printable challenge without `$` or NUL bytes, which old clients treat as terminators.
 pub(crate) fn new_salt() -> io::Result<Salt> {
     let mut salt = Salt::default();
-    getrandom::fill(&mut salt).map_err(|_| io::Error::other("no random numbers for a challenge"))?;
+    getrandom::fill(&mut salt)
+        .map_err(|_| io::Error::other("cannot generate random bytes for the authentication challenge"))?;
     for byte in &mut salt {
         *byte = b'!' + *byte % 94;
         if *byte == b'$' {
@@ -124,21 +127,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_challenges_accept_the_password_and_nothing_else() {
+    fn both_plugins_accept_only_the_correct_password() {
         let salt = new_salt().expect("random numbers");
         let account = Account::new("pässword");
         for (password, right) in [("pässword", true), ("password", false)] {
             let response = native_response(password, &salt);
-            assert_eq!(account.admits(AuthPlugin::Native, &response, &salt), right);
-            assert!(!account.admits(AuthPlugin::Native, &response[..19], &salt));
+            assert_eq!(account.verify_response(AuthPlugin::Native, &response, &salt), right);
+            assert!(!account.verify_response(AuthPlugin::Native, &response[..19], &salt));
             let once = Sha256::digest(password);
             let mask = Sha256::new().chain_update(Sha256::digest(once)).chain_update(salt).finalize();
             let response: Vec<u8> = once.iter().zip(mask).map(|(a, b)| a ^ b).collect();
-            assert_eq!(account.admits(AuthPlugin::CachingSha2, &response, &salt), right);
+            assert_eq!(account.verify_response(AuthPlugin::CachingSha2, &response, &salt), right);
         }
         for plugin in [AuthPlugin::Native, AuthPlugin::CachingSha2] {
-            assert!(!account.admits(plugin, b"", &salt));
-            assert!(Account::new("").admits(plugin, b"", &salt));
+            assert!(!account.verify_response(plugin, b"", &salt));
+            assert!(Account::new("").verify_response(plugin, b"", &salt));
         }
     }
 

@@ -1,40 +1,40 @@
-//! A client that has logged in: its commands, its prepared statements, its session.
+//! The command phase of an authenticated connection: command dispatch and prepared statements.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use crate::codec::{Malformed, Reader};
-use crate::constants::{Command, capability, column_flag, kind, status};
+use crate::codec::{MalformedPacket, PayloadReader};
+use crate::constants::{Command, capability, column_flag, column_type, status};
 use crate::encode::{write_column, write_end, write_error, write_ok};
 use crate::error::MysqlError;
-use crate::handler::{ConnectionInfo, Handler, Outcome};
+use crate::handler::{ConnectionInfo, Handler, StatementOutcome};
 use crate::packet::PacketWriter;
-use crate::params::{ParameterError, Statement};
-use crate::responder::{Format, Incoming, Responder};
-use crate::shared::Shared;
+use crate::params::{ParameterError, PreparedStatement};
+use crate::responder::{ClientInput, Responder, RowFormat};
+use crate::shared::ServerContext;
 use crate::value::Column;
 
-/// Most prepared statements of a connection.
+/// Maximum number of prepared statements per connection.
 const STATEMENTS_MAX: usize = 16_382;
 
-/// What follows a command.
+/// What the connection does after a command.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Next {
-    /// The next command.
+pub(crate) enum NextAction {
+    /// Read the next command.
     Command,
-    /// Nothing: the client has said goodbye, or cannot be talked to any more.
+    /// Close the connection: the client sent COM_QUIT, or the protocol is out of sync.
     Close,
-    /// COM_CHANGE_USER, with this payload.
+    /// Authenticate again for COM_CHANGE_USER, with this payload.
     ChangeUser(Bytes),
 }
 
-/// A client that has logged in.
+/// An authenticated client with its session and prepared statements.
 pub(crate) struct Client {
     pub(crate) handler: Box<dyn Handler>,
     pub(crate) capabilities: u32,
-    statements: HashMap<u32, Statement>,
+    statements: HashMap<u32, PreparedStatement>,
     last_statement: u32,
 }
 
@@ -44,7 +44,7 @@ impl Client {
         Self { handler, capabilities, statements: HashMap::new(), last_statement: 0 }
     }
 
-    /// Another user takes over.
+    /// Switches the session to another user and drops the prepared statements.
     pub(crate) fn change_user(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
         self.handler.change_user(info)?;
         self.statements.clear();
@@ -52,39 +52,39 @@ impl Client {
         Ok(())
     }
 
-    /// Executes one command. The answer is in `out` afterwards, except for what was sent before.
-    pub(crate) fn command(
+    /// Executes one command. Any part of the response that has not been sent yet is left in `out`.
+    pub(crate) fn handle_command(
         &mut self,
         mut payload: Bytes,
-        shared: &Shared,
-        incoming: Incoming<'_>,
+        shared: &ServerContext,
+        incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> Next {
+    ) -> NextAction {
         let Some(&number) = payload.first() else {
             write_error(out, &MysqlError::malformed());
-            return Next::Close;
+            return NextAction::Close;
         };
-        let Some((command, name)) = Command::from_number(number) else {
+        let Some((command, name)) = Command::from_code(number) else {
             write_error(out, &MysqlError::unknown_command());
-            return Next::Command;
+            return NextAction::Command;
         };
         payload.advance(1);
         let entry = Arc::clone(&incoming.transport.entry);
-        entry.command_begins(name, self.text_of(command, &payload));
+        entry.begin_command(name, self.statement_text(command, &payload));
         let next = self.dispatch(command, payload, shared, incoming, out);
-        entry.command_ends(self.handler.as_ref());
-        next.unwrap_or_else(|Malformed| {
+        entry.end_command(self.handler.as_ref());
+        next.unwrap_or_else(|MalformedPacket| {
             write_error(out, &MysqlError::malformed());
-            Next::Close
+            NextAction::Close
         })
     }
 
-    /// The statement that a command carries out.
-    fn text_of(&self, command: Command, body: &Bytes) -> Option<Bytes> {
+    /// Returns the SQL text that a command executes, if any.
+    fn statement_text(&self, command: Command, body: &Bytes) -> Option<Bytes> {
         match command {
             Command::Query => Some(body.clone()),
             Command::StmtExecute => {
-                let id = self.statement_id(Reader::new(body).u32().ok()?);
+                let id = self.statement_id(PayloadReader::new(body).u32().ok()?);
                 Some(self.statements.get(&id)?.sql.clone())
             }
             _ => None,
@@ -95,104 +95,104 @@ impl Client {
         &mut self,
         command: Command,
         body: Bytes,
-        shared: &Shared,
-        incoming: Incoming<'_>,
+        shared: &ServerContext,
+        incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> Result<Next, Malformed> {
+    ) -> Result<NextAction, MalformedPacket> {
         match command {
-            Command::Quit => return Ok(Next::Close),
-            Command::ChangeUser => return Ok(Next::ChangeUser(body)),
+            Command::Quit => return Ok(NextAction::Close),
+            Command::ChangeUser => return Ok(NextAction::ChangeUser(body)),
             Command::Query => {
-                let mut responder = Responder::new(out, incoming, self.capabilities, Format::Text);
+                let mut responder = Responder::new(out, incoming, self.capabilities, RowFormat::Text);
                 let result = self.handler.query(&body, &mut responder);
                 return Ok(responder.finish(result).0);
             }
             Command::Refresh => {
-                let statement = flush_of(body.first().copied().ok_or(Malformed)?);
-                let mut responder = Responder::new(out, incoming, self.capabilities, Format::Text);
+                let statement = flush_statement(body.first().copied().ok_or(MalformedPacket)?);
+                let mut responder = Responder::new(out, incoming, self.capabilities, RowFormat::Text);
                 let result = self.handler.query(statement.as_bytes(), &mut responder);
                 return Ok(responder.finish(result).0);
             }
             Command::StmtExecute => return self.execute(&body, incoming, out),
             Command::StmtFetch => self.fetch(&body, out)?,
             Command::StmtPrepare => self.prepare(&body, out),
-            // Without an answer, as the protocol has it: failures show at the execution.
+            // The protocol defines no response to this command; errors are reported by the next execution.
             Command::StmtSendLongData => {
-                let mut reader = Reader::new(&body);
+                let mut reader = PayloadReader::new(&body);
                 let (id, parameter) = (self.statement_id(reader.u32()?), reader.u16()?);
                 if let Some(statement) = self.statements.get_mut(&id) {
                     statement.add_long_data(parameter, reader.rest(), shared.backend.max_allowed_packet());
                 }
             }
             Command::StmtClose => {
-                let id = self.statement_id(Reader::new(&body).u32()?);
+                let id = self.statement_id(PayloadReader::new(&body).u32()?);
                 if self.statements.remove(&id).is_some() {
                     self.handler.close(id);
                 }
             }
             Command::StmtReset => {
-                let id = self.statement_id(Reader::new(&body).u32()?);
+                let id = self.statement_id(PayloadReader::new(&body).u32()?);
                 let result = match self.statements.get_mut(&id) {
                     Some(statement) => {
-                        statement.forget_long_data();
+                        statement.clear_long_data();
                         statement.cursor = None;
                         Ok(())
                     }
                     None => Err(MysqlError::unknown_statement(id, "mysqld_stmt_reset")),
                 };
-                self.plain(result, out);
+                self.write_ok_or_error(result, out);
             }
             Command::InitDb => {
                 let result = self.handler.init_db(&String::from_utf8_lossy(&body));
-                self.plain(result, out);
+                self.write_ok_or_error(result, out);
             }
             Command::FieldList => self.field_list(&body, out)?,
-            Command::Ping => self.plain(Ok(()), out),
+            Command::Ping => self.write_ok_or_error(Ok(()), out),
             Command::Statistics => {
                 let line = shared.backend.statistics();
                 out.packet(|payload| payload.extend_from_slice(line.as_bytes()));
             }
             Command::ProcessKill => {
-                let id = Reader::new(&body).u32()?;
+                let id = PayloadReader::new(&body).u32()?;
                 if !self.handler.may_kill(id) {
                     write_error(
                         out,
                         &MysqlError::new(1095, "HY000", format!("You are not owner of thread {id}")),
                     );
-                    return Ok(Next::Command);
+                    return Ok(NextAction::Command);
                 }
                 let found = shared.registry.kill_connection(id);
                 let unknown = || MysqlError::new(1094, "HY000", format!("Unknown thread id: {id}"));
-                self.plain(found.then_some(()).ok_or_else(unknown), out);
+                self.write_ok_or_error(found.then_some(()).ok_or_else(unknown), out);
             }
             Command::Debug => match self.handler.debug() {
-                Ok(()) => write_end(out, self.capabilities, &self.outcome(), 0),
+                Ok(()) => write_end(out, self.capabilities, &self.current_outcome(), 0),
                 Err(error) => write_error(out, &error),
             },
-            Command::SetOption => match Reader::new(&body).u16()? {
+            Command::SetOption => match PayloadReader::new(&body).u16()? {
                 option @ (0 | 1) => {
                     self.handler.set_multi_statements(option == 0);
-                    write_end(out, self.capabilities, &self.outcome(), 0);
+                    write_end(out, self.capabilities, &self.current_outcome(), 0);
                 }
                 _ => write_error(out, &MysqlError::unknown_command()),
             },
             Command::ResetConnection => {
                 self.statements.clear();
                 let result = self.handler.reset();
-                self.plain(result, out);
+                self.write_ok_or_error(result, out);
             }
         }
-        Ok(Next::Command)
+        Ok(NextAction::Command)
     }
 
-    fn outcome(&self) -> Outcome {
-        Outcome { status: self.handler.status(), ..Outcome::default() }
+    fn current_outcome(&self) -> StatementOutcome {
+        StatementOutcome { status: self.handler.status(), ..StatementOutcome::default() }
     }
 
-    /// OK or ERR.
-    fn plain(&self, result: Result<(), MysqlError>, out: &mut PacketWriter) {
+    /// Writes an OK or ERR packet for `result`.
+    fn write_ok_or_error(&self, result: Result<(), MysqlError>, out: &mut PacketWriter) {
         match result {
-            Ok(()) => write_ok(out, &self.outcome(), 0),
+            Ok(()) => write_ok(out, &self.current_outcome(), 0),
             Err(error) => write_error(out, &error),
         }
     }
@@ -206,7 +206,7 @@ impl Client {
         }
         self.last_statement = self.last_statement.wrapping_add(1).max(1);
         let id = self.last_statement;
-        let outcome = self.outcome();
+        let outcome = self.current_outcome();
         let prepared = match self.handler.prepare(id, sql) {
             Ok(prepared) => prepared,
             Err(error) => return write_error(out, &error),
@@ -219,7 +219,7 @@ impl Client {
             payload.extend_from_slice(&parameters.to_le_bytes());
             payload.extend_from_slice(&[0, 0, 0]);
         });
-        let (kind, flags) = (kind::VAR_STRING, column_flag::BINARY);
+        let (kind, flags) = (column_type::VAR_STRING, column_flag::BINARY);
         let parameter = Column { name: "?", kind, collation: 63, flags, ..Column::default() };
         let parameter_columns = vec![parameter; usize::from(parameters)];
         for columns in [&parameter_columns, &prepared.columns] {
@@ -232,7 +232,7 @@ impl Client {
         }
         let has_rows = !prepared.columns.is_empty();
         drop(prepared);
-        let mut statement = Statement::new(parameters);
+        let mut statement = PreparedStatement::new(parameters);
         statement.has_rows = has_rows;
         statement.sql = Bytes::copy_from_slice(sql);
         self.statements.insert(id, statement);
@@ -241,47 +241,48 @@ impl Client {
     fn execute(
         &mut self,
         body: &[u8],
-        incoming: Incoming<'_>,
+        incoming: ClientInput<'_>,
         out: &mut PacketWriter,
-    ) -> Result<Next, Malformed> {
-        let mut reader = Reader::new(body);
+    ) -> Result<NextAction, MalformedPacket> {
+        let mut reader = PayloadReader::new(body);
         let id = self.statement_id(reader.u32()?);
         let flags = reader.u8()?;
         let _iterations = reader.u32()?;
         let Some(statement) = self.statements.get_mut(&id) else {
             write_error(out, &MysqlError::unknown_statement(id, "mysqld_stmt_execute"));
-            return Ok(Next::Command);
+            return Ok(NextAction::Command);
         };
         statement.cursor = None;
-        let wrong =
+        let wrong_arguments =
             |what: &str| MysqlError::new(1210, "HY000", format!("Incorrect arguments to mysqld_stmt_{what}"));
-        if statement.broken_long_data {
-            statement.forget_long_data();
-            write_error(out, &wrong("send_long_data"));
-            return Ok(Next::Command);
+        if statement.long_data_rejected {
+            statement.clear_long_data();
+            write_error(out, &wrong_arguments("send_long_data"));
+            return Ok(NextAction::Command);
         }
-        // A cursor is read-only, and of one result: CALL gives its results at once.
-        let format = if flags & 1 != 0 && statement.has_rows { Format::Cursor } else { Format::Binary };
+        // Cursors are read-only and cover a single result set, so CALL returns its results immediately.
+        let format =
+            if flags & 1 != 0 && statement.has_rows { RowFormat::ServerCursor } else { RowFormat::Binary };
         let parameters = match statement.bind(reader.rest()) {
             Ok(parameters) => parameters,
-            Err(ParameterError::Malformed) => return Err(Malformed),
+            Err(ParameterError::Malformed) => return Err(MalformedPacket),
             Err(ParameterError::Unbound) => {
-                write_error(out, &wrong("execute"));
-                return Ok(Next::Command);
+                write_error(out, &wrong_arguments("execute"));
+                return Ok(NextAction::Command);
             }
         };
         let mut responder = Responder::new(out, incoming, self.capabilities, format);
         let result = self.handler.execute(id, &parameters, &mut responder);
         let (next, cursor) = responder.finish(result);
-        statement.forget_long_data();
+        statement.clear_long_data();
         statement.cursor = cursor;
         Ok(next)
     }
 
-    fn fetch(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), Malformed> {
-        let mut reader = Reader::new(body);
+    fn fetch(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
+        let mut reader = PayloadReader::new(body);
         let (id, count) = (self.statement_id(reader.u32()?), reader.u32()?);
-        let outcome = self.outcome();
+        let outcome = self.current_outcome();
         let Some(statement) = self.statements.get_mut(&id) else {
             write_error(out, &MysqlError::unknown_statement(id, "mysqld_stmt_fetch"));
             return Ok(());
@@ -303,27 +304,28 @@ impl Client {
         Ok(())
     }
 
-    /// MariaDB's clients say -1 for the statement prepared last.
+    /// Resolves a statement id. MariaDB clients send -1 for the most recently prepared statement.
     fn statement_id(&self, id: u32) -> u32 {
         if id == u32::MAX { self.last_statement } else { id }
     }
 
-    fn field_list(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), Malformed> {
-        let mut reader = Reader::new(body);
+    fn field_list(&mut self, body: &[u8], out: &mut PacketWriter) -> Result<(), MalformedPacket> {
+        let mut reader = PayloadReader::new(body);
         let table = String::from_utf8_lossy(reader.nul_terminated()?).into_owned();
         let pattern = String::from_utf8_lossy(reader.rest()).into_owned();
-        // An unknown table is found out before any column is given.
+        // An unknown table is detected before any column has been written.
         match self.handler.fields(&table, &pattern, &mut |column| write_column(out, column, true)) {
-            Ok(()) => write_end(out, self.capabilities, &self.outcome(), 0),
+            Ok(()) => write_end(out, self.capabilities, &self.current_outcome(), 0),
             Err(error) => write_error(out, &error),
         }
         Ok(())
     }
 }
 
-/// What COM_REFRESH means by its bits.
-fn flush_of(bits: u8) -> String {
+/// Returns the FLUSH statement equivalent to the option bits of COM_REFRESH.
+fn flush_statement(bits: u8) -> String {
     const OPTIONS: [(u8, &str); 4] = [(1, "PRIVILEGES"), (2, "LOGS"), (8, "HOSTS"), (16, "STATUS")];
-    let asked: Vec<&str> = OPTIONS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, name)| *name).collect();
-    if asked.is_empty() { "FLUSH TABLES".to_owned() } else { format!("FLUSH {}", asked.join(", ")) }
+    let requested: Vec<&str> =
+        OPTIONS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, name)| *name).collect();
+    if requested.is_empty() { "FLUSH TABLES".to_owned() } else { format!("FLUSH {}", requested.join(", ")) }
 }

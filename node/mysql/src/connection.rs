@@ -1,4 +1,4 @@
-//! One connection: reads packets, logs its client in, executes its commands.
+//! A client connection: reads packets, authenticates the client and executes its commands.
 
 use std::io;
 use std::net::{Shutdown, TcpStream};
@@ -7,71 +7,71 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node_locks::large;
 
-use crate::client::{Client, Next};
-use crate::compression::Algorithm;
+use crate::client::{Client, NextAction};
+use crate::compression::CompressionAlgorithm;
 use crate::constants::capability;
 use crate::encode::{write_error, write_ok};
 use crate::error::MysqlError;
-use crate::handler::{ConnectionInfo, Outcome};
-use crate::handshake::Identity;
-use crate::login::{Login, Step};
+use crate::handler::{ConnectionInfo, StatementOutcome};
+use crate::handshake::HandshakeResponse;
+use crate::login::{Login, LoginStep};
 use crate::packet::{PacketError, PacketReader, PacketWriter};
-use crate::registry::{Entry, Registry};
-use crate::responder::Incoming;
-use crate::shared::Shared;
+use crate::registry::{ConnectionEntry, ConnectionRegistry};
+use crate::responder::ClientInput;
+use crate::shared::ServerContext;
 use crate::transport::Transport;
 
-/// Longest payload of a client that has not logged in.
+/// Maximum payload size before authentication, in bytes.
 const LOGIN_PACKET_MAX: usize = 64 << 10;
 
-/// Where serving a connection has stopped.
-pub(crate) enum Served {
-    /// The client is silent.
-    Silent,
-    /// The connection is over.
-    Over,
+/// Why `Connection::serve` returned.
+pub(crate) enum ServeOutcome {
+    /// The client has sent nothing for a while.
+    Idle,
+    /// The connection has been closed.
+    Closed,
 }
 
-enum Phase {
-    /// With a client: COM_CHANGE_USER is being authenticated.
+enum ConnectionPhase {
+    /// Authentication is in progress. The client is present during COM_CHANGE_USER.
     Login(Box<Login>, Option<Box<Client>>),
     Commands(Box<Client>),
-    Over,
+    Closed,
 }
 
 pub(crate) struct Connection {
     transport: Transport,
-    registry: Arc<Registry>,
+    registry: Arc<ConnectionRegistry>,
     reader: PacketReader,
     writer: PacketWriter,
-    phase: Phase,
+    phase: ConnectionPhase,
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // The session first: whoever waits for the registry to be empty relies on its being gone.
-        self.phase = Phase::Over;
+        // Drop the session first: code that waits for an empty registry assumes that all sessions are gone.
+        self.phase = ConnectionPhase::Closed;
         self.registry.remove(self.transport.entry.id);
     }
 }
 
 impl Connection {
-    pub(crate) fn greet(shared: &Shared, entry: Arc<Entry>) -> io::Result<Box<Self>> {
+    pub(crate) fn greet(shared: &ServerContext, entry: Arc<ConnectionEntry>) -> io::Result<Box<Self>> {
         let mut connection = Box::new(Self {
             transport: Transport::new(entry, &shared.config),
             registry: Arc::clone(&shared.registry),
             reader: PacketReader::new(LOGIN_PACKET_MAX),
             writer: PacketWriter::default(),
-            phase: Phase::Over,
+            phase: ConnectionPhase::Closed,
         });
         let entry = &connection.transport.entry;
         let client = (entry.host(), entry.socket.local_addr().ok());
         let login = Login::greet(&shared.config, entry.id, client, &mut connection.writer)?;
-        connection.phase = Phase::Login(Box::new(login), None);
+        connection.phase = ConnectionPhase::Login(Box::new(login), None);
         connection.send()?;
         Ok(connection)
     }
-    pub(crate) fn entry(&self) -> &Arc<Entry> {
+    pub(crate) fn entry(&self) -> &Arc<ConnectionEntry> {
         &self.transport.entry
     }
     pub(crate) fn shrink(&mut self) {
@@ -83,39 +83,41 @@ impl Connection {
         self.writer.send(&mut self.transport)
     }
 
-    /// Serves the client until it is silent or gone.
-    pub(crate) fn serve(&mut self, shared: &Shared, scratch: &mut [u8]) -> io::Result<Served> {
+    /// Serves the client until it is idle or disconnects.
+    pub(crate) fn serve(&mut self, shared: &ServerContext, scratch: &mut [u8]) -> io::Result<ServeOutcome> {
         loop {
             match self.next_payload() {
-                Ok(Some(_)) if self.transport.entry.closing().is_some() => {
-                    return self.farewell(true, scratch);
+                Ok(Some(_)) if self.transport.entry.close_reason().is_some() => {
+                    return self.send_close_reason(true, scratch);
                 }
                 Ok(Some(payload)) => {
-                    self.writer.set_sequence(self.reader.answer_sequence());
-                    large::begin_statement(self.reader.held());
-                    self.payload(payload, shared)?;
-                    self.reader.forget();
-                    let silent = self.writer.pending().is_empty();
+                    self.writer.set_sequence(self.reader.response_sequence());
+                    large::begin_statement(self.reader.reservation());
+                    self.handle_payload(payload, shared)?;
+                    self.reader.release_memory();
+                    let no_response = self.writer.pending().is_empty();
                     self.send()?;
-                    if matches!(self.phase, Phase::Over) {
-                        // With an error to be read, close gently; after COM_QUIT there is nothing to say.
-                        if !silent {
+                    if matches!(self.phase, ConnectionPhase::Closed) {
+                        // Linger so that the client can read the error. COM_QUIT has no response.
+                        if !no_response {
                             self.transport.linger(scratch);
                         }
-                        return Ok(Served::Over);
+                        return Ok(ServeOutcome::Closed);
                     }
                     continue;
                 }
                 Ok(None) => {}
-                Err(problem) => return self.broken(problem, scratch),
+                Err(problem) => return self.close_on_packet_error(problem, scratch),
             }
-            match self.transport.read(scratch, shared.linger()) {
-                Ok(0) if self.transport.entry.closing().is_some() => return self.farewell(false, scratch),
-                Ok(0) => return Ok(Served::Over),
+            match self.transport.read(scratch, shared.park_delay()) {
+                Ok(0) if self.transport.entry.close_reason().is_some() => {
+                    return self.send_close_reason(false, scratch);
+                }
+                Ok(0) => return Ok(ServeOutcome::Closed),
                 Ok(count) => self.reader.extend(&scratch[..count]),
                 Err(error) => match error.kind() {
                     io::ErrorKind::Interrupted => {}
-                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => return Ok(Served::Silent),
+                    io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => return Ok(ServeOutcome::Idle),
                     _ => return Err(error),
                 },
             }
@@ -123,164 +125,183 @@ impl Connection {
     }
 
     fn next_payload(&mut self) -> Result<Option<Bytes>, PacketError> {
-        // Every command begins at 0; a login counts on.
-        let sequence = if matches!(self.phase, Phase::Commands(_)) { 0 } else { self.writer.sequence() };
-        self.reader.expect(sequence);
+        // Each command restarts the sequence at 0; during login the sequence continues.
+        let sequence =
+            if matches!(self.phase, ConnectionPhase::Commands(_)) { 0 } else { self.writer.sequence() };
+        self.reader.expect_sequence(sequence);
         self.reader.next()
     }
 
-    /// Tells the client why it is closed from this side, which may have asked for something meanwhile.
-    fn farewell(&mut self, asked: bool, scratch: &mut [u8]) -> io::Result<Served> {
-        let Some(error) = self.transport.entry.closing().and_then(|reason| reason.error(asked)) else {
-            return Ok(Served::Over);
+    /// Sends the error that explains why the server closes the connection. `request_pending` is set if the
+    /// client has sent a request in the meantime.
+    fn send_close_reason(&mut self, request_pending: bool, scratch: &mut [u8]) -> io::Result<ServeOutcome> {
+        let Some(error) =
+            self.transport.entry.close_reason().and_then(|reason| reason.error(request_pending))
+        else {
+            return Ok(ServeOutcome::Closed);
         };
-        let in_login = !matches!(self.phase, Phase::Commands(_));
-        let sequence = if in_login { self.writer.sequence() } else { self.reader.answer_sequence() };
-        self.dismiss(sequence, &error, scratch)
+        let in_login = !matches!(self.phase, ConnectionPhase::Commands(_));
+        let sequence = if in_login { self.writer.sequence() } else { self.reader.response_sequence() };
+        self.close_with_error(sequence, &error, scratch)
     }
 
-    /// The stream of packets cannot be followed any more.
-    fn broken(&mut self, problem: PacketError, scratch: &mut [u8]) -> io::Result<Served> {
-        tracing::info!(connection = self.transport.entry.id, %problem, "closing a connection");
+    /// Reports an unrecoverable packet error to the client and closes the connection.
+    fn close_on_packet_error(
+        &mut self,
+        problem: PacketError,
+        scratch: &mut [u8],
+    ) -> io::Result<ServeOutcome> {
+        tracing::info!(connection = self.transport.entry.id, %problem, "closing the connection after a protocol error");
         let (sequence, error) = match problem {
             PacketError::OutOfOrder { got, .. } => {
                 (got, MysqlError::new(1156, "08S01", "Got packets out of order"))
             }
             PacketError::TooLarge { .. } => {
                 let text = "Got a packet bigger than 'max_allowed_packet' bytes";
-                (self.reader.answer_sequence(), MysqlError::new(1153, "08S01", text))
+                (self.reader.response_sequence(), MysqlError::new(1153, "08S01", text))
             }
-            PacketError::NoMemory(bytes) => {
-                (self.reader.answer_sequence(), MysqlError::no_memory("a packet", bytes))
+            PacketError::OutOfMemory(bytes) => {
+                (self.reader.response_sequence(), MysqlError::out_of_memory("a packet", bytes))
             }
-            PacketError::Damaged => {
+            PacketError::Corrupt => {
                 let text = "Couldn't uncompress communication packet";
-                (self.reader.answer_sequence(), MysqlError::new(1157, "08S01", text))
+                (self.reader.response_sequence(), MysqlError::new(1157, "08S01", text))
             }
         };
-        self.dismiss(sequence.wrapping_add(1), &error, scratch)
+        self.close_with_error(sequence.wrapping_add(1), &error, scratch)
     }
 
-    fn dismiss(&mut self, sequence: u8, error: &MysqlError, scratch: &mut [u8]) -> io::Result<Served> {
+    fn close_with_error(
+        &mut self,
+        sequence: u8,
+        error: &MysqlError,
+        scratch: &mut [u8],
+    ) -> io::Result<ServeOutcome> {
         self.writer.set_sequence(sequence);
         write_error(&mut self.writer, error);
         self.send()?;
         self.transport.linger(scratch);
-        Ok(Served::Over)
+        Ok(ServeOutcome::Closed)
     }
 
-    /// Acts on a payload. The connection is over unless this sets its next phase.
-    fn payload(&mut self, payload: Bytes, shared: &Shared) -> io::Result<()> {
-        match std::mem::replace(&mut self.phase, Phase::Over) {
-            Phase::Login(mut login, client) => {
+    /// Handles one payload. The connection closes unless this sets the next phase.
+    fn handle_payload(&mut self, payload: Bytes, shared: &ServerContext) -> io::Result<()> {
+        match std::mem::replace(&mut self.phase, ConnectionPhase::Closed) {
+            ConnectionPhase::Login(mut login, client) => {
                 let encrypted = self.transport.encryption().is_some();
-                let step = login.feed(&payload, encrypted, shared, &mut self.writer)?;
-                self.login_step(login, client, step, shared)?;
+                let step = login.handle_payload(&payload, encrypted, shared, &mut self.writer)?;
+                self.apply_login_step(login, client, step, shared)?;
             }
-            Phase::Commands(mut client) => {
-                let incoming = Incoming { transport: &mut self.transport, reader: &mut self.reader };
-                match client.command(payload, shared, incoming, &mut self.writer) {
-                    Next::Command => self.phase = Phase::Commands(client),
-                    Next::Close => {}
-                    Next::ChangeUser(body) => self.change_user(client, &body)?,
+            ConnectionPhase::Commands(mut client) => {
+                let incoming = ClientInput { transport: &mut self.transport, reader: &mut self.reader };
+                match client.handle_command(payload, shared, incoming, &mut self.writer) {
+                    NextAction::Command => self.phase = ConnectionPhase::Commands(client),
+                    NextAction::Close => {}
+                    NextAction::ChangeUser(body) => self.change_user(client, &body)?,
                 }
             }
-            Phase::Over => {}
+            ConnectionPhase::Closed => {}
         }
         Ok(())
     }
 
     fn change_user(&mut self, client: Box<Client>, body: &[u8]) -> io::Result<()> {
-        match Identity::parse_change_user(body, client.capabilities) {
+        match HandshakeResponse::parse_change_user(body, client.capabilities) {
             Ok(identity) => {
                 let login = Login::change_user(identity, self.transport.entry.host(), &mut self.writer)?;
-                self.phase = Phase::Login(Box::new(login), Some(client));
+                self.phase = ConnectionPhase::Login(Box::new(login), Some(client));
             }
             Err(_) => write_error(&mut self.writer, &MysqlError::malformed()),
         }
         Ok(())
     }
 
-    fn login_step(
+    fn apply_login_step(
         &mut self,
         login: Box<Login>,
         client: Option<Box<Client>>,
-        step: Step,
-        shared: &Shared,
+        step: LoginStep,
+        shared: &ServerContext,
     ) -> io::Result<()> {
         match step {
-            Step::Continue => self.phase = Phase::Login(login, client),
-            Step::Encrypt(config) => {
+            LoginStep::Continue => self.phase = ConnectionPhase::Login(login, client),
+            LoginStep::StartTls(config) => {
                 self.transport.start_tls(config, &self.reader.take_rest())?;
-                self.phase = Phase::Login(login, client);
+                self.phase = ConnectionPhase::Login(login, client);
             }
-            Step::Refused(error) => {
-                tracing::info!(connection = self.transport.entry.id, %error, "refusing a client");
+            LoginStep::Refused(error) => {
+                tracing::info!(connection = self.transport.entry.id, %error, "client login refused");
                 write_error(&mut self.writer, &error);
             }
-            Step::Done(who) => match (who.compression, self.open(who, client, shared)) {
-                (begins, Ok(client)) => {
-                    let outcome = Outcome { status: client.handler.status(), ..Outcome::default() };
-                    write_ok(&mut self.writer, &outcome, 0);
-                    if let Some(algorithm) = begins {
-                        // The answer to the login is the last that is not.
-                        self.send()?;
-                        self.writer.start_compression(algorithm);
-                        self.reader.start_compression(algorithm);
+            LoginStep::Authenticated(identity) => {
+                match (identity.compression, self.open_session(identity, client, shared)) {
+                    (compression, Ok(client)) => {
+                        let outcome = StatementOutcome {
+                            status: client.handler.status(),
+                            ..StatementOutcome::default()
+                        };
+                        write_ok(&mut self.writer, &outcome, 0);
+                        if let Some(algorithm) = compression {
+                            // The login response is the last uncompressed packet.
+                            self.send()?;
+                            self.writer.start_compression(algorithm);
+                            self.reader.start_compression(algorithm);
+                        }
+                        self.reader.set_authenticated(shared.backend.max_allowed_packet());
+                        self.phase = ConnectionPhase::Commands(client);
                     }
-                    self.reader.logged_in(shared.backend.max_allowed_packet());
-                    self.phase = Phase::Commands(client);
+                    (_, Err(error)) => write_error(&mut self.writer, &error),
                 }
-                (_, Err(error)) => write_error(&mut self.writer, &error),
-            },
+            }
         }
         Ok(())
     }
 
-    /// The session of a client that has proven who it is: a new one, or the one that it takes over.
-    fn open(
+    /// Opens a session for an authenticated client, or reuses the existing one for COM_CHANGE_USER.
+    fn open_session(
         &self,
-        who: Identity,
+        identity: HandshakeResponse,
         client: Option<Box<Client>>,
-        shared: &Shared,
+        shared: &ServerContext,
     ) -> Result<Box<Client>, MysqlError> {
         let info = ConnectionInfo {
             id: self.transport.entry.id,
-            user: who.user.clone(),
+            user: identity.user.clone(),
             host: self.transport.entry.host(),
-            database: who.database,
-            collation: who.collation,
-            found_rows: who.capabilities & capability::FOUND_ROWS != 0,
+            database: identity.database,
+            collation: identity.collation,
+            found_rows: identity.capabilities & capability::FOUND_ROWS != 0,
             encryption: self.transport.encryption(),
-            compression: who.compression.or(self.writer.compression()).map(Algorithm::name),
-            attributes: who.attributes,
+            compression: identity.compression.or(self.writer.compression()).map(CompressionAlgorithm::name),
+            attributes: identity.attributes,
         };
         let client = match client {
-            None => Box::new(Client::new(shared.backend.open(info)?, who.capabilities)),
+            None => Box::new(Client::new(shared.backend.open(info)?, identity.capabilities)),
             Some(mut client) => {
                 client.change_user(info)?;
                 client
             }
         };
         let encrypted = self.transport.encryption().is_some();
-        self.transport.entry.logged_in(&who.user, encrypted, client.handler.as_ref());
+        self.transport.entry.record_login(&identity.user, encrypted, client.handler.as_ref());
         Ok(client)
     }
 }
 
-/// Refuses a client before anything is spent on it: no thread, no session.
-pub fn turn_away(mut socket: &TcpStream, error: &MysqlError) {
+/// Refuses a connection with an error, without allocating a thread or a session.
+pub fn reject_connection(mut socket: &TcpStream, error: &MysqlError) {
     let mut writer = PacketWriter::default();
-    // Without SQLSTATE: the client has not said yet that it understands one. Few clients insist; MySQL's
-    // own server leaves it out as well.
+    // Omit the SQLSTATE, as MySQL does: the client has not yet announced that it understands one. Few clients
+    // require it.
     writer.packet(|payload| {
         payload.push(0xff);
         payload.extend_from_slice(&error.code.to_le_bytes());
         payload.extend_from_slice(error.message.as_bytes());
     });
-    // The buffer of a new socket has room; should it not, the client sees only the end of the connection.
+    // The send buffer of a new socket has space. If the write fails anyway, the client just sees the
+    // connection close.
     let _ = socket.set_nonblocking(true);
     let _ = io::Write::write(&mut socket, writer.pending());
-    // Another process may have the socket too.
+    // Shut down explicitly, because another process may also hold the socket.
     let _ = socket.shutdown(Shutdown::Write);
 }

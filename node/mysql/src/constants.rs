@@ -1,16 +1,16 @@
-//! Numbers of the protocol.
+//! Constants of the MySQL client/server protocol.
 
-/// What a side of a connection can do, or what both agreed on.
+/// Capability flags (`CLIENT_...`), negotiated during the handshake.
 pub(crate) mod capability {
     pub(crate) const LONG_PASSWORD: u32 = 1;
     /// UPDATE counts rows matched instead of rows changed.
     pub(crate) const FOUND_ROWS: u32 = 1 << 1;
     pub(crate) const LONG_FLAG: u32 = 1 << 2;
-    /// The login names a database.
+    /// The handshake response names a default database.
     pub(crate) const CONNECT_WITH_DB: u32 = 1 << 3;
-    /// What follows the login is compressed, by zlib.
+    /// Traffic after login is compressed with zlib.
     pub(crate) const COMPRESS: u32 = 1 << 5;
-    /// The client may be asked for a file.
+    /// The client supports LOAD DATA LOCAL INFILE.
     pub(crate) const LOCAL_FILES: u32 = 1 << 7;
     pub(crate) const IGNORE_SPACE: u32 = 1 << 8;
     pub(crate) const PROTOCOL_41: u32 = 1 << 9;
@@ -24,15 +24,15 @@ pub(crate) mod capability {
     pub(crate) const PS_MULTI_RESULTS: u32 = 1 << 18;
     pub(crate) const PLUGIN_AUTH: u32 = 1 << 19;
     pub(crate) const CONNECT_ATTRS: u32 = 1 << 20;
-    /// The login's response may be longer than 255 bytes.
+    /// The authentication response may be longer than 255 bytes.
     pub(crate) const PLUGIN_AUTH_LENENC_DATA: u32 = 1 << 21;
-    /// OK in the place of EOF.
+    /// OK packets replace EOF packets.
     pub(crate) const DEPRECATE_EOF: u32 = 1 << 24;
 
-    /// What follows the login is compressed, by zstd.
+    /// Traffic after login is compressed with zstd.
     pub(crate) const COMPRESS_ZSTD: u32 = 1 << 26;
 
-    /// What this server can do: all of them but TLS.
+    /// Capabilities that the server always offers: all of the above except `SSL`.
     pub(crate) const OFFERED: u32 = LONG_PASSWORD
         | FOUND_ROWS
         | LONG_FLAG
@@ -54,21 +54,21 @@ pub(crate) mod capability {
         | COMPRESS_ZSTD;
 }
 
-/// What is said of the session with every result.
+/// Server status flags (`SERVER_STATUS_...`), sent with every result.
 pub(crate) mod status {
     pub(crate) const IN_TRANSACTION: u16 = 1;
     pub(crate) const AUTOCOMMIT: u16 = 1 << 1;
     pub(crate) const MORE_RESULTS: u16 = 1 << 3;
-    /// Rows are to be fetched.
+    /// A cursor is open and has rows to fetch.
     pub(crate) const CURSOR_EXISTS: u16 = 1 << 6;
     pub(crate) const LAST_ROW_SENT: u16 = 1 << 7;
     pub(crate) const NO_BACKSLASH_ESCAPES: u16 = 1 << 9;
-    /// The result is what a CALL gives back in its parameters.
+    /// The result set holds the OUT parameters of a CALL.
     pub(crate) const OUT_PARAMETERS: u16 = 1 << 12;
 }
 
-/// Types of columns and parameters (`MYSQL_TYPE_...`), where they are not sent as strings.
-pub(crate) mod kind {
+/// Column and parameter types (`MYSQL_TYPE_...`) that need special encoding.
+pub(crate) mod column_type {
     pub(crate) const TINY: u8 = 1;
     pub(crate) const SHORT: u8 = 2;
     pub(crate) const LONG: u8 = 3;
@@ -82,21 +82,21 @@ pub(crate) mod kind {
     pub(crate) const TIME: u8 = 11;
     pub(crate) const DATETIME: u8 = 12;
     pub(crate) const YEAR: u8 = 13;
-    /// Sent as a string, and still special: see `encode`.
+    /// BIT is sent as a string of raw bytes; see `encode`.
     pub(crate) const BIT: u8 = 16;
     pub(crate) const VAR_STRING: u8 = 253;
 }
 
-/// Properties of columns.
+/// Flags of a column definition.
 pub(crate) mod column_flag {
     pub(crate) const UNSIGNED: u16 = 1 << 5;
-    /// Numbers have zeros in front.
+    /// Numbers are padded with leading zeros.
     pub(crate) const ZEROFILL: u16 = 1 << 6;
-    /// A binary collation.
+    /// The column has a binary collation.
     pub(crate) const BINARY: u16 = 1 << 7;
 }
 
-/// The commands that are answered (`COM_...`).
+/// The supported commands (`COM_...`).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
     Quit,
@@ -120,8 +120,8 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// The command of that number, and its name in SHOW PROCESSLIST.
-    pub(crate) fn from_number(number: u8) -> Option<(Self, &'static str)> {
+    /// Returns the command with this code, and its name in SHOW PROCESSLIST.
+    pub(crate) fn from_code(number: u8) -> Option<(Self, &'static str)> {
         Some(match number {
             1 => (Self::Quit, "Quit"),
             2 => (Self::InitDb, "Init DB"),

@@ -1,25 +1,25 @@
-//! OK, ERR and EOF packets, column definitions and rows.
+//! Encoding of OK, ERR and EOF packets, column definitions and rows.
 
 use std::io::Write;
 
 use crate::codec::{put_lenenc, put_lenenc_bytes};
-use crate::constants::{capability, column_flag, kind};
+use crate::constants::{capability, column_flag, column_type};
 use crate::error::MysqlError;
-use crate::handler::Outcome;
+use crate::handler::StatementOutcome;
 use crate::packet::PacketWriter;
 use crate::temporal;
 use crate::value::{Column, Value};
 
-/// The first byte of an OK packet: of a plain one, or of one in the place of EOF.
+/// Header bytes of an OK packet: `OK` normally, `EOF` when it replaces an EOF packet.
 const OK: u8 = 0x00;
 const EOF: u8 = 0xfe;
 
-/// `extra` are status flags beside the session's own.
-pub(crate) fn write_ok(out: &mut PacketWriter, outcome: &Outcome, extra: u16) {
+/// Writes an OK packet. `extra` holds status flags to add to the session's flags.
+pub(crate) fn write_ok(out: &mut PacketWriter, outcome: &StatementOutcome, extra: u16) {
     write_outcome(out, OK, outcome, extra);
 }
 
-fn write_outcome(out: &mut PacketWriter, header: u8, outcome: &Outcome, extra: u16) {
+fn write_outcome(out: &mut PacketWriter, header: u8, outcome: &StatementOutcome, extra: u16) {
     out.packet(|payload| {
         payload.push(header);
         put_lenenc(payload, outcome.affected_rows);
@@ -27,8 +27,8 @@ fn write_outcome(out: &mut PacketWriter, header: u8, outcome: &Outcome, extra: u
         payload.extend_from_slice(&(outcome.status.flags() | extra).to_le_bytes());
         payload.extend_from_slice(&outcome.warnings.to_le_bytes());
         if !outcome.info.is_empty() {
-            // Length-encoded only with session tracking in the specification; MySQL itself always sends the
-            // length, and clients without tracking print it only if it is there.
+            // The specification requires the length prefix only with session tracking. MySQL always sends it,
+            // and clients without session tracking print the message only if the prefix is present.
             put_lenenc_bytes(payload, outcome.info.as_bytes());
         }
     });
@@ -44,8 +44,8 @@ pub(crate) fn write_error(out: &mut PacketWriter, error: &MysqlError) {
     });
 }
 
-/// The end of columns, rows or a command: EOF, or OK in its place.
-pub(crate) fn write_end(out: &mut PacketWriter, capabilities: u32, outcome: &Outcome, extra: u16) {
+/// Writes the packet that ends columns, rows or a command: EOF, or OK if the client set `DEPRECATE_EOF`.
+pub(crate) fn write_end(out: &mut PacketWriter, capabilities: u32, outcome: &StatementOutcome, extra: u16) {
     if capabilities & capability::DEPRECATE_EOF != 0 {
         return write_outcome(out, EOF, outcome, extra);
     }
@@ -73,39 +73,45 @@ pub(crate) fn write_column(out: &mut PacketWriter, column: &Column<'_>, with_def
     });
 }
 
-/// What a row's encoding needs to know of a column.
+/// The column metadata needed to encode a value.
 #[derive(Clone, Copy)]
-pub(crate) struct Shape {
+pub(crate) struct ColumnFormat {
     kind: u8,
     unsigned: bool,
-    /// Bits of a BIT column.
+    /// Width of a BIT column.
     bits: u32,
-    /// Digits after the point; 31 if they are not fixed.
+    /// Number of fractional digits; 31 means not fixed.
     decimals: u8,
-    /// Characters that a number has at least, with zeros in front.
-    digits: usize,
+    /// Minimum width of a ZEROFILL number, or 0.
+    zerofill_width: usize,
 }
 
-impl Shape {
-    pub(crate) fn of(column: &Column<'_>) -> Self {
+impl ColumnFormat {
+    pub(crate) fn from_column(column: &Column<'_>) -> Self {
         let unsigned = column.flags & column_flag::UNSIGNED != 0;
         let zeros = column.flags & column_flag::ZEROFILL != 0;
         let digits = if zeros { column.length.min(200) as usize } else { 0 };
-        Self { kind: column.kind, unsigned, bits: column.length, decimals: column.decimals, digits }
+        Self {
+            kind: column.kind,
+            unsigned,
+            bits: column.length,
+            decimals: column.decimals,
+            zerofill_width: digits,
+        }
     }
 }
 
-pub(crate) fn put_text_row(out: &mut Vec<u8>, shapes: &[Shape], values: &[Value<'_>]) {
+pub(crate) fn put_text_row(out: &mut Vec<u8>, shapes: &[ColumnFormat], values: &[Value<'_>]) {
     for (shape, value) in shapes.iter().zip(values) {
         put_text(out, *shape, value);
     }
 }
 
-fn put_text(out: &mut Vec<u8>, shape: Shape, value: &Value<'_>) {
+fn put_text(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) {
     match *value {
         Value::Null => out.push(0xfb),
-        Value::Bytes(bytes) if bytes.len() < shape.digits => {
-            put_lenenc_bytes(out, &[&vec![b'0'; shape.digits - bytes.len()], bytes].concat());
+        Value::Bytes(bytes) if bytes.len() < shape.zerofill_width => {
+            put_lenenc_bytes(out, &[&vec![b'0'; shape.zerofill_width - bytes.len()], bytes].concat());
         }
         Value::Bytes(bytes) => put_lenenc_bytes(out, bytes),
         _ => {
@@ -113,7 +119,7 @@ fn put_text(out: &mut Vec<u8>, shape: Shape, value: &Value<'_>) {
             let at = out.len();
             out.push(0);
             put_number(out, shape, value).expect("writing to memory cannot fail");
-            let missing = shape.digits.saturating_sub(out.len() - at - 1);
+            let missing = shape.zerofill_width.saturating_sub(out.len() - at - 1);
             if missing > 0 {
                 drop(out.splice(at + 1..at + 1, std::iter::repeat_n(b'0', missing)));
             }
@@ -122,27 +128,29 @@ fn put_text(out: &mut Vec<u8>, shape: Shape, value: &Value<'_>) {
     }
 }
 
-fn put_number(out: &mut Vec<u8>, shape: Shape, value: &Value<'_>) -> std::io::Result<()> {
+fn put_number(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) -> std::io::Result<()> {
     match *value {
-        // The bits themselves, highest first, in either protocol.
-        Value::Int(_) | Value::UInt(_) if shape.kind == kind::BIT => {
+        // BIT values are sent as big-endian bytes in both the text and the binary protocol.
+        Value::Int(_) | Value::UInt(_) if shape.kind == column_type::BIT => {
             let width = (shape.bits.div_ceil(8) as usize).clamp(1, 8);
-            out.write_all(&integer(shape, value).to_be_bytes()[8 - width..])
+            out.write_all(&to_integer(shape, value).to_be_bytes()[8 - width..])
         }
-        Value::Int(number) if shape.kind == kind::YEAR => write!(out, "{number:04}"),
-        Value::UInt(number) if shape.kind == kind::YEAR => write!(out, "{number:04}"),
+        Value::Int(number) if shape.kind == column_type::YEAR => write!(out, "{number:04}"),
+        Value::UInt(number) if shape.kind == column_type::YEAR => write!(out, "{number:04}"),
         Value::Int(number) => write!(out, "{number}"),
         Value::UInt(number) => write!(out, "{number}"),
-        Value::Double(number) if shape.decimals < 31 && matches!(shape.kind, kind::FLOAT | kind::DOUBLE) => {
+        Value::Double(number)
+            if shape.decimals < 31 && matches!(shape.kind, column_type::FLOAT | column_type::DOUBLE) =>
+        {
             write!(out, "{number:.*}", usize::from(shape.decimals))
         }
-        Value::Double(number) if shape.kind == kind::FLOAT => put_float(out, number as f32),
+        Value::Double(number) if shape.kind == column_type::FLOAT => put_float(out, number as f32),
         Value::Double(number) => put_double(out, number),
         Value::Null | Value::Bytes(_) => Ok(()),
     }
 }
 
-/// The shortest digits that read back the same; an exponent where MySQL has one.
+/// Writes the shortest decimal that round-trips, with an exponent where MySQL uses one.
 fn put_double(out: &mut Vec<u8>, number: f64) -> std::io::Result<()> {
     let size = number.abs();
     if number == 0.0 || (1e-15..1e15).contains(&size) || size >= 1e15 && number.fract() != 0.0 {
@@ -152,12 +160,12 @@ fn put_double(out: &mut Vec<u8>, number: f64) -> std::io::Result<()> {
     }
 }
 
-/// Six digits are all that MySQL shows of a FLOAT.
+/// Writes a FLOAT with six significant digits, as MySQL does.
 fn put_float(out: &mut Vec<u8>, number: f32) -> std::io::Result<()> {
     put_double(out, format!("{number:.5e}").parse().unwrap_or(f64::from(number)))
 }
 
-pub(crate) fn put_binary_row(out: &mut Vec<u8>, shapes: &[Shape], values: &[Value<'_>]) {
+pub(crate) fn put_binary_row(out: &mut Vec<u8>, shapes: &[ColumnFormat], values: &[Value<'_>]) {
     out.push(0);
     let bitmap = out.len();
     out.resize(bitmap + (shapes.len() + 9) / 8, 0);
@@ -170,33 +178,37 @@ pub(crate) fn put_binary_row(out: &mut Vec<u8>, shapes: &[Shape], values: &[Valu
     }
 }
 
-fn put_binary(out: &mut Vec<u8>, shape: Shape, value: &Value<'_>) {
+fn put_binary(out: &mut Vec<u8>, shape: ColumnFormat, value: &Value<'_>) {
     let text = || match value {
         Value::Bytes(bytes) => str::from_utf8(bytes).unwrap_or(""),
         _ => "",
     };
     match shape.kind {
-        kind::TINY => out.extend_from_slice(&integer(shape, value).to_le_bytes()[..1]),
-        kind::SHORT | kind::YEAR => out.extend_from_slice(&integer(shape, value).to_le_bytes()[..2]),
-        kind::LONG | kind::INT_24 => out.extend_from_slice(&integer(shape, value).to_le_bytes()[..4]),
-        kind::LONG_LONG => out.extend_from_slice(&integer(shape, value).to_le_bytes()),
-        kind::FLOAT => out.extend_from_slice(&(double(value) as f32).to_le_bytes()),
-        kind::DOUBLE => out.extend_from_slice(&double(value).to_le_bytes()),
-        // Without the time of day, if it has one.
-        kind::DATE => temporal::put_datetime(text().get(..10).unwrap_or(text()), out),
-        kind::DATETIME | kind::TIMESTAMP => temporal::put_datetime(text(), out),
-        kind::TIME => temporal::put_time(text(), out),
+        column_type::TINY => out.extend_from_slice(&to_integer(shape, value).to_le_bytes()[..1]),
+        column_type::SHORT | column_type::YEAR => {
+            out.extend_from_slice(&to_integer(shape, value).to_le_bytes()[..2])
+        }
+        column_type::LONG | column_type::INT_24 => {
+            out.extend_from_slice(&to_integer(shape, value).to_le_bytes()[..4])
+        }
+        column_type::LONG_LONG => out.extend_from_slice(&to_integer(shape, value).to_le_bytes()),
+        column_type::FLOAT => out.extend_from_slice(&(to_double(value) as f32).to_le_bytes()),
+        column_type::DOUBLE => out.extend_from_slice(&to_double(value).to_le_bytes()),
+        // Drop the time of day, if any.
+        column_type::DATE => temporal::put_datetime(text().get(..10).unwrap_or(text()), out),
+        column_type::DATETIME | column_type::TIMESTAMP => temporal::put_datetime(text(), out),
+        column_type::TIME => temporal::put_time(text(), out),
         _ => put_text(out, shape, value),
     }
 }
 
-/// The value as the low bytes of an integer column; 0 for what is no number.
-fn integer(shape: Shape, value: &Value<'_>) -> u64 {
+/// Converts a value to the bits of an integer column. Non-numeric values become 0.
+fn to_integer(shape: ColumnFormat, value: &Value<'_>) -> u64 {
     match *value {
         Value::Null => 0,
         Value::Int(number) => number as u64,
         Value::UInt(number) => number,
-        // Casting saturates, so that a value out of range is at least the nearest one in it.
+        // The cast saturates, so an out-of-range value becomes the nearest valid one.
         Value::Double(number) if shape.unsigned => number.round() as u64,
         Value::Double(number) => number.round() as i64 as u64,
         Value::Bytes(bytes) => {
@@ -211,7 +223,7 @@ fn integer(shape: Shape, value: &Value<'_>) -> u64 {
     }
 }
 
-fn double(value: &Value<'_>) -> f64 {
+fn to_double(value: &Value<'_>) -> f64 {
     match *value {
         Value::Null => 0.0,
         Value::Int(number) => number as f64,
@@ -227,8 +239,8 @@ mod tests {
     use crate::constants::status;
     use crate::handler::SessionStatus;
 
-    fn shape(kind: u8) -> Shape {
-        Shape { kind, unsigned: false, bits: 10, decimals: 31, digits: 0 }
+    fn shape(kind: u8) -> ColumnFormat {
+        ColumnFormat { kind, unsigned: false, bits: 10, decimals: 31, zerofill_width: 0 }
     }
 
     fn text(kind: u8, value: Value<'_>) -> Vec<u8> {
@@ -247,16 +259,16 @@ mod tests {
     #[test]
     fn numbers_print_as_in_mysql() {
         for (kind, number, printed) in [
-            (kind::DOUBLE, Value::Double(0.0), "0"),
-            (kind::DOUBLE, Value::Double(-0.0), "-0"),
-            (kind::DOUBLE, Value::Double(1.5), "1.5"),
-            (kind::DOUBLE, Value::Double(1e14), "100000000000000"),
-            (kind::DOUBLE, Value::Double(1e15), "1e15"),
-            (kind::DOUBLE, Value::Double(4_115_226_300_411_522.5), "4115226300411522.5"),
-            (kind::DOUBLE, Value::Double(-2.5e-20), "-2.5e-20"),
-            (kind::FLOAT, Value::Double(f64::from(0.1f32)), "0.1"),
-            (kind::YEAR, Value::Int(79), "0079"),
-            (kind::LONG_LONG, Value::UInt(u64::MAX), "18446744073709551615"),
+            (column_type::DOUBLE, Value::Double(0.0), "0"),
+            (column_type::DOUBLE, Value::Double(-0.0), "-0"),
+            (column_type::DOUBLE, Value::Double(1.5), "1.5"),
+            (column_type::DOUBLE, Value::Double(1e14), "100000000000000"),
+            (column_type::DOUBLE, Value::Double(1e15), "1e15"),
+            (column_type::DOUBLE, Value::Double(4_115_226_300_411_522.5), "4115226300411522.5"),
+            (column_type::DOUBLE, Value::Double(-2.5e-20), "-2.5e-20"),
+            (column_type::FLOAT, Value::Double(f64::from(0.1f32)), "0.1"),
+            (column_type::YEAR, Value::Int(79), "0079"),
+            (column_type::LONG_LONG, Value::UInt(u64::MAX), "18446744073709551615"),
         ] {
             assert_eq!(String::from_utf8_lossy(&text(kind, number)), printed);
         }
@@ -264,32 +276,37 @@ mod tests {
 
     #[test]
     fn binary_rows_coerce_text_to_the_column_type() {
-        assert_eq!(binary(kind::LONG, Value::Bytes(b"-2")), (-2i32).to_le_bytes());
-        assert_eq!(binary(kind::DATE, Value::Bytes(b"2026-02-03")), [4, 0xea, 0x07, 2, 3]);
-        assert_eq!(binary(kind::VAR_STRING, Value::Int(17)), [2, b'1', b'7']);
+        assert_eq!(binary(column_type::LONG, Value::Bytes(b"-2")), (-2i32).to_le_bytes());
+        assert_eq!(binary(column_type::DATE, Value::Bytes(b"2026-02-03")), [4, 0xea, 0x07, 2, 3]);
+        assert_eq!(binary(column_type::VAR_STRING, Value::Int(17)), [2, b'1', b'7']);
     }
 
     #[test]
-    fn bits_are_sent_as_bytes_highest_first() {
-        assert_eq!(text(kind::BIT, Value::Int(0x203)), [2, 3]);
-        assert_eq!(binary(kind::BIT, Value::UInt(0x203)), [2, 2, 3]);
+    fn bit_values_are_sent_big_endian() {
+        assert_eq!(text(column_type::BIT, Value::Int(0x203)), [2, 3]);
+        assert_eq!(binary(column_type::BIT, Value::UInt(0x203)), [2, 2, 3]);
     }
 
     #[test]
-    fn nulls_of_binary_rows_are_bits_from_the_third_on() {
+    fn binary_row_null_bitmap_starts_at_bit_two() {
         let mut values = [Value::Int(1); 8];
         values[0] = Value::Null;
         values[7] = Value::Null;
         let mut out = Vec::new();
-        put_binary_row(&mut out, &[shape(kind::TINY); 8], &values);
+        put_binary_row(&mut out, &[shape(column_type::TINY); 8], &values);
         assert_eq!(out, [0, 0b100, 0b10, 1, 1, 1, 1, 1, 1]);
     }
 
     #[test]
-    fn packets_keep_their_bytes() {
+    fn packet_encoding_is_stable() {
         let status = SessionStatus { in_transaction: true, ..Default::default() };
-        let outcome =
-            Outcome { affected_rows: 2, last_insert_id: 300, warnings: 1, info: "abc".to_owned(), status };
+        let outcome = StatementOutcome {
+            affected_rows: 2,
+            last_insert_id: 300,
+            warnings: 1,
+            info: "abc".to_owned(),
+            status,
+        };
         let column = Column {
             schema: "d",
             table: "t",

@@ -1,28 +1,28 @@
-//! Errors as clients see them: a number, an SQLSTATE and a sentence.
+//! Errors as clients see them: error code, SQLSTATE and message.
 
 /// An ERR packet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message} ({code})")]
 pub struct MysqlError {
-    /// MySQL's number (`ER_...`).
+    /// MySQL error code (`ER_...`).
     pub code: u16,
-    /// SQLSTATE: five characters of ASCII.
+    /// SQLSTATE: five ASCII characters.
     pub state: [u8; 5],
     pub message: String,
 }
 
 impl MysqlError {
-    /// An error of the given number, SQLSTATE and text. A state that is not five bytes long becomes `HY000`.
+    /// Creates an error. An SQLSTATE that is not five bytes long is replaced by `HY000`.
     pub fn new(code: u16, state: &str, message: impl Into<String>) -> Self {
         let state = state.as_bytes().try_into().unwrap_or(*b"HY000");
         Self { code, state, message: message.into() }
     }
 
-    /// The client gets no answer: the connection ends, as if the server were gone.
-    pub fn hang_up() -> Self {
-        Self::new(0, "08S01", "the connection ends")
+    /// Returns a pseudo-error that closes the connection without a response, as if the server had crashed.
+    pub fn disconnect() -> Self {
+        Self::new(0, "08S01", "connection closed by the server")
     }
-    pub(crate) fn hangs_up(&self) -> bool {
+    pub(crate) fn is_disconnect(&self) -> bool {
         self.code == 0
     }
     pub(crate) fn malformed() -> Self {
@@ -34,8 +34,8 @@ impl MysqlError {
     pub(crate) fn unknown_statement(id: u32, what: &str) -> Self {
         Self::new(1243, "HY000", format!("Unknown prepared statement handler ({id}) given to {what}"))
     }
-    /// For something that is large.
-    pub(crate) fn no_memory(what: &str, bytes: usize) -> Self {
+    /// Returns the error for an exhausted large-value memory budget.
+    pub(crate) fn out_of_memory(what: &str, bytes: usize) -> Self {
         let text = format!(
             "Memory capacity for 'large values' exceeded: {what} of {bytes} bytes. Send or ask for less at once, or give \
              the instance more memory"

@@ -1,35 +1,35 @@
-//! Bytes of a client's choosing never panic, whatever they are.
+//! Property tests: arbitrary client input never causes a panic.
 
 use proptest::prelude::*;
 
-use crate::codec::Reader;
+use crate::codec::PayloadReader;
 use crate::constants::capability;
-use crate::handshake::Identity;
+use crate::handshake::HandshakeResponse;
 use crate::packet::PacketReader;
-use crate::params::Statement;
+use crate::params::PreparedStatement;
 use crate::temporal;
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_bytes_are_a_login_or_refused(mut bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_handshake_response_never_panics(mut bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Some(byte) = bytes.get_mut(1) {
-            *byte |= 0x02; // PROTOCOL_41, to get further.
+            *byte |= 0x02; // Set PROTOCOL_41 so that parsing continues.
         }
-        let _ = Identity::parse(&bytes);
-        let _ = Identity::parse_change_user(&bytes, capability::OFFERED);
+        let _ = HandshakeResponse::parse(&bytes);
+        let _ = HandshakeResponse::parse_change_user(&bytes, capability::OFFERED);
     }
 
     #[test]
-    fn any_bytes_are_parameters_or_refused(count in 0u16..20, bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let mut statement = Statement::new(count);
+    fn arbitrary_parameter_bytes_never_panic(count in 0u16..20, bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        let mut statement = PreparedStatement::new(count);
         let _ = statement.bind(&bytes);
         let _ = statement.bind(&bytes);
     }
 
     #[test]
-    fn packets_do_not_depend_on_how_bytes_arrive(
+    fn packet_framing_is_independent_of_read_boundaries(
         bytes in prop::collection::vec(any::<u8>(), 0..300),
         cut in 0usize..300,
     ) {
@@ -39,7 +39,7 @@ proptest! {
             for piece in pieces {
                 reader.extend(piece);
                 loop {
-                    reader.expect(0);
+                    reader.expect_sequence(0);
                     match reader.next() {
                         Ok(Some(payload)) => got.push(Ok(payload)),
                         Ok(None) => break,
@@ -57,10 +57,10 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_time_or_refused(text in "[-0-9:. ]{0,30}", bytes in prop::collection::vec(any::<u8>(), 0..20)) {
+    fn arbitrary_temporal_input_never_panics(text in "[-0-9:. ]{0,30}", bytes in prop::collection::vec(any::<u8>(), 0..20)) {
         temporal::put_datetime(&text, &mut Vec::new());
         temporal::put_time(&text, &mut Vec::new());
-        let _ = temporal::read_datetime(&mut Reader::new(&bytes));
-        let _ = temporal::read_time(&mut Reader::new(&bytes));
+        let _ = temporal::read_datetime(&mut PayloadReader::new(&bytes));
+        let _ = temporal::read_time(&mut PayloadReader::new(&bytes));
     }
 }

@@ -1,4 +1,4 @@
-//! What the protocol server needs of whoever executes statements.
+//! The traits through which the protocol server calls the SQL layer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,73 +9,74 @@ use bytes::Bytes;
 use crate::auth::Account;
 use crate::constants::status;
 use crate::error::MysqlError;
-use crate::transport::Encryption;
+use crate::transport::TlsInfo;
 use crate::value::{Column, Parameter, Value};
 
-/// A client that has logged in.
+/// Properties of an authenticated connection.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
-    /// The connection's number (`CONNECTION_ID()`).
+    /// The connection id (`CONNECTION_ID()`).
     pub id: u32,
     pub user: String,
     /// The client's address without its port; `localhost` for loopback.
     pub host: String,
     pub database: Option<String>,
-    /// The collation that the client asked for, by number.
+    /// Id of the collation that the client requested.
     pub collation: u16,
     /// UPDATE counts rows matched instead of rows changed.
     pub found_rows: bool,
-    pub encryption: Option<Encryption>,
-    /// What the rest of the connection is compressed by: `zlib` or `zstd`, always at level 1.
+    pub encryption: Option<TlsInfo>,
+    /// Compression algorithm of the connection: `zlib` or `zstd`, always at level 1.
     pub compression: Option<&'static str>,
-    /// What the client says of itself: names and values.
+    /// Connection attributes sent by the client, as name-value pairs.
     pub attributes: Vec<(String, String)>,
 }
 
 pub trait Backend: Send + Sync + 'static {
-    /// The account of a user who connects from a host, if there is one.
+    /// Returns the account that matches `user` connecting from `host`, if any.
     fn account(&self, user: &str, host: &str) -> Option<Account>;
-    /// Whether that is the password of an account that has a salted hash.
-    fn has_password(&self, _user: &str, _host: &str, _password: &[u8]) -> bool {
+    /// Verifies a plaintext password against the account's salted hash.
+    fn verify_password(&self, _user: &str, _host: &str, _password: &[u8]) -> bool {
         false
     }
-    /// Whether a token lets this user in who has reached the server at that address.
-    fn has_token(&self, _user: &str, _reached: Option<SocketAddr>, _token: &[u8]) -> bool {
+    /// Verifies the authentication token of a user who connected to the given server address.
+    fn verify_token(&self, _user: &str, _server_address: Option<SocketAddr>, _token: &[u8]) -> bool {
         false
     }
-    /// Somebody did not know the password of an account.
-    fn refused(&self, _user: &str, _host: &str) {}
-    /// Opens a session, or says what the client is told (1049 for an unknown database) before the connection is closed.
+    /// Records a failed login.
+    fn record_failed_login(&self, _user: &str, _host: &str) {}
+    /// Opens a session. An error (such as 1049 for an unknown database) is sent to the client before the
+    /// connection is closed.
     fn open(&self, info: ConnectionInfo) -> Result<Box<dyn Handler>, MysqlError>;
-    /// Whether only encrypted connections are admitted.
+    /// Returns whether connections must use TLS.
     fn requires_tls(&self) -> bool {
         false
     }
-    /// Most connections now; one more is accepted, for the administrator.
+    /// Returns the current connection limit. One extra connection is accepted for the administrator.
     fn max_connections(&self) -> usize {
         151
     }
-    /// Longest packet, in bytes, of a client that logs in now, and longest parameter.
+    /// Returns the maximum size in bytes of a packet or parameter, for new connections.
     fn max_allowed_packet(&self) -> usize {
         64 << 20
     }
-    /// How long a login may take.
+    /// Returns the time limit for a login.
     fn connect_timeout(&self) -> Duration {
         Duration::from_secs(10)
     }
-    /// The answer to COM_STATISTICS.
+    /// Returns the response to COM_STATISTICS.
     fn statistics(&self) -> String {
         String::new()
     }
 }
 
-/// A session's state as it is told to the client with every result.
+/// Session state that is sent to the client with every result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionStatus {
     pub autocommit: bool,
-    /// A transaction is open. Must be right: some drivers leave COMMIT out without it.
+    /// A transaction is open. This must be accurate: some drivers skip COMMIT if it is not set.
     pub in_transaction: bool,
-    /// `NO_BACKSLASH_ESCAPES` is in the `sql_mode`: drivers that escape strings do it by this.
+    /// `sql_mode` includes `NO_BACKSLASH_ESCAPES`. Drivers use this flag to decide how to escape strings.
     pub no_backslash_escapes: bool,
 }
 
@@ -94,111 +95,116 @@ impl SessionStatus {
     }
 }
 
-/// The end of a statement.
+/// The result of a completed statement, as sent in an OK packet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
-    /// Rows changed; nothing for statements that return rows.
+pub struct StatementOutcome {
+    /// Number of changed rows; 0 for statements that return rows.
     pub affected_rows: u64,
-    /// The first AUTO_INCREMENT value given.
+    /// The first AUTO_INCREMENT value that the statement generated.
     pub last_insert_id: u64,
     /// How many warnings SHOW WARNINGS would list.
     pub warnings: u16,
-    /// `Rows matched: 1  Changed: 1  Warnings: 0` and the like.
+    /// Informational message, such as `Rows matched: 1  Changed: 1  Warnings: 0`.
     pub info: String,
     pub status: SessionStatus,
 }
 
-/// Takes the results of a command, in order: for every statement either [`ResultWriter::ok`], or
+/// Receives the results of a command in order. For each statement, call either [`ResultWriter::ok`], or
 /// [`ResultWriter::columns`], any number of [`ResultWriter::row`] and [`ResultWriter::end`].
 ///
-/// Every method fails with an error when the client is gone or the calls make no sense; the handler gives up
-/// the statement and returns the error.
+/// Every method fails if the client has disconnected or the calls are out of order. The handler must then
+/// abort the statement and return the error.
 pub trait ResultWriter {
-    /// A statement without rows has been executed.
-    fn ok(&mut self, outcome: &Outcome) -> Result<(), MysqlError>;
-    /// A result with rows begins.
+    /// Completes a statement that returns no rows.
+    fn ok(&mut self, outcome: &StatementOutcome) -> Result<(), MysqlError>;
+    /// Starts a result set.
     fn columns(&mut self, columns: &[Column<'_>]) -> Result<(), MysqlError>;
-    /// One row, with as many values as there are columns.
+    /// Writes one row, with one value per column.
     fn row(&mut self, values: &[Value<'_>]) -> Result<(), MysqlError>;
-    /// The rows are at their end.
-    fn end(&mut self, outcome: &Outcome) -> Result<(), MysqlError>;
-    /// What a prepared CALL gives back in the places of its parameters, as its last result but [`ResultWriter::ok`].
+    /// Ends the current result set.
+    fn end(&mut self, outcome: &StatementOutcome) -> Result<(), MysqlError>;
+    /// Writes the OUT parameters of a prepared CALL. This is the last result before the final
+    /// [`ResultWriter::ok`].
     fn out_parameters(
         &mut self,
         columns: &[Column<'_>],
         values: &[Value<'_>],
-        outcome: &Outcome,
+        outcome: &StatementOutcome,
     ) -> Result<(), MysqlError>;
-    /// Asks the client for its file of this name, and returns the next part of it: between results only, `None` at the end of
-    /// the file. 3948 if the client gives none away.
-    fn part_of_file(&mut self, name: &str) -> Result<Option<Bytes>, MysqlError>;
-    /// Sets how long the client may pause from now on: while it sends a file, and while it receives results.
+    /// Requests the named file from the client (LOAD DATA LOCAL) and returns its next chunk, or `None` at the
+    /// end of the file. May only be called between results. Fails with 3948 if the client does not allow
+    /// local files.
+    fn read_local_file_chunk(&mut self, name: &str) -> Result<Option<Bytes>, MysqlError>;
+    /// Sets the network timeouts for receiving a file from the client and for sending it results.
     fn set_timeouts(&mut self, read: Duration, write: Duration);
 }
 
-/// What is known of a statement before it is executed.
+/// Metadata of a prepared statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Prepared<'a> {
+pub struct PreparedMetadata<'a> {
     pub parameters: u16,
-    /// The columns of its result; empty if it has none.
+    /// The result columns; empty if the statement returns no rows.
     pub columns: Vec<Column<'a>>,
 }
 
-/// Reaches into a session from other threads.
+/// Interrupts a session from another thread.
 pub trait Interrupt: Send + Sync {
-    /// Ends what the session is doing, soon, with 1317. Called only while it executes a command.
+    /// Asks the session to abort its current command with error 1317. Only called while a command is running.
     fn interrupt(&self);
-    /// A new command begins: an interruption of an earlier statement is forgotten. Never called together
-    /// with [`Interrupt::interrupt`].
+    /// Clears any earlier interruption when a new command starts. Never called concurrently with
+    /// [`Interrupt::interrupt`].
     fn rearm(&self);
 }
 
-/// A session: executes the commands of one connection, one at a time. It may move to another thread between
-/// commands. Dropping it rolls back what is open. Its errors are what the client is told.
+/// A session, which executes the commands of one connection one at a time. It may move to another thread
+/// between commands. Dropping it rolls back any open transaction. Its errors are sent to the client.
 pub trait Handler: Send {
-    /// COM_QUERY: one statement, or several if the client may send several. Results written before an error stand.
+    /// Handles COM_QUERY: one statement, or several if multi-statements are enabled. Results written before
+    /// an error remain valid.
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError>;
-    /// COM_STMT_PREPARE. `id` is new in this connection.
-    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<Prepared<'_>, MysqlError>;
-    /// COM_STMT_EXECUTE, with as many values as the statement has parameters; as [`Handler::query`].
+    /// Handles COM_STMT_PREPARE. `id` is not yet in use on this connection.
+    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError>;
+    /// Handles COM_STMT_EXECUTE, with one value per parameter. Results are written as in [`Handler::query`].
     fn execute(
         &mut self,
         id: u32,
         parameters: &[Parameter<'_>],
         out: &mut dyn ResultWriter,
     ) -> Result<(), MysqlError>;
-    /// COM_STMT_CLOSE.
+    /// Handles COM_STMT_CLOSE.
     fn close(&mut self, id: u32);
-    /// COM_FIELD_LIST: gives the columns of a table whose names match the pattern (empty: all), unless there is no
-    /// such table.
+    /// Handles COM_FIELD_LIST: reports each column of `table` whose name matches `pattern` (all columns if it
+    /// is empty). Fails if the table does not exist.
     fn fields(
         &mut self,
         table: &str,
         pattern: &str,
-        found: &mut dyn FnMut(&Column<'_>),
+        on_column: &mut dyn FnMut(&Column<'_>),
     ) -> Result<(), MysqlError>;
-    /// COM_INIT_DB; 1049 if there is no such database.
+    /// Handles COM_INIT_DB. Fails with 1049 if the database does not exist.
     fn init_db(&mut self, database: &str) -> Result<(), MysqlError>;
-    /// COM_RESET_CONNECTION: rolls back, forgets variables and statements, keeps the database.
+    /// Handles COM_RESET_CONNECTION: rolls back, resets variables and drops prepared statements. The default
+    /// database is kept.
     fn reset(&mut self) -> Result<(), MysqlError>;
-    /// COM_CHANGE_USER has authenticated another user: begins anew. After an error the connection is closed.
+    /// Restarts the session after COM_CHANGE_USER has authenticated another user. An error closes the
+    /// connection.
     fn change_user(&mut self, info: ConnectionInfo) -> Result<(), MysqlError>;
-    /// Whether the user may end that connection (COM_PROCESS_KILL).
+    /// Returns whether the user may kill the given connection (COM_PROCESS_KILL).
     fn may_kill(&self, _id: u32) -> bool {
         true
     }
-    /// COM_DEBUG: writes into the server's log what it is doing.
+    /// Handles COM_DEBUG: dumps the server's current activity to its log.
     fn debug(&self) -> Result<(), MysqlError> {
         Err(MysqlError::unknown_command())
     }
-    /// Whether a query may hold several statements (agreed at login, changed by COM_SET_OPTION).
+    /// Sets whether a query may contain several statements (negotiated at login, changed by COM_SET_OPTION).
     fn set_multi_statements(&mut self, allowed: bool);
-    /// The session's state now.
+    /// Returns the session's current status flags.
     fn status(&self) -> SessionStatus;
-    /// The database now, for the process list.
+    /// Returns the default database, for the process list.
     fn database(&self) -> Option<String>;
-    /// `@@wait_timeout`, or `@@interactive_timeout`: how long the connection may be silent.
+    /// Returns how long the connection may be idle: `@@wait_timeout` or `@@interactive_timeout`.
     fn wait_timeout(&self) -> Duration;
-    /// The way to interrupt it; asked once for every login.
+    /// Returns a handle that interrupts this session. Called once per login.
     fn interrupt_handle(&self) -> Arc<dyn Interrupt>;
 }

@@ -1,14 +1,14 @@
-//! The packets of a connection's beginning.
+//! Encoding and parsing of the handshake packets.
 
 use crate::auth::{AuthPlugin, Salt};
-use crate::codec::{Malformed, Reader};
-use crate::compression::Algorithm;
+use crate::codec::{MalformedPacket, PayloadReader};
+use crate::compression::CompressionAlgorithm;
 use crate::constants::{capability, status};
 use crate::packet::PacketWriter;
 
-/// utf8mb4_0900_ai_ci, what MySQL 8 announces.
+/// Id of utf8mb4_0900_ai_ci, the collation that MySQL 8 announces.
 const COLLATION: u8 = 255;
-/// Capabilities, the longest packet, a collation and zeros: the head of a login.
+/// Size of an SSLRequest packet: capabilities, maximum packet size, collation and padding.
 const TLS_REQUEST_BYTES: usize = 32;
 
 pub(crate) fn write_greeting(out: &mut PacketWriter, version: &str, connection: u32, salt: &Salt, tls: bool) {
@@ -41,31 +41,33 @@ pub(crate) fn write_auth_switch(out: &mut PacketWriter, plugin: &str, salt: &Sal
     });
 }
 
-/// Whether the client's answer to the greeting is a request for TLS: its login follows, encrypted.
+/// Returns whether the client's reply to the greeting is an SSLRequest. If so, the handshake response follows
+/// over TLS.
 pub(crate) fn is_tls_request(payload: &[u8]) -> bool {
     payload.len() == TLS_REQUEST_BYTES
         && payload.first_chunk().is_some_and(|flags| u32::from_le_bytes(*flags) & capability::SSL != 0)
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Identity {
+pub(crate) struct HandshakeResponse {
     pub(crate) capabilities: u32,
     pub(crate) collation: u16,
     pub(crate) user: String,
     pub(crate) response: Vec<u8>,
     pub(crate) database: Option<String>,
-    /// `None`: one that this server does not have.
+    /// The client's authentication plugin, or `None` if the server does not support it.
     pub(crate) plugin: Option<AuthPlugin>,
-    /// What the client says of itself.
+    /// Connection attributes sent by the client.
     pub(crate) attributes: Vec<(String, String)>,
-    /// What the client begins with; COM_CHANGE_USER leaves that as it is.
-    pub(crate) compression: Option<Algorithm>,
+    /// Compression to start after login. COM_CHANGE_USER does not change it.
+    pub(crate) compression: Option<CompressionAlgorithm>,
 }
 
-impl Identity {
-    /// Parses a client's answer to the greeting. `None`: it speaks a protocol of before MySQL 4.1.
-    pub(crate) fn parse(payload: &[u8]) -> Result<Option<Self>, Malformed> {
-        let mut reader = Reader::new(payload);
+impl HandshakeResponse {
+    /// Parses the client's handshake response. Returns `None` if the client uses a protocol older than MySQL
+    /// 4.1.
+    pub(crate) fn parse(payload: &[u8]) -> Result<Option<Self>, MalformedPacket> {
+        let mut reader = PayloadReader::new(payload);
         let low = u32::from(reader.u16()?);
         if low & capability::PROTOCOL_41 == 0 {
             return Ok(None);
@@ -74,7 +76,7 @@ impl Identity {
         let _max_packet = reader.u32()?;
         let collation = u16::from(reader.u8()?);
         reader.take(23)?;
-        let user = text(reader.nul_terminated()?);
+        let user = lossy_string(reader.nul_terminated()?);
         let response = if capabilities & capability::PLUGIN_AUTH_LENENC_DATA != 0 {
             reader.lenenc_bytes()?
         } else if capabilities & capability::SECURE_CONNECTION != 0 {
@@ -85,18 +87,18 @@ impl Identity {
         }
         .to_vec();
         let named = capabilities & capability::CONNECT_WITH_DB != 0;
-        let database = if named { text(reader.nul_or_rest()) } else { String::new() };
+        let database = if named { lossy_string(reader.nul_or_rest()) } else { String::new() };
         let database = Some(database).filter(|name| !name.is_empty());
         let plugin = plugin(&mut reader, capabilities);
         let attributes = attributes(&mut reader, capabilities);
-        let compression = Algorithm::of(capabilities);
+        let compression = CompressionAlgorithm::negotiate(capabilities);
         Ok(Some(Self { capabilities, collation, user, response, database, plugin, attributes, compression }))
     }
 
-    /// Parses COM_CHANGE_USER behind its command byte.
-    pub(crate) fn parse_change_user(payload: &[u8], capabilities: u32) -> Result<Self, Malformed> {
-        let mut reader = Reader::new(payload);
-        let user = text(reader.nul_terminated()?);
+    /// Parses a COM_CHANGE_USER payload, without its command byte.
+    pub(crate) fn parse_change_user(payload: &[u8], capabilities: u32) -> Result<Self, MalformedPacket> {
+        let mut reader = PayloadReader::new(payload);
+        let user = lossy_string(reader.nul_terminated()?);
         let response = if capabilities & capability::SECURE_CONNECTION != 0 {
             let length = reader.u8()?;
             reader.take(usize::from(length))?
@@ -104,7 +106,7 @@ impl Identity {
             reader.nul_terminated()?
         }
         .to_vec();
-        let database = Some(text(reader.nul_or_rest())).filter(|name| !name.is_empty());
+        let database = Some(lossy_string(reader.nul_or_rest())).filter(|name| !name.is_empty());
         let collation = if reader.is_empty() { u16::from(COLLATION) } else { reader.u16()? };
         let plugin = plugin(&mut reader, capabilities);
         let attributes = attributes(&mut reader, capabilities);
@@ -113,27 +115,28 @@ impl Identity {
     }
 }
 
-fn text(bytes: &[u8]) -> String {
+fn lossy_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Names and values at the end of a login: as many as are well formed, and not more than MySQL keeps.
-fn attributes(reader: &mut Reader<'_>, capabilities: u32) -> Vec<(String, String)> {
+/// Parses the connection attributes at the end of a handshake response, up to the first malformed pair or
+/// MySQL's size limit.
+fn attributes(reader: &mut PayloadReader<'_>, capabilities: u32) -> Vec<(String, String)> {
     const BYTES_MAX: usize = 65_536;
     let mut all = Vec::new();
     if capabilities & capability::CONNECT_ATTRS == 0 {
         return all;
     }
-    let Ok(said) = reader.lenenc_bytes() else { return all };
-    let mut said = Reader::new(&said[..said.len().min(BYTES_MAX)]);
-    while let (Ok(name), Ok(value)) = (said.lenenc_bytes(), said.lenenc_bytes()) {
-        all.push((text(name), text(value)));
+    let Ok(encoded) = reader.lenenc_bytes() else { return all };
+    let mut encoded = PayloadReader::new(&encoded[..encoded.len().min(BYTES_MAX)]);
+    while let (Ok(name), Ok(value)) = (encoded.lenenc_bytes(), encoded.lenenc_bytes()) {
+        all.push((lossy_string(name), lossy_string(value)));
     }
     all
 }
 
-/// The plugin that a response is for: unless the client names one, that of the greeting.
-fn plugin(reader: &mut Reader<'_>, capabilities: u32) -> Option<AuthPlugin> {
+/// Parses the name of the authentication plugin. The default is the plugin announced in the greeting.
+fn plugin(reader: &mut PayloadReader<'_>, capabilities: u32) -> Option<AuthPlugin> {
     if capabilities & capability::PLUGIN_AUTH == 0 {
         return Some(AuthPlugin::Native);
     }
@@ -147,7 +150,7 @@ fn plugin(reader: &mut Reader<'_>, capabilities: u32) -> Option<AuthPlugin> {
 mod tests {
     use super::*;
 
-    /// As the mariadb command line sends it, with a database and attributes.
+    /// Builds a handshake response like that of the `mariadb` client, with a database and attributes.
     fn sample() -> Vec<u8> {
         let mut payload = capability::OFFERED.to_le_bytes().to_vec();
         payload.extend_from_slice(&[0, 0, 0, 1, 45]);
@@ -161,10 +164,10 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_understood_and_what_was_not_offered_is_not_used() {
+    fn handshake_response_is_parsed_and_unoffered_capabilities_are_ignored() {
         let mut payload = sample();
         payload[0] |= 0x40; // ODBC.
-        let identity = Identity {
+        let identity = HandshakeResponse {
             capabilities: capability::OFFERED,
             collation: 45,
             user: "app".to_owned(),
@@ -172,18 +175,18 @@ mod tests {
             database: Some("shop".to_owned()),
             plugin: Some(AuthPlugin::Native),
             attributes: vec![("os".to_owned(), "lx".to_owned())],
-            compression: Some(Algorithm::Zlib),
+            compression: Some(CompressionAlgorithm::Zlib),
         };
-        assert_eq!(Identity::parse(&payload), Ok(Some(identity)));
-        assert_eq!(Identity::parse(&[0, 0, 0, 0]), Ok(None));
+        assert_eq!(HandshakeResponse::parse(&payload), Ok(Some(identity)));
+        assert_eq!(HandshakeResponse::parse(&[0, 0, 0, 0]), Ok(None));
     }
 
     #[test]
-    fn no_prefix_of_a_login_panics() {
+    fn truncated_handshake_response_never_panics() {
         let whole = sample();
         for end in 0..whole.len() {
-            let _ = Identity::parse(&whole[..end]);
-            let _ = Identity::parse_change_user(&whole[..end], capability::OFFERED);
+            let _ = HandshakeResponse::parse(&whole[..end]);
+            let _ = HandshakeResponse::parse_change_user(&whole[..end], capability::OFFERED);
         }
     }
 }

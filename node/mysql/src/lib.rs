@@ -1,15 +1,15 @@
-//! The server side of the MySQL client/server protocol: no SQL, no storage.
+//! The server side of the MySQL client/server protocol, without SQL or storage.
 //!
-//! The protocol itself is code without IO: bytes become packets in [`packet`], a connection's first packets
-//! go through the state machine of [`login`], later ones are commands answered by [`client`], which encodes
-//! results through [`responder`]. Around it, blocking sockets: a command is read, executed and answered on
-//! one worker thread ([`workers`]), because handing every query to another thread doubles its cost. A
-//! connection that has been silent for a moment is *parked*: it keeps its socket in the one epoll instance of
-//! the [`reactor`] and no thread. Workers are started whenever a connection is ready and none is free, so that
-//! sessions that wait for a lock never keep the holder's COMMIT from running.
+//! The protocol code does no IO: [`packet`] frames bytes into packets, [`login`] is the authentication state
+//! machine, and [`client`] handles commands and encodes results through [`responder`]. Sockets are blocking.
+//! A command is read, executed and answered on one worker thread ([`workers`]), because handing each query to
+//! another thread doubles its cost. A connection that has been idle briefly is *parked*: its socket is
+//! registered with the epoll instance of the [`reactor`], and it holds no thread. A new worker starts
+//! whenever a connection is ready and no worker is free, so sessions waiting for a lock never block the lock
+//! holder's COMMIT.
 //!
-//! Invariant: only what both sides offered is used; nothing a client sends can panic; a broken client costs
-//! its own connection and nothing else.
+//! Invariants: only capabilities that both sides offered are used; no client input can cause a panic; a
+//! misbehaving client affects only its own connection.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
@@ -33,24 +33,25 @@ mod responder;
 mod rsa;
 mod server;
 mod shared;
-mod side_door;
+mod socket_handoff;
 mod temporal;
 mod transport;
 mod value;
 mod workers;
 
 pub use auth::Account;
-pub use connection::turn_away;
+pub use connection::reject_connection;
 pub use error::MysqlError;
 pub use handler::{
-    Backend, ConnectionInfo, Handler, Interrupt, Outcome, Prepared, ResultWriter, SessionStatus,
+    Backend, ConnectionInfo, Handler, Interrupt, PreparedMetadata, ResultWriter, SessionStatus,
+    StatementOutcome,
 };
-pub use peer::{Breaker, Peer, PeerError};
-pub use registry::{ProcessInfo, Registry};
+pub use peer::{PeerConnection, PeerError, PeerShutdownHandle};
+pub use registry::{ConnectionRegistry, ProcessInfo};
 pub use server::Server;
-pub use shared::Config;
-pub use side_door::{SideDoor, Usher};
-pub use transport::Encryption;
+pub use shared::ServerOptions;
+pub use socket_handoff::{HandoffReceiver, HandoffSender};
+pub use transport::TlsInfo;
 pub use value::{Column, Parameter, Value};
 
 #[cfg(test)]

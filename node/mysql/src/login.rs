@@ -1,14 +1,15 @@
-//! Authentication as a state machine: payloads in, packets and steps out. No IO, no clock.
+//! The authentication state machine. It consumes payloads and produces packets and steps, without IO or a
+//! clock.
 //!
 //! ```text
-//! (request for TLS ▶)
-//! response ──────────────────────────────────▶ check ──▶ Done or Refused
-//!       └──no answer, or by another plugin──▶ asked ──▲│       ▲
-//!                     only a salted hash is known ──▶ the password itself, by TLS or RSA
+//! (SSLRequest ▶) handshake response ─▶ verify ─▶ Authenticated or Refused
+//!   no response, or another plugin ─▶ auth switch request ─▶ verify
+//!   only a salted hash is stored   ─▶ plaintext password, over TLS or RSA ─▶ verify
 //! ```
-//! Whoever logs in by a token is asked for that in the place of a response, and only by TLS.
+//! An account that uses token authentication is asked for its token instead of a challenge response, and only
+//! over TLS.
 //!
-//! An unknown user goes the same way as one whose password has been seen here, up to the refusal.
+//! Until it is refused, an unknown user follows the same path as a user whose password digest is cached.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,233 +17,253 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 
-use crate::auth::{Account, AuthPlugin, CLEAR_TEXT, Salt, new_salt};
+use crate::auth::{Account, AuthPlugin, CLEAR_PASSWORD_PLUGIN, Salt, new_salt};
 use crate::error::MysqlError;
 use crate::handler::Backend;
-use crate::handshake::{Identity, is_tls_request, write_auth_switch, write_greeting};
+use crate::handshake::{HandshakeResponse, is_tls_request, write_auth_switch, write_greeting};
 use crate::packet::PacketWriter;
 use crate::rsa::Key;
-use crate::shared::{Config, Shared};
+use crate::shared::{ServerContext, ServerOptions};
 
-/// What to do after a payload.
-pub(crate) enum Step {
-    /// Send what was written and wait for the next payload.
+/// What the connection must do after a login payload.
+pub(crate) enum LoginStep {
+    /// Send the written packets and wait for the next payload.
     Continue,
-    /// Go over to TLS; the login begins again there.
-    Encrypt(Arc<ServerConfig>),
-    /// The client is who it says.
-    Done(Identity),
-    /// Send the error and close.
+    /// Start TLS; the login restarts on the encrypted connection.
+    StartTls(Arc<ServerConfig>),
+    /// The client is authenticated.
+    Authenticated(HandshakeResponse),
+    /// Send the error and close the connection.
     Refused(MysqlError),
 }
 
 pub(crate) struct Login {
     salt: Salt,
     host: String,
-    /// Where the client has found this server.
-    reached: Option<SocketAddr>,
-    asked: Option<(Identity, Asked)>,
+    /// The server address that the client connected to.
+    server_address: Option<SocketAddr>,
+    pending: Option<(HandshakeResponse, AuthChallenge)>,
 }
 
-/// What a client has been asked for.
+/// The credential that the server has requested from the client.
 #[derive(Clone, Copy)]
-enum Asked {
+enum AuthChallenge {
     /// The response to a challenge.
     Response(AuthPlugin),
     Password,
     Token,
 }
 
-/// `caching_sha2_password`'s words.
-const KEY_WANTED: &[u8] = &[2];
-const RESPONSE_IS_ENOUGH: &[u8] = &[1, 3];
-const PASSWORD_WANTED: &[u8] = &[1, 4];
+/// Control messages of `caching_sha2_password`.
+const REQUEST_PUBLIC_KEY: &[u8] = &[2];
+const FAST_AUTH_SUCCESS: &[u8] = &[1, 3];
+const PERFORM_FULL_AUTH: &[u8] = &[1, 4];
 
 impl Login {
-    /// A login by the first packets of a connection; the greeting is written.
+    /// Starts the login of a new connection and writes the greeting.
     pub(crate) fn greet(
-        config: &Config,
+        config: &ServerOptions,
         connection: u32,
-        (host, reached): (String, Option<SocketAddr>),
+        (host, server_address): (String, Option<SocketAddr>),
         out: &mut PacketWriter,
     ) -> io::Result<Self> {
         let salt = new_salt()?;
         write_greeting(out, &config.server_version, connection, &salt, config.tls.is_some());
-        Ok(Self { salt, host, reached, asked: None })
+        Ok(Self { salt, host, server_address, pending: None })
     }
 
-    /// A login by COM_CHANGE_USER. The client's response is to a challenge of long ago, so it is asked again. Nobody becomes a
-    /// user who needs a token: clients take one question only, and this one is for a response.
-    pub(crate) fn change_user(identity: Identity, host: String, out: &mut PacketWriter) -> io::Result<Self> {
-        let mut login = Self { salt: Salt::default(), host, reached: None, asked: None };
+    /// Starts a login for COM_CHANGE_USER. The client's response belongs to an old challenge, so a new
+    /// challenge is sent. Switching to a token account is impossible: clients accept only one auth switch
+    /// request, and this one asks for a challenge response.
+    pub(crate) fn change_user(
+        identity: HandshakeResponse,
+        host: String,
+        out: &mut PacketWriter,
+    ) -> io::Result<Self> {
+        let mut login = Self { salt: Salt::default(), host, server_address: None, pending: None };
         let plugin = identity.plugin.unwrap_or(AuthPlugin::Native);
-        login.ask(identity, plugin, out)?;
+        login.request_auth_switch(identity, plugin, out)?;
         Ok(login)
     }
 
-    /// The next payload of the client.
-    pub(crate) fn feed(
+    /// Handles the client's next payload.
+    pub(crate) fn handle_payload(
         &mut self,
         payload: &[u8],
         encrypted: bool,
-        shared: &Shared,
+        shared: &ServerContext,
         out: &mut PacketWriter,
-    ) -> io::Result<Step> {
+    ) -> io::Result<LoginStep> {
         let backend = shared.backend.as_ref();
-        match self.asked.take() {
-            Some((identity, Asked::Response(plugin))) => {
-                return Ok(self.check(identity, plugin, payload, encrypted, backend, out));
+        match self.pending.take() {
+            Some((identity, AuthChallenge::Response(plugin))) => {
+                return Ok(self.check_response(identity, plugin, payload, encrypted, backend, out));
             }
-            Some((identity, Asked::Password)) => {
+            Some((identity, AuthChallenge::Password)) => {
                 return Ok(self.check_password(identity, payload, encrypted, shared, out));
             }
-            Some((identity, Asked::Token)) => {
+            Some((identity, AuthChallenge::Token)) => {
                 return Ok(self.check_token(identity, payload, encrypted, backend));
             }
             None => {}
         }
         if let Some(config) = shared.config.tls.as_ref().filter(|_| !encrypted && is_tls_request(payload)) {
-            return Ok(Step::Encrypt(Arc::clone(config)));
+            return Ok(LoginStep::StartTls(Arc::clone(config)));
         }
-        let mut identity = match Identity::parse(payload) {
+        let mut identity = match HandshakeResponse::parse(payload) {
             Ok(Some(identity)) => identity,
             Ok(None) => {
                 let text = "Client does not support authentication protocol requested by server; \
                             consider upgrading MySQL client";
-                return Ok(Step::Refused(MysqlError::new(1251, "08004", text)));
+                return Ok(LoginStep::Refused(MysqlError::new(1251, "08004", text)));
             }
-            Err(_) => return Ok(Step::Refused(MysqlError::new(1043, "08S01", "Bad handshake"))),
+            Err(_) => return Ok(LoginStep::Refused(MysqlError::new(1043, "08S01", "Bad handshake"))),
         };
         let response = std::mem::take(&mut identity.response);
         let account = backend.account(&identity.user, &self.host);
-        if encrypted && account.as_ref().is_some_and(|account| account.by_token) {
-            write_auth_switch(out, CLEAR_TEXT, &self.salt);
-            self.asked = Some((identity, Asked::Token));
-            return Ok(Step::Continue);
+        if encrypted && account.as_ref().is_some_and(|account| account.uses_token) {
+            write_auth_switch(out, CLEAR_PASSWORD_PLUGIN, &self.salt);
+            self.pending = Some((identity, AuthChallenge::Token));
+            return Ok(LoginStep::Continue);
         }
-        let knows = |plugin| account.as_ref().is_none_or(|account| account.knows(plugin));
-        // A client that does not have the announced plugin may leave the response out and name its own one.
+        let supports = |plugin| account.as_ref().is_none_or(|account| account.supports_plugin(plugin));
+        // A client that lacks the announced plugin may omit the response and name its own plugin.
         let unanswered = identity.plugin == Some(AuthPlugin::CachingSha2)
             && response.is_empty()
             && account.as_ref().is_none_or(|account| account.has_password());
         match identity.plugin {
-            Some(plugin) if !unanswered && knows(plugin) => {
-                Ok(self.check(identity, plugin, &response, encrypted, backend, out))
+            Some(plugin) if !unanswered && supports(plugin) => {
+                Ok(self.check_response(identity, plugin, &response, encrypted, backend, out))
             }
             _ => {
-                let plugin =
-                    if knows(AuthPlugin::CachingSha2) { AuthPlugin::CachingSha2 } else { AuthPlugin::Native };
-                self.ask(identity, plugin, out)?;
-                Ok(Step::Continue)
+                let plugin = if supports(AuthPlugin::CachingSha2) {
+                    AuthPlugin::CachingSha2
+                } else {
+                    AuthPlugin::Native
+                };
+                self.request_auth_switch(identity, plugin, out)?;
+                Ok(LoginStep::Continue)
             }
         }
     }
 
-    fn ask(&mut self, identity: Identity, plugin: AuthPlugin, out: &mut PacketWriter) -> io::Result<()> {
+    fn request_auth_switch(
+        &mut self,
+        identity: HandshakeResponse,
+        plugin: AuthPlugin,
+        out: &mut PacketWriter,
+    ) -> io::Result<()> {
         self.salt = new_salt()?;
         write_auth_switch(out, plugin.name(), &self.salt);
-        self.asked = Some((identity, Asked::Response(plugin)));
+        self.pending = Some((identity, AuthChallenge::Response(plugin)));
         Ok(())
     }
 
-    fn check(
+    fn check_response(
         &mut self,
-        identity: Identity,
+        identity: HandshakeResponse,
         plugin: AuthPlugin,
         response: &[u8],
         encrypted: bool,
         backend: &dyn Backend,
         out: &mut PacketWriter,
-    ) -> Step {
-        // A client says "no password" with nothing, or with the end of an empty string.
+    ) -> LoginStep {
+        // An empty password is sent as an empty response or as a single NUL byte.
         let response = if response == [0] { &[][..] } else { response };
         let account = backend.account(&identity.user, &self.host);
-        let admits = |account: &Account| account.admits(plugin, response, &self.salt);
+        let is_valid = |account: &Account| account.verify_response(plugin, response, &self.salt);
         let by_sha2 = plugin == AuthPlugin::CachingSha2 && !response.is_empty();
-        if by_sha2 && account.as_ref().is_some_and(|account| account.salted && !admits(account)) {
-            out.packet(|payload| payload.extend_from_slice(PASSWORD_WANTED));
-            self.asked = Some((identity, Asked::Password));
-            return Step::Continue;
+        if by_sha2 && account.as_ref().is_some_and(|account| account.has_salted_hash && !is_valid(account)) {
+            out.packet(|payload| payload.extend_from_slice(PERFORM_FULL_AUTH));
+            self.pending = Some((identity, AuthChallenge::Password));
+            return LoginStep::Continue;
         }
-        let step = self.admit(identity, account.filter(admits), !response.is_empty(), encrypted, backend);
-        if by_sha2 && matches!(step, Step::Done(_)) {
-            out.packet(|payload| payload.extend_from_slice(RESPONSE_IS_ENOUGH));
+        let step =
+            self.finish_login(identity, account.filter(is_valid), !response.is_empty(), encrypted, backend);
+        if by_sha2 && matches!(step, LoginStep::Authenticated(_)) {
+            out.packet(|payload| payload.extend_from_slice(FAST_AUTH_SUCCESS));
         }
         step
     }
 
-    /// The client sends its password, hidden by TLS or by the instance's key, which it may ask for.
+    /// Verifies a plaintext password, protected by TLS or by the instance's RSA key. The client may request
+    /// the public key first.
     fn check_password(
         &mut self,
-        identity: Identity,
+        identity: HandshakeResponse,
         payload: &[u8],
         encrypted: bool,
-        shared: &Shared,
+        shared: &ServerContext,
         out: &mut PacketWriter,
-    ) -> Step {
+    ) -> LoginStep {
         let backend = shared.backend.as_ref();
         let password = if encrypted {
             Some(payload.to_vec())
         } else {
             let Some(key) = shared.key.get_or_init(Key::new) else {
-                return Step::Refused(MysqlError::new(1105, "HY000", "No random numbers for a key"));
+                return LoginStep::Refused(MysqlError::new(
+                    1105,
+                    "HY000",
+                    "Cannot generate random bytes for the RSA key",
+                ));
             };
-            if payload == KEY_WANTED {
+            if payload == REQUEST_PUBLIC_KEY {
                 out.packet(|payload| {
                     payload.push(1);
                     payload.extend_from_slice(key.pem().as_bytes());
                 });
-                self.asked = Some((identity, Asked::Password));
-                return Step::Continue;
+                self.pending = Some((identity, AuthChallenge::Password));
+                return LoginStep::Continue;
             }
             key.password(payload, &self.salt)
         };
         let proven = password.is_some_and(|password| {
             let password = password.strip_suffix(&[0]).unwrap_or(&password);
-            backend.has_password(&identity.user, &self.host, password)
+            backend.verify_password(&identity.user, &self.host, password)
         });
         let account = if proven { backend.account(&identity.user, &self.host) } else { None };
-        self.admit(identity, account, true, encrypted, backend)
+        self.finish_login(identity, account, true, encrypted, backend)
     }
 
     fn check_token(
         &self,
-        identity: Identity,
+        identity: HandshakeResponse,
         payload: &[u8],
         encrypted: bool,
         backend: &dyn Backend,
-    ) -> Step {
+    ) -> LoginStep {
         let token = payload.strip_suffix(&[0]).unwrap_or(payload);
-        let proven = encrypted && backend.has_token(&identity.user, self.reached, token);
+        let proven = encrypted && backend.verify_token(&identity.user, self.server_address, token);
         let account = if proven { backend.account(&identity.user, &self.host) } else { None };
-        self.admit(identity, account.filter(|account| account.by_token), true, encrypted, backend)
+        self.finish_login(identity, account.filter(|account| account.uses_token), true, encrypted, backend)
     }
 
-    /// Lets somebody in who has proven to own the account, if there is any.
-    fn admit(
+    /// Completes the login. `account` is `None` if authentication failed.
+    fn finish_login(
         &self,
-        identity: Identity,
+        identity: HandshakeResponse,
         account: Option<Account>,
         password: bool,
         encrypted: bool,
         backend: &dyn Backend,
-    ) -> Step {
+    ) -> LoginStep {
         if account.is_none() {
-            backend.refused(&identity.user, &self.host);
+            backend.record_failed_login(&identity.user, &self.host);
         }
         let Some(account) = account.filter(|account| encrypted || !account.requires_tls) else {
-            let (user, host, given) = (&identity.user, &self.host, if password { "YES" } else { "NO" });
-            let text = format!("Access denied for user '{user}'@'{host}' (using password: {given})");
-            return Step::Refused(MysqlError::new(1045, "28000", text));
+            let (user, host, using_password) =
+                (&identity.user, &self.host, if password { "YES" } else { "NO" });
+            let text = format!("Access denied for user '{user}'@'{host}' (using password: {using_password})");
+            return LoginStep::Refused(MysqlError::new(1045, "28000", text));
         };
-        if let Some(error) = account.closed {
-            return Step::Refused(error);
+        if let Some(error) = account.login_error {
+            return LoginStep::Refused(error);
         }
-        if !encrypted && !account.of_cluster && backend.requires_tls() {
+        if !encrypted && !account.is_cluster_peer && backend.requires_tls() {
             let text =
                 "Connections using insecure transport are prohibited while --require_secure_transport=ON.";
-            return Step::Refused(MysqlError::new(3159, "HY000", text));
+            return LoginStep::Refused(MysqlError::new(3159, "HY000", text));
         }
-        Step::Done(identity)
+        LoginStep::Authenticated(identity)
     }
 }

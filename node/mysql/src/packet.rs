@@ -1,176 +1,177 @@
-//! Packets: a payload of up to 2^24-2 bytes behind a header of length and sequence number; longer payloads
-//! are split, and end with a packet that is shorter than the most.
+//! Packet framing. A packet is a header (length and sequence number) and a payload of up to 2^24-2 bytes.
+//! Longer payloads are split into maximum-size packets followed by a shorter one.
 
 use std::io::{self, Write};
 
 use bytes::{Buf, Bytes, BytesMut};
-use node_locks::large::Held;
+use node_locks::large::MemoryReservation;
 
-use crate::compression::{Algorithm, Packer, Unpacker};
+use crate::compression::{CompressionAlgorithm, FrameCompressor, FrameDecompressor};
 
-/// Payload bytes of a packet that is followed by its continuation.
-const SPLIT: usize = 0xff_ffff;
-const HEADER: usize = 4;
+/// Payload size of a packet that has a continuation.
+const SPLIT_BYTES: usize = 0xff_ffff;
+const HEADER_BYTES: usize = 4;
 
-/// What makes the stream of packets unusable.
+/// An unrecoverable error in the packet stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PacketError {
     #[error("packets out of order: expected {expected}, got {got}")]
     OutOfOrder { expected: u8, got: u8 },
-    #[error("a packet of more than {max} bytes")]
+    #[error("packet exceeds the limit of {max} bytes")]
     TooLarge { max: usize },
-    #[error("a compressed packet is damaged")]
-    Damaged,
-    #[error("there is no memory for a packet of {0} bytes")]
-    NoMemory(usize),
+    #[error("compressed packet is corrupt")]
+    Corrupt,
+    #[error("not enough memory for a packet of {0} bytes")]
+    OutOfMemory(usize),
 }
 
-/// A payload that is not taken. Its client hears of nothing before it has sent all of it.
+/// A rejected payload that is being discarded. The client does not read the error until it has sent the whole
+/// payload.
 #[derive(Debug)]
-struct Refused {
-    why: PacketError,
-    /// Of its present packet, which may be the last.
-    left: usize,
+struct RejectedPayload {
+    error: PacketError,
+    /// Bytes left to discard in the current packet.
+    remaining_bytes: usize,
     last: bool,
 }
 
-/// Bytes in, payloads out.
+/// Assembles incoming bytes into payloads.
 #[derive(Debug)]
 pub(crate) struct PacketReader {
     buffer: BytesMut,
-    /// The parts so far of a payload that is split.
-    whole: BytesMut,
+    /// The parts of a split payload received so far.
+    assembled: BytesMut,
     expected: u8,
     max: usize,
-    frames: Option<Unpacker>,
-    damaged: bool,
-    /// Memory for large payloads.
-    held: Held,
-    refused: Option<Refused>,
-    /// The client has logged in: nobody else is listened to for so long.
-    patient: bool,
+    frames: Option<FrameDecompressor>,
+    corrupt: bool,
+    /// Memory reserved for large payloads.
+    reservation: MemoryReservation,
+    rejected: Option<RejectedPayload>,
+    /// The client has logged in. Only then is a rejected payload read to its end.
+    authenticated: bool,
 }
 
 impl PacketReader {
     pub(crate) fn new(max: usize) -> Self {
-        let (buffer, whole) = (BytesMut::new(), BytesMut::new());
+        let (buffer, assembled) = (BytesMut::new(), BytesMut::new());
         Self {
             buffer,
-            whole,
+            assembled,
             expected: 0,
             max,
             frames: None,
-            damaged: false,
-            held: Held::default(),
-            refused: None,
-            patient: false,
+            corrupt: false,
+            reservation: MemoryReservation::default(),
+            rejected: None,
+            authenticated: false,
         }
     }
-    /// What arrives from now on is compressed.
-    pub(crate) fn start_compression(&mut self, algorithm: Algorithm) {
-        self.frames = Some(Unpacker::new(algorithm));
+    /// Treats all further input as compressed.
+    pub(crate) fn start_compression(&mut self, algorithm: CompressionAlgorithm) {
+        self.frames = Some(FrameDecompressor::new(algorithm));
         let arrived = self.take_rest();
         self.extend(&arrived);
     }
-    /// The client has logged in, and may send so much.
-    pub(crate) fn logged_in(&mut self, max: usize) {
-        (self.max, self.patient) = (max, true);
+    /// Marks the client as authenticated and sets its maximum payload size.
+    pub(crate) fn set_authenticated(&mut self, max: usize) {
+        (self.max, self.authenticated) = (max, true);
     }
     pub(crate) fn extend(&mut self, bytes: &[u8]) {
         match &mut self.frames {
             None => self.buffer.extend_from_slice(bytes),
-            Some(frames) => self.damaged |= frames.unpack(bytes, &mut self.buffer).is_err(),
+            Some(frames) => self.corrupt |= frames.decompress(bytes, &mut self.buffer).is_err(),
         }
     }
-    /// The sequence number that the next packet has to have; ignored in the middle of a split payload.
-    pub(crate) fn expect(&mut self, sequence: u8) {
-        if self.whole.is_empty() && self.refused.is_none() {
+    /// Sets the expected sequence number of the next packet. Ignored in the middle of a split payload.
+    pub(crate) fn expect_sequence(&mut self, sequence: u8) {
+        if self.assembled.is_empty() && self.rejected.is_none() {
             self.expected = sequence;
         }
     }
-    /// The sequence number of the answer to the payload returned last.
-    pub(crate) fn answer_sequence(&self) -> u8 {
-        self.frames.as_ref().map_or(self.expected, Unpacker::answer_sequence)
+    /// Returns the sequence number for the response to the last payload.
+    pub(crate) fn response_sequence(&self) -> u8 {
+        self.frames.as_ref().map_or(self.expected, FrameDecompressor::response_sequence)
     }
-    /// The next payload, if all of it has arrived.
+    /// Returns the next payload if it has arrived completely.
     pub(crate) fn next(&mut self) -> Result<Option<Bytes>, PacketError> {
-        if self.damaged {
-            return Err(PacketError::Damaged);
+        if self.corrupt {
+            return Err(PacketError::Corrupt);
         }
         loop {
-            if let Some(refused) = &mut self.refused {
-                let arrived = refused.left.min(self.buffer.len());
+            if let Some(rejected) = &mut self.rejected {
+                let arrived = rejected.remaining_bytes.min(self.buffer.len());
                 self.buffer.advance(arrived);
-                refused.left -= arrived;
-                match refused.left {
-                    0 if refused.last => return Err(refused.why),
+                rejected.remaining_bytes -= arrived;
+                match rejected.remaining_bytes {
+                    0 if rejected.last => return Err(rejected.error),
                     0 => {}
                     _ => return Ok(None),
                 }
             }
-            let Some((header, _)) = self.buffer.split_first_chunk::<HEADER>() else { return Ok(None) };
+            let Some((header, _)) = self.buffer.split_first_chunk::<HEADER_BYTES>() else { return Ok(None) };
             let [a, b, c, sequence] = *header;
             let length = u32::from_le_bytes([a, b, c, 0]) as usize;
             if sequence != self.expected && self.frames.is_none() {
                 return Err(PacketError::OutOfOrder { expected: self.expected, got: sequence });
             }
-            // Before the payload is waited for: an announcement must not make us hold its bytes.
-            if self.refused.is_none()
-                && let Some(why) = self.objection(self.whole.len() + length)
+            // Check the announced length first, so that an oversized payload is never buffered.
+            if self.rejected.is_none()
+                && let Some(error) = self.check_payload_size(self.assembled.len() + length)
             {
-                if !self.patient {
-                    return Err(why);
+                if !self.authenticated {
+                    return Err(error);
                 }
-                self.whole = BytesMut::new();
-                self.held.give_back();
-                self.refused = Some(Refused { why, left: 0, last: false });
+                self.assembled = BytesMut::new();
+                self.reservation.release();
+                self.rejected = Some(RejectedPayload { error, remaining_bytes: 0, last: false });
             }
-            if let Some(refused) = &mut self.refused {
-                self.buffer.advance(HEADER);
-                (refused.left, refused.last) = (length, length < SPLIT);
-                self.expected = sequence.wrapping_add(u8::from(!refused.last));
+            if let Some(rejected) = &mut self.rejected {
+                self.buffer.advance(HEADER_BYTES);
+                (rejected.remaining_bytes, rejected.last) = (length, length < SPLIT_BYTES);
+                self.expected = sequence.wrapping_add(u8::from(!rejected.last));
                 continue;
             }
-            if self.buffer.len() < HEADER + length {
+            if self.buffer.len() < HEADER_BYTES + length {
                 return Ok(None);
             }
-            self.buffer.advance(HEADER);
+            self.buffer.advance(HEADER_BYTES);
             let part = self.buffer.split_to(length);
             self.expected = sequence.wrapping_add(1);
-            if length == SPLIT {
-                self.whole.unsplit(part);
+            if length == SPLIT_BYTES {
+                self.assembled.unsplit(part);
                 continue;
             }
-            if self.whole.is_empty() {
+            if self.assembled.is_empty() {
                 return Ok(Some(part.freeze()));
             }
-            let mut whole = std::mem::take(&mut self.whole);
-            whole.extend_from_slice(&part);
-            return Ok(Some(whole.freeze()));
+            let mut assembled = std::mem::take(&mut self.assembled);
+            assembled.extend_from_slice(&part);
+            return Ok(Some(assembled.freeze()));
         }
     }
-    /// Why a payload of so many bytes is not taken.
-    fn objection(&mut self, bytes: usize) -> Option<PacketError> {
+    /// Reserves memory for a payload of `bytes` bytes. Returns an error if the payload must be rejected.
+    fn check_payload_size(&mut self, bytes: usize) -> Option<PacketError> {
         if bytes > self.max {
             return Some(PacketError::TooLarge { max: self.max });
         }
-        (!self.held.packet(bytes)).then_some(PacketError::NoMemory(bytes))
+        (!self.reservation.reserve_for_packet(bytes)).then_some(PacketError::OutOfMemory(bytes))
     }
-    /// Memory for the payload that it gave last.
-    pub(crate) fn held(&self) -> &Held {
-        &self.held
+    /// Returns the memory reservation of the last payload.
+    pub(crate) fn reservation(&self) -> &MemoryReservation {
+        &self.reservation
     }
-    /// The payloads that it has given are done with.
-    pub(crate) fn forget(&mut self) {
-        self.held.give_back();
+    /// Releases the memory reserved for the payloads returned so far.
+    pub(crate) fn release_memory(&mut self) {
+        self.reservation.release();
     }
-    /// Takes what has arrived behind the last payload.
+    /// Takes the bytes buffered after the last payload.
     pub(crate) fn take_rest(&mut self) -> BytesMut {
         std::mem::take(&mut self.buffer)
     }
-    /// Gives memory back while nothing is under way.
+    /// Frees buffers while the connection is idle.
     pub(crate) fn shrink(&mut self) {
-        if self.buffer.is_empty() && self.whole.is_empty() {
+        if self.buffer.is_empty() && self.assembled.is_empty() {
             self.buffer = BytesMut::new();
         }
         if let Some(frames) = &mut self.frames {
@@ -179,16 +180,16 @@ impl PacketReader {
     }
 }
 
-/// Payloads in, packets out.
+/// Frames outgoing payloads into packets.
 #[derive(Debug, Default)]
 pub(crate) struct PacketWriter {
     out: Vec<u8>,
     sequence: u8,
-    frames: Option<Packer>,
+    frames: Option<FrameCompressor>,
 }
 
 impl PacketWriter {
-    /// The sequence number of the next packet.
+    /// Returns the sequence number of the next packet.
     pub(crate) fn sequence(&self) -> u8 {
         self.sequence
     }
@@ -198,39 +199,39 @@ impl PacketWriter {
             frames.set_sequence(sequence);
         }
     }
-    /// What is written from now on is compressed; what was written before must have been sent.
-    pub(crate) fn start_compression(&mut self, algorithm: Algorithm) {
-        self.frames = Some(Packer::new(algorithm));
+    /// Compresses all further output. Earlier output must already have been sent.
+    pub(crate) fn start_compression(&mut self, algorithm: CompressionAlgorithm) {
+        self.frames = Some(FrameCompressor::new(algorithm));
     }
-    pub(crate) fn compression(&self) -> Option<Algorithm> {
-        self.frames.as_ref().map(Packer::algorithm)
+    pub(crate) fn compression(&self) -> Option<CompressionAlgorithm> {
+        self.frames.as_ref().map(FrameCompressor::algorithm)
     }
-    /// Adds a packet with the payload that `put` appends to the buffer, or several if it is too long for one.
+    /// Appends a packet whose payload `put` writes, splitting it if it is too long for one packet.
     pub(crate) fn packet(&mut self, put: impl FnOnce(&mut Vec<u8>)) {
         let start = self.out.len();
-        self.out.extend_from_slice(&[0; HEADER]);
+        self.out.extend_from_slice(&[0; HEADER_BYTES]);
         put(&mut self.out);
-        let length = self.out.len() - start - HEADER;
-        if length < SPLIT {
+        let length = self.out.len() - start - HEADER_BYTES;
+        if length < SPLIT_BYTES {
             let header = self.header(length);
-            self.out[start..start + HEADER].copy_from_slice(&header);
+            self.out[start..start + HEADER_BYTES].copy_from_slice(&header);
             return;
         }
-        let payload = self.out.split_off(start + HEADER);
+        let payload = self.out.split_off(start + HEADER_BYTES);
         self.out.truncate(start);
         let mut rest = &payload[..];
         loop {
-            let (part, after) = rest.split_at(rest.len().min(SPLIT));
+            let (part, after) = rest.split_at(rest.len().min(SPLIT_BYTES));
             let header = self.header(part.len());
             self.out.extend_from_slice(&header);
             self.out.extend_from_slice(part);
             rest = after;
-            if part.len() < SPLIT {
+            if part.len() < SPLIT_BYTES {
                 return;
             }
         }
     }
-    fn header(&mut self, length: usize) -> [u8; HEADER] {
+    fn header(&mut self, length: usize) -> [u8; HEADER_BYTES] {
         let [a, b, c, _] = (length as u32).to_le_bytes();
         let sequence = self.sequence;
         self.sequence = sequence.wrapping_add(1);
@@ -239,15 +240,16 @@ impl PacketWriter {
     pub(crate) fn pending(&self) -> &[u8] {
         &self.out
     }
-    /// Sends them. After an error they are gone as well: nobody knows how much of them has arrived.
+    /// Sends the pending packets. They are discarded even on error, because it is unknown how much was
+    /// delivered.
     pub(crate) fn send(&mut self, mut to: impl Write) -> io::Result<()> {
         if self.out.is_empty() {
-            // Flushing TLS would wait for the client's part of the handshake, and not for long.
+            // Do not flush: TLS would wait for the client's part of the handshake and time out.
             return Ok(());
         }
         let packed = self.frames.as_mut().map(|frames| {
-            let packed = frames.pack(&self.out);
-            // Clients rely on it, as MySQL does so.
+            let packed = frames.compress(&self.out);
+            // Continue from the frame sequence number. MySQL does this, and clients rely on it.
             self.sequence = frames.sequence();
             packed
         });
@@ -276,12 +278,14 @@ mod tests {
     }
 
     #[test]
-    fn payloads_around_the_split_read_back_whole() {
-        for length in [0, 1, SPLIT - 1, SPLIT, SPLIT + 1, 2 * SPLIT, 2 * SPLIT + 7] {
+    fn payloads_near_the_split_size_round_trip() {
+        for length in
+            [0, 1, SPLIT_BYTES - 1, SPLIT_BYTES, SPLIT_BYTES + 1, 2 * SPLIT_BYTES, 2 * SPLIT_BYTES + 7]
+        {
             let payload = vec![7; length];
             let bytes = written(&payload);
             let mut reader = PacketReader::new(usize::MAX);
-            // In uneven pieces, so that headers are cut too.
+            // Feed uneven chunks so that headers are split too.
             for piece in bytes.chunks(1_000_003) {
                 reader.extend(piece);
             }
@@ -300,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_is_refused_by_its_announcement() {
+    fn oversized_payload_is_rejected_from_its_header() {
         let mut reader = PacketReader::new(1024);
         reader.extend(&[0x01, 0x04, 0, 0]);
         assert_eq!(reader.next(), Err(PacketError::TooLarge { max: 1024 }));
@@ -310,30 +314,30 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_has_logged_in_hears_of_a_refusal_behind_its_payload() {
-        let bytes = written(&vec![7; 2 * SPLIT + 7]);
+    fn authenticated_client_gets_the_error_after_its_payload() {
+        let bytes = written(&vec![7; 2 * SPLIT_BYTES + 7]);
         let mut reader = PacketReader::new(0);
-        reader.logged_in(SPLIT);
+        reader.set_authenticated(SPLIT_BYTES);
         let (last, before) = bytes.split_last().expect("there are some");
         for piece in before.chunks(1_000_003) {
             reader.extend(piece);
-            reader.expect(0);
+            reader.expect_sequence(0);
             assert_eq!(reader.next(), Ok(None));
         }
         assert!(reader.buffer.is_empty());
         reader.extend(&[*last]);
-        assert_eq!(reader.next(), Err(PacketError::TooLarge { max: SPLIT }));
-        assert_eq!(reader.answer_sequence(), 2, "the number of the last packet");
+        assert_eq!(reader.next(), Err(PacketError::TooLarge { max: SPLIT_BYTES }));
+        assert_eq!(reader.response_sequence(), 2, "the number of the last packet");
     }
 
     #[test]
-    fn several_packets_in_one_piece_come_one_by_one() {
+    fn packets_in_one_read_are_returned_separately() {
         let mut reader = PacketReader::new(1024);
         reader.extend(&[1, 0, 0, 0, b'a', 1, 0, 0, 0, b'b', 1, 0]);
         assert_eq!(reader.next().expect("in order").as_deref(), Some(&b"a"[..]));
-        reader.expect(0);
+        reader.expect_sequence(0);
         assert_eq!(reader.next().expect("in order").as_deref(), Some(&b"b"[..]));
-        reader.expect(0);
+        reader.expect_sequence(0);
         assert_eq!(reader.next(), Ok(None));
     }
 }

@@ -1,5 +1,5 @@
-//! The client's side of the protocol, as far as servers of one cluster need it among themselves: a login by a shared
-//! secret, and commands that are answered with rows of one column.
+//! A minimal MySQL client for connections between instances of one cluster. It logs in with a shared secret
+//! and sends commands whose responses are single-column rows.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
@@ -11,42 +11,42 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, Stream};
 
 use crate::auth::{AuthPlugin, native_response};
-use crate::codec::{Malformed, Reader};
+use crate::codec::{MalformedPacket, PayloadReader};
 use crate::constants::capability;
 use crate::error::MysqlError;
 use crate::packet::{PacketReader, PacketWriter};
 
-/// What this side can do.
+/// Capability flags of this client.
 const CAPABILITIES: u32 = capability::PROTOCOL_41
     | capability::TRANSACTIONS
     | capability::SECURE_CONNECTION
     | capability::PLUGIN_AUTH
     | capability::DEPRECATE_EOF;
 const COM_QUERY: u8 = 3;
-const READ_AT_ONCE: usize = 64 << 10;
+const READ_BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
-    #[error("the connection to the other server is lost")]
-    Lost(#[from] io::Error),
+    #[error("lost the connection to the other instance")]
+    ConnectionLost(#[from] io::Error),
     #[error("{0:?}")]
     Refused(MysqlError),
 }
 
-impl From<Malformed> for PeerError {
-    fn from(error: Malformed) -> Self {
-        Self::Lost(io::Error::new(io::ErrorKind::InvalidData, error))
+impl From<MalformedPacket> for PeerError {
+    fn from(error: MalformedPacket) -> Self {
+        Self::ConnectionLost(io::Error::new(io::ErrorKind::InvalidData, error))
     }
 }
 
-/// The bytes of a connection, in the clear or through TLS.
+/// A client socket, in plain text or wrapped in TLS.
 #[derive(Debug)]
-struct Way {
+struct PeerStream {
     socket: TcpStream,
     tls: Option<Box<ClientConnection>>,
 }
 
-impl Read for Way {
+impl Read for PeerStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.tls {
             None => self.socket.read(buffer),
@@ -55,7 +55,7 @@ impl Read for Way {
     }
 }
 
-impl Write for Way {
+impl Write for PeerStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.tls {
             None => self.socket.write(bytes),
@@ -70,18 +70,18 @@ impl Write for Way {
     }
 }
 
-/// A connection to another server.
+/// A client connection to another instance.
 #[derive(Debug)]
-pub struct Peer {
-    way: Way,
+pub struct PeerConnection {
+    stream: PeerStream,
     reader: PacketReader,
     out: PacketWriter,
-    number: u32,
+    connection_id: u32,
 }
 
-impl Peer {
-    /// Connects and logs in, through TLS if there is a name that the other server's certificate must have. An error of
-    /// the kind `InvalidData` may say that it has not.
+impl PeerConnection {
+    /// Connects and logs in. With `encryption`, uses TLS and requires the given name in the server's
+    /// certificate; a mismatch is reported as an `InvalidData` error.
     pub fn connect(
         address: &str,
         user: &str,
@@ -89,17 +89,18 @@ impl Peer {
         timeout: Duration,
         encryption: Option<(Arc<ClientConfig>, ServerName<'static>)>,
     ) -> Result<Self, PeerError> {
-        let place = address.to_socket_addrs()?.next();
-        let place =
-            place.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the name has no address"))?;
-        let socket = TcpStream::connect_timeout(&place, timeout)?;
+        let socket_address = address.to_socket_addrs()?.next();
+        let socket_address = socket_address.ok_or_else(|| {
+            io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to any address")
+        })?;
+        let socket = TcpStream::connect_timeout(&socket_address, timeout)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(timeout))?;
         let (reader, out) = (PacketReader::new(usize::MAX), PacketWriter::default());
-        let mut peer = Self { way: Way { socket, tls: None }, reader, out, number: 0 };
-        let greeting = peer.payload()?;
-        let salt = peer.greeted(&greeting)?;
-        peer.out.set_sequence(peer.reader.answer_sequence());
+        let mut peer = Self { stream: PeerStream { socket, tls: None }, reader, out, connection_id: 0 };
+        let greeting = peer.read_payload()?;
+        let salt = peer.parse_greeting(&greeting)?;
+        peer.out.set_sequence(peer.reader.response_sequence());
         let tls = if encryption.is_some() { capability::SSL } else { 0 };
         let begin = |payload: &mut Vec<u8>| {
             payload.extend_from_slice(&(CAPABILITIES | tls).to_le_bytes());
@@ -109,8 +110,8 @@ impl Peer {
         };
         if let Some((config, name)) = encryption {
             peer.out.packet(begin);
-            peer.out.send(&mut peer.way)?;
-            peer.way.tls = Some(Box::new(ClientConnection::new(config, name).map_err(io::Error::other)?));
+            peer.out.send(&mut peer.stream)?;
+            peer.stream.tls = Some(Box::new(ClientConnection::new(config, name).map_err(io::Error::other)?));
         }
         peer.out.packet(|payload| {
             begin(payload);
@@ -120,106 +121,107 @@ impl Peer {
             payload.extend_from_slice(AuthPlugin::Native.name().as_bytes());
             payload.push(0);
         });
-        peer.out.send(&mut peer.way)?;
-        peer.reader.expect(peer.out.sequence());
-        let answer = peer.payload()?;
-        refused(&answer)?;
-        peer.way.socket.set_read_timeout(None)?;
+        peer.out.send(&mut peer.stream)?;
+        peer.reader.expect_sequence(peer.out.sequence());
+        let answer = peer.read_payload()?;
+        check_error_packet(&answer)?;
+        peer.stream.socket.set_read_timeout(None)?;
         Ok(peer)
     }
 
-    /// The connection's number, and the challenge.
-    fn greeted(&mut self, greeting: &[u8]) -> Result<Vec<u8>, PeerError> {
-        refused(greeting)?;
-        let mut reader = Reader::new(greeting);
+    /// Parses the server greeting, stores the connection id and returns the challenge.
+    fn parse_greeting(&mut self, greeting: &[u8]) -> Result<Vec<u8>, PeerError> {
+        check_error_packet(greeting)?;
+        let mut reader = PayloadReader::new(greeting);
         reader.u8()?;
         reader.nul_terminated()?;
-        self.number = reader.u32()?;
+        self.connection_id = reader.u32()?;
         let mut salt = reader.take(8)?.to_vec();
-        // Capabilities, collation, status and zeros.
+        // Skip the capabilities, collation, status flags and padding.
         reader.take(19)?;
         salt.extend_from_slice(reader.take(12)?);
         Ok(salt)
     }
 
-    /// Its number there.
-    pub fn number(&self) -> u32 {
-        self.number
+    /// Returns the connection id that the server assigned.
+    pub fn connection_id(&self) -> u32 {
+        self.connection_id
     }
 
-    /// Another handle: to end the connection while somebody waits for an answer.
-    pub fn breaker(&self) -> io::Result<Breaker> {
-        self.way.socket.try_clone().map(Breaker)
+    /// Returns a handle that can close the connection while another thread waits for a response.
+    pub fn shutdown_handle(&self) -> io::Result<PeerShutdownHandle> {
+        self.stream.socket.try_clone().map(PeerShutdownHandle)
     }
 
-    /// Gives each row of the answer to a command.
+    /// Sends a command and calls `on_row` for each row of the response.
     ///
     /// # Errors
     ///
-    /// Also what `each` returns. The connection is of no use after any but [`PeerError::Refused`].
-    pub fn ask<E: From<PeerError>>(
+    /// Errors from `on_row` are passed through. After any error other than [`PeerError::Refused`], the
+    /// connection is unusable.
+    pub fn query<E: From<PeerError>>(
         &mut self,
         command: &[u8],
-        mut each: impl FnMut(&[u8]) -> Result<(), E>,
+        mut on_row: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        let lost = |error: io::Error| E::from(PeerError::Lost(error));
+        let lost = |error: io::Error| E::from(PeerError::ConnectionLost(error));
         self.out.set_sequence(0);
         self.out.packet(|payload| {
             payload.push(COM_QUERY);
             payload.extend_from_slice(command);
         });
-        let sent = self.out.send(&mut self.way);
+        let sent = self.out.send(&mut self.stream);
         self.out.shrink();
         sent.map_err(lost)?;
-        self.reader.expect(self.out.sequence());
-        // How many columns there are, and what the only one is.
+        self.reader.expect_sequence(self.out.sequence());
+        // Skip the column count and the single column definition.
         for _ in 0..2 {
-            let payload = self.payload().map_err(lost)?;
-            refused(&payload)?;
+            let payload = self.read_payload().map_err(lost)?;
+            check_error_packet(&payload)?;
         }
         loop {
-            let payload = self.payload().map_err(lost)?;
-            refused(&payload)?;
+            let payload = self.read_payload().map_err(lost)?;
+            check_error_packet(&payload)?;
             if payload.first() == Some(&0xfe) && payload.len() < 0xff_ffff {
                 self.reader.shrink();
                 return Ok(());
             }
-            each(Reader::new(&payload).lenenc_bytes().map_err(PeerError::from)?)?;
+            on_row(PayloadReader::new(&payload).lenenc_bytes().map_err(PeerError::from)?)?;
         }
     }
 
-    fn payload(&mut self) -> io::Result<Bytes> {
-        let mut piece = [0; READ_AT_ONCE];
+    fn read_payload(&mut self) -> io::Result<Bytes> {
+        let mut buffer = [0; READ_BUFFER_BYTES];
         loop {
             let broken = |error| io::Error::new(io::ErrorKind::InvalidData, error);
             if let Some(payload) = self.reader.next().map_err(broken)? {
                 return Ok(payload);
             }
-            match self.way.read(&mut piece)? {
+            match self.stream.read(&mut buffer)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                length => self.reader.extend(&piece[..length]),
+                length => self.reader.extend(&buffer[..length]),
             }
         }
     }
 }
 
-/// Ends a connection from another thread.
+/// Closes a peer connection from another thread.
 #[derive(Debug)]
-pub struct Breaker(TcpStream);
+pub struct PeerShutdownHandle(TcpStream);
 
-impl Breaker {
-    pub fn end(&self) {
-        // It may have ended already.
+impl PeerShutdownHandle {
+    pub fn shutdown(&self) {
+        // The connection may already be closed.
         let _ = self.0.shutdown(Shutdown::Both);
     }
 }
 
-/// The error that a payload is, if it is one.
-fn refused(payload: &[u8]) -> Result<(), PeerError> {
+/// Fails with the server's error if `payload` is an ERR packet.
+fn check_error_packet(payload: &[u8]) -> Result<(), PeerError> {
     if payload.first() != Some(&0xff) {
         return Ok(());
     }
-    let mut reader = Reader::new(&payload[1..]);
+    let mut reader = PayloadReader::new(&payload[1..]);
     let code = reader.u16()?;
     let state = match reader.rest() {
         [b'#', rest @ ..] if rest.len() >= 5 => rest,

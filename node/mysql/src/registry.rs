@@ -1,7 +1,7 @@
-//! Every connection of a server: for SHOW PROCESSLIST, KILL, timeouts and the end.
+//! The registry of a server's connections, used for SHOW PROCESSLIST, KILL, timeouts and shutdown.
 //!
-//! Invariant: an interruption reaches a session only while it executes a command, because both happen under
-//! the connection's lock; KILL QUERY for an idle connection does nothing to its next statement.
+//! Invariant: an interrupt reaches a session only while it executes a command, because both happen under the
+//! connection's lock. KILL QUERY on an idle connection does not affect its next statement.
 
 use std::collections::BTreeMap;
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -18,37 +18,41 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::error::MysqlError;
 use crate::handler::{Handler, Interrupt};
 
-/// A query runs this long before it is looked whether its client is still there.
-const HANGUP_AFTER: Duration = Duration::from_millis(500);
+/// How long a query runs before the server starts checking whether its client has disconnected.
+const DISCONNECT_CHECK_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CloseReason {
-    /// KILL.
+    /// Closed by a KILL statement.
     Killed,
-    /// The server shuts down.
+    /// The server is shutting down.
     Shutdown,
-    /// The server is no longer the writer's. Drivers look for the new one when a connection ends without a word;
-    /// after an error that they do not know they stay.
+    /// This instance is no longer the writer. No error is sent: drivers look for the new writer when a
+    /// connection drops, but stay connected after an error that they do not recognize.
     Replaced,
-    /// Silent for longer than `wait_timeout`.
+    /// Idle for longer than `wait_timeout`.
     Idle,
-    /// Not logged in within `connect_timeout`.
+    /// The login did not finish within `connect_timeout`.
     LoginTimeout,
-    /// The client has hung up while its statement ran.
+    /// The client disconnected while its statement was running.
     ClientGone,
 }
 
 impl CloseReason {
-    /// What the client is told, if anything: in answer to a command, or out of the blue.
-    pub(crate) fn error(self, asked: bool) -> Option<MysqlError> {
+    /// Returns the error to send before closing, if any. `request_pending` is set if the client is waiting
+    /// for a response.
+    pub(crate) fn error(self, request_pending: bool) -> Option<MysqlError> {
         match self {
-            Self::Shutdown => asked.then(|| MysqlError::new(1053, "08S01", "Server shutdown in progress")),
+            Self::Shutdown => {
+                request_pending.then(|| MysqlError::new(1053, "08S01", "Server shutdown in progress"))
+            }
             Self::Idle => {
                 let text = "The client was disconnected by the server because of inactivity. \
                             See wait_timeout and interactive_timeout for configuring this behavior.";
                 Some(MysqlError::new(4031, "HY000", text))
             }
-            // Who kills its own connection has its answer; others just lose theirs, as in MySQL.
+            // As in MySQL, a session that kills itself gets the statement's response, and other sessions just
+            // lose the connection.
             Self::Killed | Self::LoginTimeout | Self::ClientGone | Self::Replaced => None,
         }
     }
@@ -58,46 +62,46 @@ impl CloseReason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessInfo {
     pub id: u32,
-    /// Its user; empty before login.
+    /// The user name; empty before login.
     pub user: String,
     /// `address:port` of the client.
     pub host: String,
     pub database: Option<String>,
-    /// `Query`, `Sleep`, ….
+    /// The current command, such as `Query` or `Sleep`.
     pub command: &'static str,
-    /// How long that has been so.
+    /// Time spent in the current command or state.
     pub time: Duration,
     pub info: Option<String>,
-    /// Whether it speaks TLS.
+    /// Whether the connection uses TLS.
     pub encrypted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum ConnectionActivity {
     Login,
     Executing,
     Sleeping,
 }
 
-struct Inner {
+struct ConnectionState {
     user: String,
     encrypted: bool,
     database: Option<String>,
-    phase: Phase,
+    phase: ConnectionActivity,
     command: &'static str,
     since: Instant,
     info: Option<Bytes>,
     wait_timeout: Duration,
     interrupt: Option<Arc<dyn Interrupt>>,
-    closing: Option<CloseReason>,
-    /// Who executes its command.
+    close_reason: Option<CloseReason>,
+    /// The thread that executes the connection's command.
     worker: Option<ThreadId>,
 }
 
-impl Inner {
-    /// Ends the command that is being executed, if there is one.
+impl ConnectionState {
+    /// Interrupts the running command, if any.
     fn interrupt(&self) {
-        if self.phase == Phase::Executing
+        if self.phase == ConnectionActivity::Executing
             && let Some(interrupt) = &self.interrupt
         {
             interrupt.interrupt();
@@ -105,87 +109,88 @@ impl Inner {
     }
 }
 
-/// How many bytes all connections together have read and written.
+/// Total bytes received and sent by all connections.
 #[derive(Default)]
-pub(crate) struct Traffic {
+pub(crate) struct TrafficCounters {
     pub(crate) received: AtomicU64,
     pub(crate) sent: AtomicU64,
 }
 
-/// A connection as others see it.
-pub(crate) struct Entry {
+/// The part of a connection that other threads can inspect and close.
+pub(crate) struct ConnectionEntry {
     pub(crate) id: u32,
     peer: SocketAddr,
     pub(crate) socket: TcpStream,
-    /// Of a connection that came through the side door: tells by its end that the connection is over.
+    /// For a handed-off connection: closing this pipe tells the sender that the connection has ended.
     pipe: Option<OwnedFd>,
-    pub(crate) traffic: Arc<Traffic>,
-    inner: Mutex<Inner>,
+    pub(crate) traffic: Arc<TrafficCounters>,
+    inner: Mutex<ConnectionState>,
 }
 
-impl Drop for Entry {
+impl Drop for ConnectionEntry {
     fn drop(&mut self) {
-        // Whoever passed the connection has its socket too, so that closing ours would not end it yet.
+        // The process that handed off the connection also holds the socket, so closing our descriptor is not
+        // enough.
         if self.pipe.is_some() {
             let _ = self.socket.shutdown(Shutdown::Both);
         }
     }
 }
 
-impl Entry {
+impl ConnectionEntry {
     fn new(
         id: u32,
         peer: SocketAddr,
         socket: TcpStream,
         pipe: Option<OwnedFd>,
-        traffic: Arc<Traffic>,
+        traffic: Arc<TrafficCounters>,
     ) -> Self {
-        let inner = Inner {
+        let inner = ConnectionState {
             user: String::new(),
             encrypted: false,
             database: None,
-            phase: Phase::Login,
+            phase: ConnectionActivity::Login,
             command: "Connect",
             since: Instant::now(),
             info: None,
             wait_timeout: Duration::MAX,
             interrupt: None,
-            closing: None,
+            close_reason: None,
             worker: None,
         };
         Self { id, peer, socket, pipe, traffic, inner: Mutex::new(inner) }
     }
-    /// The client's address; `localhost` for loopback, as MySQL resolves it.
+    /// Returns the client's address, or `localhost` for loopback as in MySQL.
     pub(crate) fn host(&self) -> String {
         if self.peer.ip().is_loopback() { "localhost".to_owned() } else { self.peer.ip().to_string() }
     }
-    pub(crate) fn logged_in(&self, user: &str, encrypted: bool, handler: &dyn Handler) {
+    pub(crate) fn record_login(&self, user: &str, encrypted: bool, handler: &dyn Handler) {
         let mut inner = self.inner.lock();
         inner.encrypted = encrypted;
         inner.interrupt = Some(handler.interrupt_handle());
         user.clone_into(&mut inner.user);
-        Self::sleep(&mut inner, handler);
+        Self::set_sleeping(&mut inner, handler);
     }
-    pub(crate) fn command_begins(&self, command: &'static str, info: Option<Bytes>) {
+    pub(crate) fn begin_command(&self, command: &'static str, info: Option<Bytes>) {
         let mut inner = self.inner.lock();
         if let Some(interrupt) = &inner.interrupt {
             interrupt.rearm();
         }
-        inner.phase = Phase::Executing;
+        inner.phase = ConnectionActivity::Executing;
         inner.worker = Some(thread::current().id());
         inner.command = command;
         inner.since = Instant::now();
         inner.info = info;
-        // Closed between the last look and now: nobody else would interrupt it any more.
-        if inner.closing.is_some() {
+        // The connection was closed since the last check, and no other thread will interrupt this command.
+        if inner.close_reason.is_some() {
             inner.interrupt();
         }
     }
-    pub(crate) fn command_ends(&self, handler: &dyn Handler) {
-        Self::sleep(&mut self.inner.lock(), handler);
+    pub(crate) fn end_command(&self, handler: &dyn Handler) {
+        Self::set_sleeping(&mut self.inner.lock(), handler);
     }
-    fn sleep(inner: &mut Inner, handler: &dyn Handler) {
-        inner.phase = Phase::Sleeping;
+    fn set_sleeping(inner: &mut ConnectionState, handler: &dyn Handler) {
+        inner.phase = ConnectionActivity::Sleeping;
         inner.command = "Sleep";
         inner.since = Instant::now();
         inner.info = None;
@@ -195,25 +200,26 @@ impl Entry {
             inner.database = database;
         }
     }
-    /// Why the connection is to be closed, if it is.
-    pub(crate) fn closing(&self) -> Option<CloseReason> {
-        self.inner.lock().closing
+    /// Returns why the connection is being closed, if it is.
+    pub(crate) fn close_reason(&self) -> Option<CloseReason> {
+        self.inner.lock().close_reason
     }
-    /// Closes the connection: its thread, if it waits for the client or is parked, wakes by the end of input.
-    /// The way out stays open for a last word, but not to whom somebody else kills.
+    /// Closes the connection. Shutting down the read side wakes its thread, or the reactor if it is parked.
+    /// The write side stays open for a final error, unless another session killed the connection.
     fn close(&self, reason: CloseReason, interrupt: bool) {
         let mut inner = self.inner.lock();
         let own = inner.worker == Some(thread::current().id());
-        inner.closing.get_or_insert(reason);
+        inner.close_reason.get_or_insert(reason);
         if interrupt {
             inner.interrupt();
         }
         let silent = reason == CloseReason::Killed && !own;
         let _ = self.socket.shutdown(if silent { Shutdown::Both } else { Shutdown::Read });
     }
-    fn process(&self, now: Instant) -> ProcessInfo {
+    fn process_info(&self, now: Instant) -> ProcessInfo {
         let inner = self.inner.lock();
-        let user = if inner.phase == Phase::Login { "unauthenticated user" } else { &inner.user };
+        let user =
+            if inner.phase == ConnectionActivity::Login { "unauthenticated user" } else { &inner.user };
         ProcessInfo {
             id: self.id,
             user: user.to_owned(),
@@ -225,140 +231,142 @@ impl Entry {
             encrypted: inner.encrypted,
         }
     }
-    /// Closes the connection if its time is up.
+    /// Closes the connection if it has timed out or its client has disconnected.
     fn sweep(&self, now: Instant, connect_timeout: Duration) {
         let reason = {
             let inner = self.inner.lock();
-            let past = now.saturating_duration_since(inner.since);
+            let elapsed = now.saturating_duration_since(inner.since);
             match inner.phase {
-                _ if inner.closing.is_some() => None,
-                Phase::Login => (past > connect_timeout).then_some(CloseReason::LoginTimeout),
-                Phase::Sleeping => (past > inner.wait_timeout).then_some(CloseReason::Idle),
-                // What changes something is carried out all the same, as in MySQL.
-                Phase::Executing => {
-                    let reads = inner.info.as_deref().is_some_and(only_reads);
-                    (past > HANGUP_AFTER && reads && hung_up(&self.socket)).then_some(CloseReason::ClientGone)
+                _ if inner.close_reason.is_some() => None,
+                ConnectionActivity::Login => (elapsed > connect_timeout).then_some(CloseReason::LoginTimeout),
+                ConnectionActivity::Sleeping => (elapsed > inner.wait_timeout).then_some(CloseReason::Idle),
+                // As in MySQL, a statement that modifies data runs to completion even without its client.
+                ConnectionActivity::Executing => {
+                    let reads = inner.info.as_deref().is_some_and(is_read_only);
+                    (elapsed > DISCONNECT_CHECK_DELAY && reads && is_disconnected(&self.socket))
+                        .then_some(CloseReason::ClientGone)
                 }
             }
         };
         if let Some(reason) = reason {
-            tracing::info!(connection = self.id, ?reason, "closing a connection");
+            tracing::info!(connection = self.id, ?reason, "closing a timed-out or abandoned connection");
             self.close(reason, true);
         }
     }
 }
 
-/// Whether nobody but the client can tell whether the statement came to its end.
-fn only_reads(statement: &[u8]) -> bool {
+/// Returns whether the statement is a SELECT or SHOW, which can be aborted without side effects.
+fn is_read_only(statement: &[u8]) -> bool {
     let begin = statement.trim_ascii_start();
     let is =
         |word: &str| begin.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()));
     is("SELECT") || is("SHOW")
 }
 
-/// Whether the other side has closed or lost the connection. Does not wait.
-fn hung_up(socket: &TcpStream) -> bool {
+/// Returns whether the peer has closed or lost the connection. Does not block.
+fn is_disconnected(socket: &TcpStream) -> bool {
     let mut polled = [PollFd::new(socket, PollFlags::RDHUP)];
     let ready = poll(&mut polled, Some(&Timespec::default()));
     ready.is_ok() && polled[0].revents().intersects(PollFlags::RDHUP | PollFlags::HUP | PollFlags::ERR)
 }
 
 #[derive(Default)]
-pub struct Registry {
-    all: Mutex<Connections>,
-    /// As many as there are entries; read before every wait for a client.
+pub struct ConnectionRegistry {
+    connections: Mutex<Connections>,
+    /// Number of entries, readable without the lock. It is read before every wait for a client.
     count: AtomicUsize,
-    traffic: Arc<Traffic>,
-    left: Condvar,
+    traffic: Arc<TrafficCounters>,
+    emptied: Condvar,
 }
 
 #[derive(Default)]
 struct Connections {
-    entries: BTreeMap<u32, Arc<Entry>>,
+    entries: BTreeMap<u32, Arc<ConnectionEntry>>,
     last: u32,
     accepted: u64,
-    /// The most that there were at once.
-    most: usize,
+    /// Peak number of simultaneous connections.
+    peak_connections: usize,
     /// New connections are refused.
     closed: bool,
 }
 
-impl Registry {
+impl ConnectionRegistry {
     pub fn len(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
-    /// How many connections there have been.
+    /// Returns the total number of connections accepted.
     pub fn accepted(&self) -> u64 {
-        self.all.lock().accepted
+        self.connections.lock().accepted
     }
-    /// The most connections that there were at once.
-    pub fn most(&self) -> usize {
-        self.all.lock().most
+    /// Returns the peak number of simultaneous connections.
+    pub fn peak_connections(&self) -> usize {
+        self.connections.lock().peak_connections
     }
-    /// How many bytes they have read, and written.
+    /// Returns the total bytes received and sent.
     pub fn traffic(&self) -> (u64, u64) {
-        let Traffic { received, sent } = &*self.traffic;
+        let TrafficCounters { received, sent } = &*self.traffic;
         (received.load(Ordering::Relaxed), sent.load(Ordering::Relaxed))
     }
-    /// The process list, by number.
+    /// Returns the process list, ordered by connection id.
     pub fn processes(&self) -> Vec<ProcessInfo> {
         let now = Instant::now();
-        self.snapshot().iter().map(|entry| entry.process(now)).collect()
+        self.snapshot().iter().map(|entry| entry.process_info(now)).collect()
     }
-    /// Interrupts a connection's statement, if it executes one; false if there is no such connection.
+    /// Interrupts the connection's running statement, if any. Returns false if the connection does not exist.
     pub fn kill_query(&self, id: u32) -> bool {
         self.find(id).inspect(|entry| entry.inner.lock().interrupt()).is_some()
     }
-    /// Closes a connection; false if there is none of that number.
+    /// Closes a connection. Returns false if it does not exist.
     pub fn kill_connection(&self, id: u32) -> bool {
         self.find(id).inspect(|entry| entry.close(CloseReason::Killed, true)).is_some()
     }
-    /// Closes every connection and interrupts what they execute. New ones are still accepted.
+    /// Closes every connection and interrupts its statement. New connections are still accepted.
     pub(crate) fn close_all(&self) {
         for entry in self.snapshot() {
             entry.close(CloseReason::Replaced, true);
         }
     }
-    /// Closes every connection once it has answered the command it executes.
+    /// Closes every connection after it has responded to its current command.
     pub(crate) fn drain(&self) {
         for entry in self.snapshot() {
             entry.close(CloseReason::Shutdown, false);
         }
     }
-    /// Closes the sockets, for clients that do not take their answers.
-    pub(crate) fn cut(&self) {
+    /// Shuts down all sockets, for clients that do not read their responses.
+    pub(crate) fn shutdown_sockets(&self) {
         for entry in self.snapshot() {
             let _ = entry.socket.shutdown(Shutdown::Both);
         }
     }
-    /// Refuses new connections from here on.
-    pub fn refuse(&self) {
-        self.all.lock().closed = true;
+    /// Refuses all further connections.
+    pub fn stop_accepting(&self) {
+        self.connections.lock().closed = true;
     }
-    pub(crate) fn refuses(&self) -> bool {
-        self.all.lock().closed
+    pub(crate) fn is_closed(&self) -> bool {
+        self.connections.lock().closed
     }
-    /// Waits until every connection is gone; false at the deadline.
+    /// Waits until all connections are gone. Returns false if the deadline passes first.
     pub(crate) fn wait_empty(&self, deadline: Instant) -> bool {
-        let mut all = self.all.lock();
-        let mut late = false;
-        while !all.entries.is_empty() && !late {
-            (all, late) = self.left.wait_until(all, deadline);
+        let mut all = self.connections.lock();
+        let mut timed_out = false;
+        while !all.entries.is_empty() && !timed_out {
+            (all, timed_out) = self.emptied.wait_until(all, deadline);
         }
         all.entries.is_empty()
     }
-    /// Adds a connection unless there are `max` already.
+    /// Registers a connection. Returns the socket if the registry is closed or already holds `max`
+    /// connections.
     pub(crate) fn add(
         &self,
         peer: SocketAddr,
         socket: TcpStream,
         pipe: Option<OwnedFd>,
         max: usize,
-    ) -> Result<Arc<Entry>, TcpStream> {
-        let mut all = self.all.lock();
+    ) -> Result<Arc<ConnectionEntry>, TcpStream> {
+        let mut all = self.connections.lock();
         if all.closed || all.entries.len() >= max {
             return Err(socket);
         }
@@ -368,42 +376,42 @@ impl Registry {
                 break;
             }
         }
-        let entry = Arc::new(Entry::new(all.last, peer, socket, pipe, self.traffic.clone()));
+        let entry = Arc::new(ConnectionEntry::new(all.last, peer, socket, pipe, self.traffic.clone()));
         all.entries.insert(entry.id, Arc::clone(&entry));
         all.accepted += 1;
-        all.most = all.most.max(all.entries.len());
+        all.peak_connections = all.peak_connections.max(all.entries.len());
         self.count.store(all.entries.len(), Ordering::Relaxed);
         Ok(entry)
     }
     pub(crate) fn remove(&self, id: u32) {
-        let mut all = self.all.lock();
+        let mut all = self.connections.lock();
         all.entries.remove(&id);
         self.count.store(all.entries.len(), Ordering::Relaxed);
         if all.entries.is_empty() {
-            self.left.notify_all();
+            self.emptied.notify_all();
         }
     }
-    /// Closes the connections whose time is up.
+    /// Closes connections that have timed out.
     pub(crate) fn sweep(&self, connect_timeout: Duration) {
         let now = Instant::now();
         for entry in self.snapshot() {
             entry.sweep(now, connect_timeout);
         }
     }
-    fn find(&self, id: u32) -> Option<Arc<Entry>> {
-        self.all.lock().entries.get(&id).cloned()
+    fn find(&self, id: u32) -> Option<Arc<ConnectionEntry>> {
+        self.connections.lock().entries.get(&id).cloned()
     }
-    fn snapshot(&self) -> Vec<Arc<Entry>> {
-        self.all.lock().entries.values().cloned().collect()
+    fn snapshot(&self) -> Vec<Arc<ConnectionEntry>> {
+        self.connections.lock().entries.values().cloned().collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::only_reads;
+    use super::is_read_only;
 
     #[test]
-    fn what_changes_something_goes_on_without_its_client() {
+    fn only_read_only_statements_are_aborted_on_disconnect() {
         for (statement, reads) in [
             ("SELECT SLEEP(9)", true),
             (" select 1", true),
@@ -413,7 +421,7 @@ mod tests {
             ("CALL p()", false),
             ("", false),
         ] {
-            assert_eq!(only_reads(statement.as_bytes()), reads, "{statement}");
+            assert_eq!(is_read_only(statement.as_bytes()), reads, "{statement}");
         }
     }
 }

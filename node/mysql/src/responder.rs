@@ -1,90 +1,93 @@
-//! Encodes the results of one command as they come.
+//! Streams the results of one command to the client.
 //!
-//! Whether more results follow is said at the end of each, so an end is held back until the next result
-//! begins or the command ends. Output goes to the client whenever enough has gathered: a slow client makes
-//! the write, and with it the statement, wait, up to `net_write_timeout`.
+//! The last packet of each result says whether more results follow, so it is held back until the next result
+//! starts or the command ends. Output is flushed whenever enough is buffered. A slow client therefore blocks
+//! the statement, for up to `net_write_timeout`.
 
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_locks::large::Held;
+use node_locks::large::MemoryReservation;
 
-use crate::client::Next;
+use crate::client::NextAction;
 use crate::codec::put_lenenc;
 use crate::constants::{capability, status};
-use crate::encode::{Shape, put_binary_row, put_text_row, write_column, write_end, write_error, write_ok};
+use crate::encode::{
+    ColumnFormat, put_binary_row, put_text_row, write_column, write_end, write_error, write_ok,
+};
 use crate::error::MysqlError;
-use crate::handler::{Outcome, ResultWriter};
+use crate::handler::{ResultWriter, StatementOutcome};
 use crate::packet::{PacketReader, PacketWriter};
 use crate::registry::CloseReason;
 use crate::transport::Transport;
 use crate::value::{Column, Value};
 
-/// Output is sent when more than this has gathered.
+/// Output is flushed when the buffer exceeds this size.
 const FLUSH_BYTES: usize = 16 << 10;
-/// So much of a client's file is read at a time.
+/// Read size for a file that the client uploads.
 const RECEIVE_BYTES: usize = 64 << 10;
-/// Most bytes of rows kept for a cursor.
+/// Maximum total size of the rows buffered for a cursor.
 const CURSOR_BYTES_MAX: usize = 64 << 20;
 
-/// The rows of an execution that a client fetches bit by bit, encoded already.
+/// The encoded rows of a server-side cursor, which the client reads with COM_STMT_FETCH.
 #[derive(Debug, Default)]
-pub(crate) struct Cursor {
+pub(crate) struct ServerCursor {
     pub(crate) rows: VecDeque<Box<[u8]>>,
     bytes: usize,
-    held: Held,
+    reservation: MemoryReservation,
 }
 
-impl Cursor {
+impl ServerCursor {
     fn push(&mut self, row: Vec<u8>) -> Result<(), MysqlError> {
         self.bytes += row.len();
         if self.bytes > CURSOR_BYTES_MAX {
             let text = format!("The cursor's rows take more than {CURSOR_BYTES_MAX} bytes");
             return Err(MysqlError::new(1041, "HY000", text));
         }
-        if !self.held.kept(self.bytes) {
-            return Err(MysqlError::no_memory("the rows of a cursor", self.bytes));
+        if !self.reservation.resize(self.bytes) {
+            return Err(MysqlError::out_of_memory("the rows of a cursor", self.bytes));
         }
         self.rows.push_back(row.into());
         Ok(())
     }
 }
 
-/// The format of rows.
+/// The wire format of result rows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Format {
-    /// COM_QUERY.
+pub(crate) enum RowFormat {
+    /// Text protocol, for COM_QUERY.
     Text,
-    /// COM_STMT_EXECUTE.
+    /// Binary protocol, for COM_STMT_EXECUTE.
     Binary,
-    /// COM_STMT_EXECUTE with a cursor: rows are kept.
-    Cursor,
+    /// Binary protocol with a cursor: rows are buffered instead of sent.
+    ServerCursor,
 }
 
-enum State {
-    /// There was no result yet.
-    Begun,
-    /// Rows are due.
+enum ResponseState {
+    /// No result has been started.
+    NoResult,
+    /// The columns have been sent; rows follow.
     Rows,
-    /// The end of a result, with rows or without, that has not been said yet; `flags` are its own.
-    Ended { rows: bool, outcome: Outcome, flags: u16 },
+    /// A result is complete, but its final packet has not been written. `flags` are extra status flags for
+    /// that packet.
+    EndPending { rows: bool, outcome: StatementOutcome, flags: u16 },
 }
 
-/// What a client sends while a command is carried out.
-pub(crate) struct Incoming<'a> {
+/// The input side of a connection, for data that the client sends during a command.
+pub(crate) struct ClientInput<'a> {
     pub(crate) transport: &'a mut Transport,
     pub(crate) reader: &'a mut PacketReader,
 }
 
-impl Incoming<'_> {
-    /// The payload of its next packet.
+impl ClientInput<'_> {
+    /// Reads the client's next payload.
     fn next(&mut self, out: &mut PacketWriter) -> io::Result<Bytes> {
         let mut scratch = Vec::new();
         loop {
             if let Some(payload) = self.reader.next().map_err(io::Error::other)? {
-                out.set_sequence(self.reader.answer_sequence());
+                out.set_sequence(self.reader.response_sequence());
                 return Ok(payload);
             }
             scratch.resize(RECEIVE_BYTES, 0);
@@ -101,23 +104,23 @@ impl Incoming<'_> {
 /// The [`ResultWriter`] of one command.
 pub(crate) struct Responder<'a> {
     out: &'a mut PacketWriter,
-    client: Incoming<'a>,
+    client: ClientInput<'a>,
     capabilities: u32,
-    format: Format,
-    shapes: Vec<Shape>,
-    cursor: Cursor,
-    state: State,
-    /// The client is sending a file.
-    receives: bool,
-    gone: bool,
+    format: RowFormat,
+    shapes: Vec<ColumnFormat>,
+    cursor: ServerCursor,
+    state: ResponseState,
+    /// The client is uploading a file.
+    receiving_file: bool,
+    disconnected: bool,
 }
 
 impl<'a> Responder<'a> {
     pub(crate) fn new(
         out: &'a mut PacketWriter,
-        client: Incoming<'a>,
+        client: ClientInput<'a>,
         capabilities: u32,
-        format: Format,
+        format: RowFormat,
     ) -> Self {
         Self {
             out,
@@ -125,102 +128,106 @@ impl<'a> Responder<'a> {
             capabilities,
             format,
             shapes: Vec::new(),
-            cursor: Cursor::default(),
-            state: State::Begun,
-            receives: false,
-            gone: false,
+            cursor: ServerCursor::default(),
+            state: ResponseState::NoResult,
+            receiving_file: false,
+            disconnected: false,
         }
     }
 
-    /// Ends the answer with what the handler returned. Returns the cursor that the command has opened as well.
-    pub(crate) fn finish(mut self, result: Result<(), MysqlError>) -> (Next, Option<Cursor>) {
-        // A client hears nothing before it has sent all of its file.
-        while self.receives && self.receive().is_ok() {}
-        let replaced = || self.client.transport.entry.closing() == Some(CloseReason::Replaced);
-        if self.gone || result.as_ref().is_err_and(|error| error.hangs_up() || replaced()) {
-            return (Next::Close, None);
+    /// Completes the response with the handler's result. Also returns the cursor that the command opened, if
+    /// any.
+    pub(crate) fn finish(mut self, result: Result<(), MysqlError>) -> (NextAction, Option<ServerCursor>) {
+        // The client does not read a response until it has sent its whole file.
+        while self.receiving_file && self.receive_file_chunk().is_ok() {}
+        let replaced = || self.client.transport.entry.close_reason() == Some(CloseReason::Replaced);
+        if self.disconnected || result.as_ref().is_err_and(|error| error.is_disconnect() || replaced()) {
+            return (NextAction::Close, None);
         }
-        let state = std::mem::replace(&mut self.state, State::Begun);
-        let opened = self.format == Format::Cursor && matches!(state, State::Ended { rows: true, .. });
+        let state = std::mem::replace(&mut self.state, ResponseState::NoResult);
+        let opened = self.format == RowFormat::ServerCursor
+            && matches!(state, ResponseState::EndPending { rows: true, .. });
         match (result, state) {
-            (Ok(()), State::Begun) => write_ok(self.out, &Outcome::default(), 0),
-            (Ok(()), State::Rows) => write_error(self.out, &MysqlError::internal("a result without its end")),
+            (Ok(()), ResponseState::NoResult) => write_ok(self.out, &StatementOutcome::default(), 0),
+            (Ok(()), ResponseState::Rows) => {
+                write_error(self.out, &MysqlError::internal("a result set was not ended"))
+            }
             (Ok(()), ended) => {
-                self.say(ended, 0);
-                return (Next::Command, opened.then_some(self.cursor));
+                self.write_pending_end(ended, 0);
+                return (NextAction::Command, opened.then_some(self.cursor));
             }
             (Err(error), ended) => {
-                self.say(ended, status::MORE_RESULTS);
+                self.write_pending_end(ended, status::MORE_RESULTS);
                 write_error(self.out, &error);
             }
         }
-        (Next::Command, None)
+        (NextAction::Command, None)
     }
 
-    /// Says the end of a result, if that is what it is.
-    fn say(&mut self, ended: State, extra: u16) {
+    /// Writes the final packet of a completed result, if `ended` holds one.
+    fn write_pending_end(&mut self, ended: ResponseState, extra: u16) {
         match ended {
-            State::Begun | State::Rows => {}
-            State::Ended { rows: false, outcome, .. } => write_ok(self.out, &outcome, extra),
-            State::Ended { rows: true, outcome, flags } => {
-                let cursor = if self.format == Format::Cursor { status::CURSOR_EXISTS } else { 0 };
+            ResponseState::NoResult | ResponseState::Rows => {}
+            ResponseState::EndPending { rows: false, outcome, .. } => write_ok(self.out, &outcome, extra),
+            ResponseState::EndPending { rows: true, outcome, flags } => {
+                let cursor = if self.format == RowFormat::ServerCursor { status::CURSOR_EXISTS } else { 0 };
                 write_end(self.out, self.capabilities, &outcome, extra | cursor | flags);
             }
         }
     }
 
-    /// Takes the place of the previous result.
-    fn begin(&mut self) -> Result<(), MysqlError> {
-        match std::mem::replace(&mut self.state, State::Begun) {
-            State::Rows => Err(MysqlError::internal("a result inside another")),
-            State::Ended { .. } if self.format == Format::Cursor => {
-                Err(MysqlError::internal("a cursor over several results"))
+    /// Finishes the previous result so that a new one can start.
+    fn begin_result(&mut self) -> Result<(), MysqlError> {
+        match std::mem::replace(&mut self.state, ResponseState::NoResult) {
+            ResponseState::Rows => Err(MysqlError::internal("a result was started inside another result")),
+            ResponseState::EndPending { .. } if self.format == RowFormat::ServerCursor => {
+                Err(MysqlError::internal("a cursor cannot span several results"))
             }
             ended => {
-                self.say(ended, status::MORE_RESULTS);
+                self.write_pending_end(ended, status::MORE_RESULTS);
                 self.flush()
             }
         }
     }
 
-    /// A result with rows begins, with these flags where its columns have an end.
-    fn describe(&mut self, columns: &[Column<'_>], flags: u16) -> Result<(), MysqlError> {
-        self.begin()?;
+    /// Starts a result set. `flags` go into the EOF packet after the column definitions.
+    fn write_columns(&mut self, columns: &[Column<'_>], flags: u16) -> Result<(), MysqlError> {
+        self.begin_result()?;
         self.out.packet(|payload| put_lenenc(payload, columns.len() as u64));
         for column in columns {
             write_column(self.out, column, false);
         }
         self.shapes.clear();
-        self.shapes.extend(columns.iter().map(Shape::of));
-        // With a cursor the end of the columns is also the end of this answer.
-        if self.format != Format::Cursor && self.capabilities & capability::DEPRECATE_EOF == 0 {
-            write_end(self.out, self.capabilities, &Outcome::default(), flags);
+        self.shapes.extend(columns.iter().map(ColumnFormat::from_column));
+        // With a cursor, the end of the columns also ends the response.
+        if self.format != RowFormat::ServerCursor && self.capabilities & capability::DEPRECATE_EOF == 0 {
+            write_end(self.out, self.capabilities, &StatementOutcome::default(), flags);
         }
-        self.state = State::Rows;
+        self.state = ResponseState::Rows;
         Ok(())
     }
 
-    /// The next part of the file that the client is sending.
-    fn receive(&mut self) -> Result<Option<Bytes>, MysqlError> {
+    /// Reads the next chunk of the file that the client is uploading.
+    fn receive_file_chunk(&mut self) -> Result<Option<Bytes>, MysqlError> {
         match self.client.next(self.out) {
             Ok(part) if part.is_empty() => {
-                self.receives = false;
+                self.receiving_file = false;
                 Ok(None)
             }
             Ok(part) => Ok(Some(part)),
             Err(error) => {
-                tracing::info!(%error, "a client's file broke off");
-                (self.gone, self.receives) = (true, false);
+                tracing::info!(%error, "LOAD DATA LOCAL upload from the client was interrupted");
+                (self.disconnected, self.receiving_file) = (true, false);
                 Err(MysqlError::new(1158, "08S01", "Got an error reading communication packets"))
             }
         }
     }
 
     fn flush(&mut self) -> Result<(), MysqlError> {
-        if self.gone
+        if self.disconnected
             || (self.out.pending().len() > FLUSH_BYTES && self.out.send(&mut *self.client.transport).is_err())
         {
-            self.gone = true;
+            self.disconnected = true;
             return Err(MysqlError::new(1160, "08S01", "Got an error writing communication packets"));
         }
         Ok(())
@@ -228,27 +235,27 @@ impl<'a> Responder<'a> {
 }
 
 impl ResultWriter for Responder<'_> {
-    fn ok(&mut self, outcome: &Outcome) -> Result<(), MysqlError> {
-        self.begin()?;
-        self.state = State::Ended { rows: false, outcome: outcome.clone(), flags: 0 };
+    fn ok(&mut self, outcome: &StatementOutcome) -> Result<(), MysqlError> {
+        self.begin_result()?;
+        self.state = ResponseState::EndPending { rows: false, outcome: outcome.clone(), flags: 0 };
         Ok(())
     }
 
     fn columns(&mut self, columns: &[Column<'_>]) -> Result<(), MysqlError> {
-        self.describe(columns, 0)
+        self.write_columns(columns, 0)
     }
 
     fn row(&mut self, values: &[Value<'_>]) -> Result<(), MysqlError> {
-        if !matches!(self.state, State::Rows) {
-            return Err(MysqlError::internal("a row outside a result"));
+        if !matches!(self.state, ResponseState::Rows) {
+            return Err(MysqlError::internal("a row was written outside a result set"));
         }
         if values.len() != self.shapes.len() {
-            return Err(MysqlError::internal("a row of another width than its columns"));
+            return Err(MysqlError::internal("a row does not have one value per column"));
         }
         match self.format {
-            Format::Text => self.out.packet(|payload| put_text_row(payload, &self.shapes, values)),
-            Format::Binary => self.out.packet(|payload| put_binary_row(payload, &self.shapes, values)),
-            Format::Cursor => {
+            RowFormat::Text => self.out.packet(|payload| put_text_row(payload, &self.shapes, values)),
+            RowFormat::Binary => self.out.packet(|payload| put_binary_row(payload, &self.shapes, values)),
+            RowFormat::ServerCursor => {
                 let mut row = Vec::new();
                 put_binary_row(&mut row, &self.shapes, values);
                 return self.cursor.push(row);
@@ -257,11 +264,11 @@ impl ResultWriter for Responder<'_> {
         self.flush()
     }
 
-    fn end(&mut self, outcome: &Outcome) -> Result<(), MysqlError> {
-        if !matches!(self.state, State::Rows) {
-            return Err(MysqlError::internal("an end outside a result"));
+    fn end(&mut self, outcome: &StatementOutcome) -> Result<(), MysqlError> {
+        if !matches!(self.state, ResponseState::Rows) {
+            return Err(MysqlError::internal("a result set was ended before it was started"));
         }
-        self.state = State::Ended { rows: true, outcome: outcome.clone(), flags: 0 };
+        self.state = ResponseState::EndPending { rows: true, outcome: outcome.clone(), flags: 0 };
         Ok(())
     }
 
@@ -269,35 +276,36 @@ impl ResultWriter for Responder<'_> {
         &mut self,
         columns: &[Column<'_>],
         values: &[Value<'_>],
-        outcome: &Outcome,
+        outcome: &StatementOutcome,
     ) -> Result<(), MysqlError> {
         if self.capabilities & capability::PS_MULTI_RESULTS == 0 {
             return Ok(());
         }
-        self.describe(columns, status::OUT_PARAMETERS | status::MORE_RESULTS)?;
+        self.write_columns(columns, status::OUT_PARAMETERS | status::MORE_RESULTS)?;
         self.row(values)?;
-        self.state = State::Ended { rows: true, outcome: outcome.clone(), flags: status::OUT_PARAMETERS };
+        self.state =
+            ResponseState::EndPending { rows: true, outcome: outcome.clone(), flags: status::OUT_PARAMETERS };
         Ok(())
     }
 
-    fn part_of_file(&mut self, name: &str) -> Result<Option<Bytes>, MysqlError> {
+    fn read_local_file_chunk(&mut self, name: &str) -> Result<Option<Bytes>, MysqlError> {
         if self.capabilities & capability::LOCAL_FILES == 0 {
             let text =
                 "Loading local data is disabled; this must be enabled on both the client and server sides";
             return Err(MysqlError::new(3948, "42000", text));
         }
-        if !self.receives {
-            self.begin()?;
+        if !self.receiving_file {
+            self.begin_result()?;
             self.out.packet(|payload| {
                 payload.push(0xfb);
                 payload.extend_from_slice(name.as_bytes());
             });
-            self.client.reader.expect(self.out.sequence());
-            self.gone |= self.out.send(&mut *self.client.transport).is_err();
+            self.client.reader.expect_sequence(self.out.sequence());
+            self.disconnected |= self.out.send(&mut *self.client.transport).is_err();
             self.flush()?;
-            self.receives = true;
+            self.receiving_file = true;
         }
-        self.receive()
+        self.receive_file_chunk()
     }
 
     fn set_timeouts(&mut self, read: Duration, write: Duration) {

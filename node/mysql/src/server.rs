@@ -1,4 +1,4 @@
-//! A server: binds, serves, stops.
+//! Starts and stops the MySQL protocol server.
 
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -12,97 +12,101 @@ use rustix::event::epoll::{self, CreateFlags};
 
 use crate::handler::Backend;
 use crate::reactor::Reactor;
-use crate::registry::Registry;
-use crate::shared::{Config, Shared};
-use crate::side_door::SideDoor;
-use crate::workers::Workers;
+use crate::registry::ConnectionRegistry;
+use crate::shared::{ServerContext, ServerOptions};
+use crate::socket_handoff::HandoffReceiver;
+use crate::workers::WorkerPool;
 
-/// Connections that may wait to be accepted; the kernel's own limit also holds.
-const LISTEN_QUEUE: i32 = 4096;
-/// How long threads get to notice that their connections have been cut.
-const CUT_GRACE: Duration = Duration::from_secs(2);
+/// Listen backlog. The kernel's own limit also applies.
+const LISTEN_BACKLOG: i32 = 4096;
+/// How long worker threads get to exit after their connections have been closed.
+const FORCED_CLOSE_GRACE: Duration = Duration::from_secs(2);
 
 /// A running server. Dropping it stops it without waiting for statements.
 pub struct Server {
-    shared: Arc<Shared>,
+    shared: Arc<ServerContext>,
     address: SocketAddr,
-    running: Mutex<Option<Running>>,
+    running: Mutex<Option<ReactorThread>>,
 }
 
-struct Running {
+struct ReactorThread {
     reactor: JoinHandle<()>,
     stop: UnixStream,
 }
 
 impl Server {
-    /// Serves a listening socket, and connections that another process passes through a side door.
+    /// Serves connections from `listener`, and those that another process passes through `handoff`.
     pub fn serve(
         listener: TcpListener,
-        side_door: Option<SideDoor>,
-        config: Config,
+        handoff: Option<HandoffReceiver>,
+        config: ServerOptions,
         backend: Arc<dyn Backend>,
     ) -> io::Result<Self> {
-        // Longer than the standard library makes it.
-        rustix::net::listen(&listener, LISTEN_QUEUE)?;
+        // Raise the backlog above the standard library's default.
+        rustix::net::listen(&listener, LISTEN_BACKLOG)?;
         let address = listener.local_addr()?;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ServerContext {
             key: OnceLock::new(),
             config,
             backend,
             registry: Arc::default(),
             epoll: epoll::create(CreateFlags::CLOEXEC)?,
             parked: Mutex::default(),
-            workers: Workers::default(),
+            workers: WorkerPool::default(),
         });
         let (stop, stopped) = UnixStream::pair()?;
-        let reactor = Reactor::new(Arc::clone(&shared), listener, side_door, stopped)?;
+        let reactor = Reactor::new(Arc::clone(&shared), listener, handoff, stopped)?;
         let reactor = thread::Builder::new().name("mysql-accept".to_owned()).spawn(move || reactor.run())?;
-        Ok(Self { shared, address, running: Mutex::new(Some(Running { reactor, stop })) })
+        Ok(Self { shared, address, running: Mutex::new(Some(ReactorThread { reactor, stop })) })
     }
 
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    pub fn registry(&self) -> &Arc<Registry> {
+    pub fn registry(&self) -> &Arc<ConnectionRegistry> {
         &self.shared.registry
     }
 
-    /// Threads that execute or wait at the moment; for metrics.
+    /// Returns the number of worker threads, busy or idle, for metrics.
     pub fn threads(&self) -> usize {
         self.shared.workers.count()
     }
 
-    /// Closes every connection without a word, interrupting what they execute, and goes on accepting.
+    /// Closes every connection without sending an error and interrupts its statement. New connections are
+    /// still accepted.
     pub fn close_all(&self) {
         self.shared.registry.close_all();
     }
 
-    /// Stops: refuses new connections, lets statements under way end within `grace`, closes their
-    /// connections (error 1053 for whoever asks for more), and interrupts what is left. True if every
-    /// statement ended in time.
+    /// Shuts down gracefully: refuses new connections, gives running statements `grace` to finish, closes
+    /// their connections (further requests get error 1053) and interrupts the rest. Returns true if every
+    /// statement finished in time.
     pub fn shutdown(&self, grace: Duration) -> bool {
         let registry = &self.shared.registry;
-        let Some(Running { reactor, mut stop }) = self.running.lock().take() else { return true };
+        let Some(ReactorThread { reactor, mut stop }) = self.running.lock().take() else { return true };
         let deadline = Instant::now() + grace;
-        registry.refuse();
+        registry.stop_accepting();
         registry.drain();
-        // Meanwhile the reactor wakes the parked ones, so that they are told.
+        // Meanwhile the reactor wakes the parked connections so that they close.
         let in_time = registry.wait_empty(deadline);
         if !in_time {
             registry.close_all();
-            if !registry.wait_empty(Instant::now() + CUT_GRACE) {
-                registry.cut();
+            if !registry.wait_empty(Instant::now() + FORCED_CLOSE_GRACE) {
+                registry.shutdown_sockets();
             }
         }
         let _ = stop.write_all(&[0]);
         if reactor.join().is_err() {
-            tracing::error!("the reactor had panicked");
+            tracing::error!("the thread that accepts connections panicked");
         }
         let parked = std::mem::take(&mut *self.shared.parked.lock());
         drop(parked);
-        if !self.shared.workers.stop(Instant::now() + CUT_GRACE) {
-            tracing::warn!(threads = self.threads(), "sessions do not end; leaving them behind");
+        if !self.shared.workers.stop(Instant::now() + FORCED_CLOSE_GRACE) {
+            tracing::warn!(
+                threads = self.threads(),
+                "some sessions did not stop in time; shutting down without them"
+            );
         }
         in_time
     }

@@ -1,4 +1,4 @@
-//! What all threads of a server share, and its configuration.
+//! Server configuration, and the state shared by all server threads.
 
 use std::collections::HashMap;
 use std::os::fd::OwnedFd;
@@ -11,29 +11,29 @@ use rustix::io::Errno;
 
 use crate::connection::Connection;
 use crate::handler::Backend;
-use crate::registry::Registry;
+use crate::registry::ConnectionRegistry;
 use crate::rsa::Key;
-use crate::workers::Workers;
+use crate::workers::WorkerPool;
 
-/// How long a thread waits for a silent client, with few connections and with many.
-const LINGER: Duration = Duration::from_secs(1);
-const LINGER_IN_CROWD: Duration = Duration::from_millis(10);
+/// How long a worker waits for an idle client before parking it: normally, and with many connections.
+const PARK_DELAY: Duration = Duration::from_secs(1);
+const PARK_DELAY_UNDER_LOAD: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug)]
-pub struct Config {
-    /// What clients are told: some decide by it what the server can do.
+pub struct ServerOptions {
+    /// The version announced in the greeting. Some clients use it to detect features.
     pub server_version: String,
-    /// What a client that wants TLS gets; without it TLS is not offered.
+    /// TLS configuration. Without it, TLS is not offered.
     pub tls: Option<Arc<rustls::ServerConfig>>,
-    /// How long a client may be silent in the middle of a file, until its session sets another timeout.
+    /// Read timeout while a client uploads a file, until the session overrides it.
     pub net_read_timeout: Duration,
-    /// How long a client may refuse to take output, until its session sets another timeout.
+    /// Write timeout for a client that does not read its results, until the session overrides it.
     pub net_write_timeout: Duration,
-    /// With more connections than this, those that are silent soon give up their thread.
+    /// Above this number of connections, idle connections release their thread sooner.
     pub park_above: usize,
 }
 
-impl Default for Config {
+impl Default for ServerOptions {
     fn default() -> Self {
         Self {
             server_version: "8.0.39".to_owned(),
@@ -45,38 +45,38 @@ impl Default for Config {
     }
 }
 
-pub(crate) struct Shared {
-    pub(crate) config: Config,
+pub(crate) struct ServerContext {
+    pub(crate) config: ServerOptions,
     pub(crate) backend: Arc<dyn Backend>,
-    pub(crate) registry: Arc<Registry>,
+    pub(crate) registry: Arc<ConnectionRegistry>,
     pub(crate) epoll: OwnedFd,
-    /// Connections without a thread, by number.
+    /// Idle connections that hold no thread, by connection id.
     pub(crate) parked: Mutex<HashMap<u32, Box<Connection>>>,
-    pub(crate) workers: Workers,
-    /// For passwords that come without TLS; made when it is first needed.
+    pub(crate) workers: WorkerPool,
+    /// RSA key for passwords sent without TLS, generated on first use.
     pub(crate) key: OnceLock<Option<Key>>,
 }
 
-impl Shared {
-    /// How long a thread waits for a silent client.
-    pub(crate) fn linger(&self) -> Duration {
-        if self.registry.len() > self.config.park_above { LINGER_IN_CROWD } else { LINGER }
+impl ServerContext {
+    /// Returns how long a worker waits for an idle client before parking the connection.
+    pub(crate) fn park_delay(&self) -> Duration {
+        if self.registry.len() > self.config.park_above { PARK_DELAY_UNDER_LOAD } else { PARK_DELAY }
     }
-    /// Leaves a connection to the reactor until its client sends something.
+    /// Hands a connection to the reactor until its client sends data.
     pub(crate) fn park(&self, mut connection: Box<Connection>) {
         connection.shrink();
         let entry = Arc::clone(connection.entry());
-        // Before it is armed: the reactor looks for it as soon as there is an event.
+        // Insert before arming epoll: the reactor looks the connection up as soon as an event arrives.
         self.parked.lock().insert(entry.id, connection);
         let token = EventData::new_u64(entry.id.into());
         let once = EventFlags::IN | EventFlags::RDHUP | EventFlags::ONESHOT;
         let armed = match epoll::modify(&self.epoll, &entry.socket, token, once) {
-            // It has never been parked before.
+            // The socket is being parked for the first time.
             Err(Errno::NOENT) => epoll::add(&self.epoll, &entry.socket, token, once),
             armed => armed,
         };
         if let Err(error) = armed {
-            tracing::warn!(connection = entry.id, %error, "a connection cannot be watched; closing it");
+            tracing::warn!(connection = entry.id, %error, "cannot register an idle connection with epoll; closing it");
             let connection = self.parked.lock().remove(&entry.id);
             drop(connection);
         }

@@ -1,13 +1,13 @@
-//! Temporal values: text on this side, numbers in the binary protocol.
+//! Converts temporal values between their text form and the binary protocol.
 
 use std::fmt;
 
-use crate::codec::{Malformed, Reader};
+use crate::codec::{MalformedPacket, PayloadReader};
 
 /// Year, month and day; zeros are allowed, as in `0000-00-00`.
 type Date = (u16, u8, u8);
 
-/// A length of time, or a time of day.
+/// A duration or a time of day.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Time {
     negative: bool,
@@ -53,7 +53,8 @@ fn parse_datetime(text: &str) -> Option<(Date, Time)> {
     }
 }
 
-/// DATE, DATETIME and TIMESTAMP in binary: trailing parts that are zero are left out. What is no date is zero.
+/// Encodes a DATE, DATETIME or TIMESTAMP in binary, omitting trailing zero parts. Invalid text becomes the
+/// zero date.
 pub(crate) fn put_datetime(text: &str, out: &mut Vec<u8>) {
     let (date, Time { hours, minutes, seconds, micros, .. }) = parse_datetime(text).unwrap_or_default();
     let length = if micros != 0 {
@@ -78,7 +79,7 @@ pub(crate) fn put_datetime(text: &str, out: &mut Vec<u8>) {
     }
 }
 
-/// TIME in binary. What is no time is zero.
+/// Encodes a TIME in binary. Invalid text becomes zero.
 pub(crate) fn put_time(text: &str, out: &mut Vec<u8>) {
     let Time { negative, hours, minutes, seconds, micros } = parse_time(text).unwrap_or_default();
     let length = if micros != 0 {
@@ -99,11 +100,11 @@ pub(crate) fn put_time(text: &str, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads DATE, DATETIME or TIMESTAMP of a parameter: its date, and its time.
-pub(crate) fn read_datetime(reader: &mut Reader<'_>) -> Result<(String, String), Malformed> {
+/// Reads a DATE, DATETIME or TIMESTAMP parameter and returns its date and time as text.
+pub(crate) fn read_datetime(reader: &mut PayloadReader<'_>) -> Result<(String, String), MalformedPacket> {
     let length = reader.u8()?;
     if !matches!(length, 0 | 4 | 7 | 11) {
-        return Err(Malformed);
+        return Err(MalformedPacket);
     }
     let (mut date, mut time) = (Date::default(), Time::default());
     if length >= 4 {
@@ -119,18 +120,18 @@ pub(crate) fn read_datetime(reader: &mut Reader<'_>) -> Result<(String, String),
     Ok((format!("{year:04}-{month:02}-{day:02}"), time.to_string()))
 }
 
-/// Reads TIME of a parameter.
-pub(crate) fn read_time(reader: &mut Reader<'_>) -> Result<String, Malformed> {
+/// Reads a TIME parameter as text.
+pub(crate) fn read_time(reader: &mut PayloadReader<'_>) -> Result<String, MalformedPacket> {
     let length = reader.u8()?;
     if !matches!(length, 0 | 8 | 12) {
-        return Err(Malformed);
+        return Err(MalformedPacket);
     }
     let mut time = Time::default();
     if length >= 8 {
         time.negative = reader.u8()? != 0;
         let days = reader.u32()?;
         let hours = u32::from(reader.u8()?);
-        time.hours = days.checked_mul(24).and_then(|all| all.checked_add(hours)).ok_or(Malformed)?;
+        time.hours = days.checked_mul(24).and_then(|all| all.checked_add(hours)).ok_or(MalformedPacket)?;
         (time.minutes, time.seconds) = (reader.u8()?, reader.u8()?);
     }
     if length >= 12 {
@@ -144,11 +145,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_reads_back_through_the_binary_form() {
+    fn temporal_text_round_trips_through_binary() {
         for text in ["2026-11-24 01:02:03.000450", "2026-11-24 01:02:03", "2026-11-24 00:00:00"] {
             let mut binary = Vec::new();
             put_datetime(text, &mut binary);
-            let mut reader = Reader::new(&binary);
+            let mut reader = PayloadReader::new(&binary);
             let (date, time) = read_datetime(&mut reader).expect("well formed");
             assert_eq!(format!("{date} {time}"), text);
             assert!(reader.is_empty());
@@ -158,16 +159,19 @@ mod tests {
         {
             let mut binary = Vec::new();
             put_time(text, &mut binary);
-            assert_eq!(read_time(&mut Reader::new(&binary)).as_deref(), Ok(back));
+            assert_eq!(read_time(&mut PayloadReader::new(&binary)).as_deref(), Ok(back));
         }
     }
 
     #[test]
-    fn what_is_no_date_is_refused() {
+    fn invalid_dates_are_rejected() {
         for text in ["", "x", "2026", "2026-13", "2026-1-1-1", "99999999999-1-1", "2026-300-1"] {
             assert_eq!(parse_date(text), None, "{text}");
         }
-        assert_eq!(read_datetime(&mut Reader::new(&[5, 0, 0, 0, 0, 0])), Err(Malformed));
-        assert_eq!(read_time(&mut Reader::new(&[8, 0, 255, 255, 255, 255, 1, 0, 0])), Err(Malformed));
+        assert_eq!(read_datetime(&mut PayloadReader::new(&[5, 0, 0, 0, 0, 0])), Err(MalformedPacket));
+        assert_eq!(
+            read_time(&mut PayloadReader::new(&[8, 0, 255, 255, 255, 255, 1, 0, 0])),
+            Err(MalformedPacket)
+        );
     }
 }

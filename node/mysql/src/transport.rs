@@ -1,4 +1,4 @@
-//! A connection's bytes: in the clear, or through TLS.
+//! The byte stream of a client connection, in plain text or over TLS.
 
 use std::io::{self, IoSlice, Read, Write};
 use std::net::Shutdown;
@@ -11,20 +11,20 @@ use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
 use rustls::{ServerConfig, ServerConnection, Stream};
 
-use crate::registry::Entry;
-use crate::shared::Config;
+use crate::registry::ConnectionEntry;
+use crate::shared::ServerOptions;
 
-/// How long a client that is told to go away may take to read that.
+/// How long a closing connection waits for the client to read the final error.
 const LINGER: Duration = Duration::from_secs(5);
-/// How often a blocked write tries again. `poll` reports a socket only when a third of its buffer is free, and a client that
-/// reads slowly must not count as stalled.
-const WRITE_RETRY: Duration = Duration::from_millis(250);
+/// Retry interval of a blocked write. `poll` reports a socket as writable only when a third of its buffer is
+/// free, and a client that reads slowly must not count as stalled.
+const WRITE_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A client's socket, with a timeout for writes.
 ///
 /// `SO_SNDTIMEO` is not enough: a write that has queued a few bytes succeeds after the timeout, and the next one waits again.
 struct Socket {
-    entry: Arc<Entry>,
+    entry: Arc<ConnectionEntry>,
     write_timeout: Duration,
     /// A write has timed out. Later writes fail at once, because TLS retries a write that has failed.
     stalled: bool,
@@ -54,7 +54,8 @@ impl Write for Socket {
                 tracing::info!(connection = self.entry.id, "closing a connection after net_write_timeout");
                 self.stalled = true;
             }
-            let wait = Timespec::try_from(left.min(WRITE_RETRY)).expect("less than a second fits");
+            let wait = Timespec::try_from(left.min(WRITE_RETRY_INTERVAL))
+                .expect("the retry interval fits in a timespec");
             match poll(&mut [PollFd::new(&self.entry.socket, PollFlags::OUT)], Some(&wait)) {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
@@ -67,19 +68,19 @@ impl Write for Socket {
     }
 }
 
-/// A blocking, two-way stream of bytes.
+/// A blocking, bidirectional byte stream to a client.
 pub(crate) struct Transport {
-    pub(crate) entry: Arc<Entry>,
+    pub(crate) entry: Arc<ConnectionEntry>,
     socket: Socket,
     tls: Option<Box<ServerConnection>>,
-    /// The socket's.
+    /// The read timeout currently set on the socket.
     read_timeout: Duration,
-    /// How long the client may be silent in the middle of a file.
+    /// Read timeout while the client uploads a file.
     pub(crate) net_read_timeout: Duration,
 }
 
 impl Transport {
-    pub(crate) fn new(entry: Arc<Entry>, config: &Config) -> Self {
+    pub(crate) fn new(entry: Arc<ConnectionEntry>, config: &ServerOptions) -> Self {
         let socket = Socket { entry: entry.clone(), write_timeout: config.net_write_timeout, stalled: false };
         Self {
             entry,
@@ -92,27 +93,27 @@ impl Transport {
     pub(crate) fn set_timeouts(&mut self, read: Duration, write: Duration) {
         (self.net_read_timeout, self.socket.write_timeout) = (read, write);
     }
-    /// Version and cipher suite, if the connection is encrypted.
-    pub(crate) fn encryption(&self) -> Option<Encryption> {
+    /// Returns the TLS version and cipher suite, if the connection is encrypted.
+    pub(crate) fn encryption(&self) -> Option<TlsInfo> {
         let tls = self.tls.as_ref()?;
         let version = match tls.protocol_version()? {
             rustls::ProtocolVersion::TLSv1_2 => "TLSv1.2",
             _ => "TLSv1.3",
         };
         let suite = tls.negotiated_cipher_suite()?.suite();
-        Some(Encryption { version, cipher: suite.as_str().unwrap_or_default().replace("TLS13_", "TLS_") })
+        Some(TlsInfo { version, cipher: suite.as_str().unwrap_or_default().replace("TLS13_", "TLS_") })
     }
-    /// Goes over to TLS. `arrived` is what has been read behind the client's request: its first bytes.
-    pub(crate) fn start_tls(&mut self, config: Arc<ServerConfig>, mut arrived: &[u8]) -> io::Result<()> {
+    /// Switches to TLS. `buffered` holds the handshake bytes that were read together with the SSLRequest.
+    pub(crate) fn start_tls(&mut self, config: Arc<ServerConfig>, mut buffered: &[u8]) -> io::Result<()> {
         let mut tls = Box::new(ServerConnection::new(config).map_err(io::Error::other)?);
-        while !arrived.is_empty() {
-            tls.read_tls(&mut arrived)?;
+        while !buffered.is_empty() {
+            tls.read_tls(&mut buffered)?;
             tls.process_new_packets().map_err(io::Error::other)?;
         }
         self.tls = Some(tls);
         Ok(())
     }
-    /// Reads what has arrived; waits so long for the first byte. 0 at the end.
+    /// Reads available bytes, waiting up to `timeout` for the first. Returns 0 at EOF.
     pub(crate) fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
         if self.read_timeout != timeout {
             self.entry.socket.set_read_timeout(Some(timeout))?;
@@ -124,7 +125,7 @@ impl Transport {
             Some(tls) => Stream::new(tls.as_mut(), socket).read(buffer),
         };
         match result {
-            // The other side left without TLS's goodbye.
+            // The client disconnected without a TLS close_notify.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(0),
             other => {
                 let length = *other.as_ref().unwrap_or(&0) as u64;
@@ -133,13 +134,13 @@ impl Transport {
             }
         }
     }
-    /// Ends the way out and reads what the client still sends, for a while: closing a socket with unread
-    /// bytes would reset the connection, and the client would not see the last packet.
+    /// Shuts down the write side and drains the client's input for a while. Closing a socket with unread data
+    /// would reset the connection, and the client would lose the last packet.
     pub(crate) fn linger(&mut self, scratch: &mut [u8]) {
         let mut socket = &self.entry.socket;
         if let Some(tls) = &mut self.tls {
             tls.send_close_notify();
-            // Whoever does not hear it sees the end of the connection.
+            // If this write fails, the client still sees the connection close.
             let _ = tls.write_tls(&mut self.socket);
         }
         if socket.shutdown(Shutdown::Write).is_err() {
@@ -147,7 +148,7 @@ impl Transport {
         }
         let deadline = Instant::now() + LINGER;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            // A timeout of zero would mean none at all.
+            // A zero timeout would mean no timeout.
             if socket.set_read_timeout(Some(left.max(Duration::from_millis(1)))).is_err() {
                 return;
             }
@@ -181,9 +182,9 @@ impl Write for Transport {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Encryption {
-    /// `TLSv1.3`.
+pub struct TlsInfo {
+    /// Protocol version, such as `TLSv1.3`.
     pub version: &'static str,
-    /// `TLS_AES_256_GCM_SHA384`.
+    /// Cipher suite, such as `TLS_AES_256_GCM_SHA384`.
     pub cipher: String,
 }

@@ -1,4 +1,4 @@
-//! What is in rows and parameters, and what is said of columns.
+//! Row values, parameters and column definitions.
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Column<'a> {
@@ -7,40 +7,37 @@ pub struct Column<'a> {
     pub org_table: &'a str,
     /// The column's name or alias.
     pub name: &'a str,
-    /// Its name in the table.
+    /// The column's original name in its table.
     pub org_name: &'a str,
-    /// The number of its type (`MYSQL_TYPE_...`); decides how values are encoded in binary rows.
+    /// Type code (`MYSQL_TYPE_...`), which determines the encoding in binary rows.
     pub kind: u8,
-    /// The collation's number; 63 for what is not text.
+    /// Collation id; 63 (binary) for non-string columns.
     pub collation: u16,
-    /// The longest value, in bytes; of BIT, in bits.
+    /// Maximum length in bytes, or in bits for BIT.
     pub length: u32,
-    /// Its properties (`..._FLAG`).
+    /// Column flags (`..._FLAG`).
     pub flags: u16,
-    /// Digits after the point; 31 where they are not fixed.
+    /// Number of fractional digits; 31 means not fixed.
     pub decimals: u8,
 }
 
-/// A value in a row. It need not have its column's representation: text in a column of a temporal or numeric
-/// type is parsed where the binary encoding needs it.
+/// A value in a row. It need not match its column's type: text in a temporal or numeric column is parsed when
+/// the binary encoding requires it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
-    /// NULL.
     Null,
-    /// A signed integer.
     Int(i64),
-    /// An unsigned integer.
     UInt(u64),
     /// FLOAT and DOUBLE.
     Double(f64),
-    /// Strings, and anything else in its text form.
+    /// A string, or the text form of any other value.
     Bytes(&'a [u8]),
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Parameter<'a> {
-    /// As the client has sent it.
+    /// A non-temporal value, exactly as the client sent it.
     Value(Value<'a>),
-    /// A date, a time or both, in their text form.
+    /// A date, time or datetime in text form.
     Temporal(String),
 }

@@ -1,8 +1,8 @@
-//! Threads that execute commands.
+//! The pool of worker threads that execute commands.
 //!
-//! A connection that is ready always gets a thread at once: a free one, or a new one. A limit would let
-//! sessions that wait for a lock keep the one that holds it from committing. The number of connections bounds
-//! the number of threads. A thread that has had nothing to do for a while ends.
+//! A ready connection always gets a thread immediately, either an idle one or a new one. With a fixed pool
+//! size, sessions waiting for a lock could prevent the lock holder from committing. The number of connections
+//! bounds the number of threads. Idle threads exit after a timeout.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,35 +11,35 @@ use std::time::{Duration, Instant};
 
 use node_locks::{Condvar, Mutex};
 
-use crate::connection::{Connection, Served};
-use crate::shared::Shared;
+use crate::connection::{Connection, ServeOutcome};
+use crate::shared::ServerContext;
 
-/// How long a thread without work lives.
-const SPARE_LIFE: Duration = Duration::from_secs(5);
-/// Stack of a thread: SQLite and the translator of statements recurse into expressions. Only what has been
-/// touched takes memory.
+/// How long an idle worker thread waits before exiting.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Stack size of a worker. SQLite and the statement translator recurse into expressions. Only touched pages
+/// use memory.
 const STACK_BYTES: usize = 8 << 20;
-/// Bytes read from a socket at once.
+/// Size of the socket read buffer.
 const READ_BYTES: usize = 16 << 10;
 
 #[derive(Default)]
-struct State {
+struct PoolState {
     ready: VecDeque<Box<Connection>>,
-    /// Threads that wait for a connection.
-    spare: usize,
-    all: usize,
+    /// Number of idle threads.
+    idle_threads: usize,
+    total_threads: usize,
     stopping: bool,
 }
 
 #[derive(Default)]
-pub(crate) struct Workers {
-    state: Mutex<State>,
+pub(crate) struct WorkerPool {
+    state: Mutex<PoolState>,
     work: Condvar,
     ended: Condvar,
 }
 
-impl Workers {
-    pub(crate) fn serve(shared: &Arc<Shared>, connection: Box<Connection>) {
+impl WorkerPool {
+    pub(crate) fn serve(shared: &Arc<ServerContext>, connection: Box<Connection>) {
         let workers = &shared.workers;
         let mut state = workers.state.lock();
         if state.stopping {
@@ -47,42 +47,44 @@ impl Workers {
             return; // Dropping the connection closes it.
         }
         state.ready.push_back(connection);
-        if state.spare >= state.ready.len() {
+        if state.idle_threads >= state.ready.len() {
             workers.work.notify_one();
             return;
         }
-        state.all += 1;
+        state.total_threads += 1;
         drop(state);
-        let theirs = Arc::clone(shared);
+        let thread_context = Arc::clone(shared);
         let spawned = thread::Builder::new()
             .name("mysql".to_owned())
             .stack_size(STACK_BYTES)
-            .spawn(move || run(&theirs));
+            .spawn(move || run_worker(&thread_context));
         if let Err(error) = spawned {
-            tracing::warn!(%error, "no thread for a connection; it waits for one to become free");
+            tracing::warn!(%error, "cannot start a worker thread; the connection waits for a free one");
             let mut state = workers.state.lock();
-            state.all -= 1;
-            // With no thread at all nobody would ever come for it.
-            let lost = if state.all == 0 { std::mem::take(&mut state.ready) } else { VecDeque::new() };
+            state.total_threads -= 1;
+            // Without any worker, the queued connections would never be served.
+            let lost =
+                if state.total_threads == 0 { std::mem::take(&mut state.ready) } else { VecDeque::new() };
             drop(state);
             drop(lost);
         }
     }
 
-    /// Ends the threads, those that still execute something when they have; false at the deadline.
+    /// Stops all workers once they have finished their current command. Returns false if the deadline passes
+    /// first.
     pub(crate) fn stop(&self, deadline: Instant) -> bool {
         let mut state = self.state.lock();
         state.stopping = true;
         self.work.notify_all();
-        let mut late = false;
-        while state.all > 0 && !late {
-            (state, late) = self.ended.wait_until(state, deadline);
+        let mut timed_out = false;
+        while state.total_threads > 0 && !timed_out {
+            (state, timed_out) = self.ended.wait_until(state, deadline);
         }
-        state.all == 0
+        state.total_threads == 0
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.state.lock().all
+        self.state.lock().total_threads
     }
 
     fn next(&self) -> Option<Box<Connection>> {
@@ -94,10 +96,10 @@ impl Workers {
             if state.stopping {
                 return None;
             }
-            state.spare += 1;
+            state.idle_threads += 1;
             let unused;
-            (state, unused) = self.work.wait_for(state, SPARE_LIFE);
-            state.spare -= 1;
+            (state, unused) = self.work.wait_for(state, IDLE_TIMEOUT);
+            state.idle_threads -= 1;
             if unused && state.ready.is_empty() {
                 return None;
             }
@@ -105,26 +107,26 @@ impl Workers {
     }
 }
 
-/// Counts a thread out, also when it ends by a panic.
-struct Ending<'a>(&'a Workers);
+/// Decrements the thread count when a worker exits, even by a panic.
+struct ThreadCountGuard<'a>(&'a WorkerPool);
 
-impl Drop for Ending<'_> {
+impl Drop for ThreadCountGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
-        state.all -= 1;
+        state.total_threads -= 1;
         self.0.ended.notify_all();
     }
 }
 
-fn run(shared: &Shared) {
-    let _ending = Ending(&shared.workers);
+fn run_worker(shared: &ServerContext) {
+    let _guard = ThreadCountGuard(&shared.workers);
     let mut scratch = vec![0; READ_BYTES];
     while let Some(mut connection) = shared.workers.next() {
         match connection.serve(shared, &mut scratch) {
-            Ok(Served::Silent) => shared.park(connection),
-            Ok(Served::Over) => {}
+            Ok(ServeOutcome::Idle) => shared.park(connection),
+            Ok(ServeOutcome::Closed) => {}
             Err(error) => {
-                tracing::debug!(connection = connection.entry().id, %error, "a connection broke");
+                tracing::debug!(connection = connection.entry().id, %error, "client connection failed");
             }
         }
     }

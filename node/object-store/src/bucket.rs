@@ -1,4 +1,4 @@
-//! A bucket, or rather the part of one that a cluster has: files go in and come out.
+//! Access to one cluster's prefix in an S3 bucket: listing, uploading, downloading and deleting objects.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,68 +11,77 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use node_archive::{Fault, Moment, Problem, is_volume};
-use node_base_backup::{ABOUT, About};
+use node_archive::{FileFault, FileProblem, RestorePoint, is_volume_id};
+use node_base_backup::{BackupManifest, MANIFEST_FILE};
 use object_store::aws::AmazonS3Builder;
 use object_store::path::Path as Key;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::http::Web;
-use crate::names::{Contents, FolderHead, Held, Object};
-use crate::owner::Owner;
-use crate::{Reason, StoreError, file};
+use crate::http::S3HttpClient;
+use crate::layout::{FolderHead, FolderListing, ManifestSummary, ObjectName};
+use crate::owner::PrefixOwner;
+use crate::{ObjectStoreError, RootCause, file_error};
 
-/// Files go up in pieces of this size: S3 takes no smaller ones.
-const PIECE_BYTES: usize = 8 << 20;
-/// How long the next bytes of an answer may take.
-const SILENCE: Duration = Duration::from_secs(30);
-/// What is not there after so long is tried again later, by whoever wants it.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Part size for multipart uploads. S3 rejects parts that are too small.
+const UPLOAD_PART_BYTES: usize = 8 << 20;
+/// Maximum wait for the next bytes of a response body.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// A request is not retried after this time. The caller may try again later.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRIES: usize = 3;
-const OWNER: &str = "owner";
+const OWNER_OBJECT: &str = "owner";
 
-/// Where the store is.
+/// The address of an S3 bucket and a key prefix within it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct BucketLocation {
     pub bucket: String,
-    /// Before the names of all objects.
+    /// Prefix for all object keys.
     pub prefix: Option<String>,
-    /// An address such as `https://minio.example:9000`; without one it is Amazon's.
+    /// Endpoint URL, such as `https://minio.example:9000`. Defaults to Amazon S3.
     pub endpoint: Option<String>,
     pub region: Option<String>,
 }
 
-/// Who uses the store.
+/// Static credentials for the object store.
 #[derive(Clone)]
-pub struct Keys {
+pub struct S3Credentials {
     id: String,
     secret: String,
     token: Option<String>,
-    /// Whom to believe of the store's certificate, besides those whom the system does: PEM.
-    authorities: Option<Vec<u8>>,
+    /// PEM CA certificates to trust in addition to the system's.
+    ca_certificates: Option<Vec<u8>>,
 }
 
-impl fmt::Debug for Keys {
+impl fmt::Debug for S3Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Keys({})", self.id)
     }
 }
 
-impl Keys {
-    /// Those in a file of lines such as `AWS_ACCESS_KEY_ID=…`, or in a directory with a file for each, which is how Kubernetes
-    /// gives a Secret, or those in the environment. Nobody else is asked for any.
-    pub fn read(path: Option<&Path>) -> Result<Keys, StoreError> {
+impl S3Credentials {
+    /// Loads credentials from `path`, or from the environment if there is no path. `path` is either a file
+    /// with lines such as `AWS_ACCESS_KEY_ID=…` or a directory with one file per key (a mounted Kubernetes
+    /// Secret). No other credential provider is used.
+    pub fn load(path: Option<&Path>) -> Result<S3Credentials, ObjectStoreError> {
         if let Some(dir) = path.filter(|path| path.is_dir()) {
             let file = |name: &str| std::fs::read(dir.join(name)).ok().filter(|bytes| !bytes.is_empty());
             let value = |name: &str| Some(String::from_utf8(file(name)?).ok()?.trim().to_owned());
-            let (id, secret) =
-                value("AWS_ACCESS_KEY_ID").zip(value("AWS_SECRET_ACCESS_KEY")).ok_or(StoreError::NoSecret)?;
-            return Ok(Keys { id, secret, token: value("AWS_SESSION_TOKEN"), authorities: file("ca.crt") });
+            let (id, secret) = value("AWS_ACCESS_KEY_ID")
+                .zip(value("AWS_SECRET_ACCESS_KEY"))
+                .ok_or(ObjectStoreError::IncompleteSecret)?;
+            return Ok(S3Credentials {
+                id,
+                secret,
+                token: value("AWS_SESSION_TOKEN"),
+                ca_certificates: file("ca.crt"),
+            });
         }
-        let text = path
-            .map(|path| std::fs::read_to_string(path).map_err(|error| StoreError::Keys(path.into(), error)));
+        let text = path.map(|path| {
+            std::fs::read_to_string(path)
+                .map_err(|error| ObjectStoreError::ReadCredentials(path.into(), error))
+        });
         let lines = text.transpose()?.map(|text| {
             let pairs = text.lines().filter_map(|line| line.trim().split_once('='));
             pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect::<BTreeMap<_, _>>()
@@ -86,259 +95,313 @@ impl Keys {
         };
         match (value("AWS_ACCESS_KEY_ID"), value("AWS_SECRET_ACCESS_KEY")) {
             (Some(id), Some(secret)) => {
-                Ok(Keys { id, secret, token: value("AWS_SESSION_TOKEN"), authorities: None })
+                Ok(S3Credentials { id, secret, token: value("AWS_SESSION_TOKEN"), ca_certificates: None })
             }
-            _ => Err(StoreError::NoKeys),
+            _ => Err(ObjectStoreError::NoCredentials),
         }
     }
 }
 
-/// What a cluster has in a store.
+/// A client for one cluster's objects in a bucket.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     name: String,
-    /// Of all that the cluster has.
+    /// The key prefix of all the cluster's objects.
     root: Key,
     store: Arc<dyn ObjectStore>,
 }
 
 impl Bucket {
-    pub fn open(place: &Place, keys: &Keys, cluster: &str) -> Result<Bucket, StoreError> {
-        let retry = RetryConfig { max_retries: RETRIES, retry_timeout: PATIENCE, ..RetryConfig::default() };
-        // Keys are always given: without any this crate would look for some on the network.
+    pub fn open(
+        location: &BucketLocation,
+        credentials: &S3Credentials,
+        cluster: &str,
+    ) -> Result<Bucket, ObjectStoreError> {
+        let retry =
+            RetryConfig { max_retries: RETRIES, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+        // Always pass credentials explicitly. Otherwise the `object_store` crate would look for some over the
+        // network.
         let mut builder = AmazonS3Builder::new()
-            .with_http_connector(Web::new(keys.authorities.as_deref()))
+            .with_http_connector(S3HttpClient::new(credentials.ca_certificates.as_deref()))
             .with_retry(retry)
-            .with_bucket_name(&place.bucket)
-            .with_access_key_id(&keys.id)
-            .with_secret_access_key(&keys.secret)
-            .with_region(place.region.as_deref().unwrap_or("us-east-1"));
-        if let Some(token) = &keys.token {
+            .with_bucket_name(&location.bucket)
+            .with_access_key_id(&credentials.id)
+            .with_secret_access_key(&credentials.secret)
+            .with_region(location.region.as_deref().unwrap_or("us-east-1"));
+        if let Some(token) = &credentials.token {
             builder = builder.with_token(token);
         }
-        if let Some(endpoint) = &place.endpoint {
+        if let Some(endpoint) = &location.endpoint {
             builder = builder.with_endpoint(endpoint).with_allow_http(endpoint.starts_with("http://"));
         }
-        let store = Arc::new(builder.build().map_err(|error| StoreError::Place(Reason::from(&error)))?);
-        Ok(Bucket::on(store, &place.bucket, place.prefix.as_deref().unwrap_or_default(), cluster))
+        let store = Arc::new(
+            builder.build().map_err(|error| ObjectStoreError::InvalidConfig(RootCause::from(&error)))?,
+        );
+        Ok(Bucket::with_store(
+            store,
+            &location.bucket,
+            location.prefix.as_deref().unwrap_or_default(),
+            cluster,
+        ))
     }
 
-    pub(crate) fn on(store: Arc<dyn ObjectStore>, name: &str, prefix: &str, cluster: &str) -> Bucket {
+    pub(crate) fn with_store(store: Arc<dyn ObjectStore>, name: &str, prefix: &str, cluster: &str) -> Bucket {
         Bucket { name: name.to_owned(), root: Key::from(prefix).join(cluster), store }
     }
 
-    fn key(&self, volume: &str, object: &Object) -> Key {
+    fn object_key(&self, volume: &str, object: &ObjectName) -> Key {
         let parts = object.to_string();
         parts.split('/').fold(self.root.clone().join(volume), |key, part| key.join(part))
     }
 
-    /// The prefix, for messages.
+    /// Returns the prefix as an `s3://` URL, for messages.
     pub fn url(&self) -> String {
         format!("s3://{}/{}", self.name, self.root)
     }
 
-    /// The fault of an object, by its name within a volume's folder.
-    pub(crate) fn fault(&self, volume: &str, object: impl fmt::Display, problem: Problem) -> Fault {
-        Fault { file: format!("{}/{volume}/{object}", self.url()).into(), problem }
+    /// Builds the fault for an object, given its name within a volume's folder.
+    pub(crate) fn object_fault(
+        &self,
+        volume: &str,
+        object: impl fmt::Display,
+        problem: FileProblem,
+    ) -> FileFault {
+        FileFault { file: format!("{}/{volume}/{object}", self.url()).into(), problem }
     }
 
-    /// The cluster that may write. An unreadable record counts as absent.
-    pub(crate) async fn owner(&self) -> Result<Option<Owner>, StoreError> {
-        let bytes = self.read_key(&self.root.clone().join(OWNER)).await?;
+    /// Reads which cluster may write to this prefix. An unreadable owner object is treated as absent.
+    pub(crate) async fn read_owner(&self) -> Result<Option<PrefixOwner>, ObjectStoreError> {
+        let bytes = self.read_key(&self.root.clone().join(OWNER_OBJECT)).await?;
         Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
     }
 
-    pub(crate) async fn set_owner(&self, owner: &Owner) -> Result<(), StoreError> {
-        let bytes = serde_json::to_vec(owner).expect("plain data becomes JSON");
-        self.store.put(&self.root.clone().join(OWNER), bytes.into()).await.map(drop).map_err(self.failed())
-    }
-
-    pub(crate) async fn set_head(&self, volume: &str, head: &FolderHead) -> Result<(), StoreError> {
+    pub(crate) async fn set_owner(&self, owner: &PrefixOwner) -> Result<(), ObjectStoreError> {
+        let bytes = serde_json::to_vec(owner).expect("the owner record serializes to JSON");
         self.store
-            .put(&self.key(volume, &Object::Head), head.encode().into())
+            .put(&self.root.clone().join(OWNER_OBJECT), bytes.into())
             .await
             .map(drop)
-            .map_err(self.failed())
+            .map_err(self.error_mapper())
     }
 
-    fn failed(&self) -> impl Fn(object_store::Error) -> StoreError {
+    pub(crate) async fn set_head(&self, volume: &str, head: &FolderHead) -> Result<(), ObjectStoreError> {
+        self.store
+            .put(&self.object_key(volume, &ObjectName::Head), head.encode().into())
+            .await
+            .map(drop)
+            .map_err(self.error_mapper())
+    }
+
+    fn error_mapper(&self) -> impl Fn(object_store::Error) -> ObjectStoreError {
         use object_store::Error;
         |error| {
-            let reason = Reason::from(&error);
-            // Of lists it says no more than the words.
+            let reason = RootCause::from(&error);
+            // For list requests, the HTTP status is available only in the error text.
             let code = |code: &str| reason.to_string().contains(&format!("status code: {code}"));
             match error {
-                Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => StoreError::Refused(reason),
-                Error::NotFound { .. } => StoreError::Missing(self.name.clone(), reason),
-                _ if code("401") || code("403") => StoreError::Refused(reason),
-                _ if code("404") => StoreError::Missing(self.name.clone(), reason),
-                _ => StoreError::Away(reason),
+                Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
+                    ObjectStoreError::AccessDenied(reason)
+                }
+                Error::NotFound { .. } => ObjectStoreError::NotFound(self.name.clone(), reason),
+                _ if code("401") || code("403") => ObjectStoreError::AccessDenied(reason),
+                _ if code("404") => ObjectStoreError::NotFound(self.name.clone(), reason),
+                _ => ObjectStoreError::Unavailable(reason),
             }
         }
     }
 
-    /// The volumes of which there is something.
-    pub(crate) async fn volumes(&self) -> Result<Vec<String>, StoreError> {
-        let listed = self.store.list_with_delimiter(Some(&self.root)).await.map_err(self.failed())?;
+    /// Lists the volumes that have a folder under the prefix.
+    pub(crate) async fn list_volumes(&self) -> Result<Vec<String>, ObjectStoreError> {
+        let listed = self.store.list_with_delimiter(Some(&self.root)).await.map_err(self.error_mapper())?;
         let names = listed.common_prefixes.iter().filter_map(|folder| folder.filename().map(str::to_owned));
-        Ok(names.filter(|name| is_volume(name)).collect())
+        Ok(names.filter(|name| is_volume_id(name)).collect())
     }
 
-    /// Whether history of a volume has come since then.
-    pub(crate) async fn has_written(&self, volume: &str, since: Moment) -> Result<bool, StoreError> {
+    /// Returns whether a volume has a chunk that starts after `since`.
+    pub(crate) async fn has_chunks_since(
+        &self,
+        volume: &str,
+        since: RestorePoint,
+    ) -> Result<bool, ObjectStoreError> {
         let chunks = self.root.clone().join(volume).join("chunks");
         let offset = chunks.clone().join(format!("{:016}", since.0));
         let next = self.store.list_with_offset(Some(&chunks), &offset).try_next().await;
-        Ok(next.map_err(self.failed())?.is_some())
+        Ok(next.map_err(self.error_mapper())?.is_some())
     }
 
-    /// What there is of a volume.
-    pub(crate) async fn held(&self, volume: &str) -> Result<Held, StoreError> {
+    /// Lists the objects in a volume's folder.
+    pub(crate) async fn list_folder(&self, volume: &str) -> Result<FolderListing, ObjectStoreError> {
         let root = self.root.clone().join(volume);
-        // The head is read first, so that the listing includes what it names even while the owner uploads.
-        let head = self.read(volume, &Object::Head).await?.and_then(|bytes| FolderHead::decode(&bytes));
-        let mut held = Held { head, ..Held::default() };
+        // Read the head object first, so that the listing includes the objects it refers to even while the
+        // owner is uploading.
+        let head = self.read(volume, &ObjectName::Head).await?.and_then(|bytes| FolderHead::decode(&bytes));
+        let mut listing = FolderListing { head, ..FolderListing::default() };
         let mut listed = self.store.list(Some(&root));
-        while let Some(one) = listed.try_next().await.map_err(self.failed())? {
+        while let Some(one) = listed.try_next().await.map_err(self.error_mapper())? {
             let within = one
                 .location
                 .prefix_match(&root)
                 .map(|parts| parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/"));
-            if let Some(object) = within.and_then(|name| Object::parse(&name)) {
-                held.sizes.insert(object.clone(), one.size);
-                held.add(object);
+            if let Some(object) = within.and_then(|name| ObjectName::parse(&name)) {
+                listing.sizes.insert(object.clone(), one.size);
+                listing.add(object);
             }
         }
-        Ok(held)
+        Ok(listing)
     }
 
-    /// Reads the descriptions of the listed seeds and snapshots, except those that are unchanged since `before`. A file with the
-    /// wrong size then counts as missing.
-    pub(crate) async fn describe(
+    /// Loads the manifests of the listed base backups and snapshots, reusing those that are unchanged since
+    /// `before`. A file whose size differs from its manifest is then treated as missing.
+    pub(crate) async fn load_manifests(
         &self,
         volume: &str,
-        held: &mut Held,
-        before: Option<&Held>,
-    ) -> Result<(), StoreError> {
-        let seeds = held.seeds.keys().copied().map(Object::Seed);
-        for object in seeds.chain(held.snapshots.keys().cloned().map(Object::Snapshot)).collect::<Vec<_>>() {
-            let unchanged = before.filter(|before| before.sizes.get(&object) == held.sizes.get(&object));
-            let contents = match unchanged.and_then(|before| before.contents(&object)) {
+        listing: &mut FolderListing,
+        before: Option<&FolderListing>,
+    ) -> Result<(), ObjectStoreError> {
+        let seeds = listing.backups.keys().copied().map(ObjectName::BaseBackup);
+        for object in
+            seeds.chain(listing.snapshots.keys().cloned().map(ObjectName::Snapshot)).collect::<Vec<_>>()
+        {
+            let unchanged = before.filter(|before| before.sizes.get(&object) == listing.sizes.get(&object));
+            let contents = match unchanged.and_then(|before| before.manifest(&object)) {
                 Some(contents) => Some(contents.clone()),
                 None => {
                     let text = self.read(volume, &object).await?;
-                    text.and_then(|text| About::read(Path::new(ABOUT), &text).ok()).as_ref().map(Contents::of)
+                    text.and_then(|text| BackupManifest::parse(Path::new(MANIFEST_FILE), &text).ok())
+                        .as_ref()
+                        .map(ManifestSummary::from_manifest)
                 }
             };
-            contents.iter().for_each(|contents| held.forget_wrong_sizes(contents));
-            held.describe(&object, contents);
+            contents.iter().for_each(|contents| listing.drop_files_with_wrong_size(contents));
+            listing.set_manifest(&object, contents);
         }
         Ok(())
     }
 
-    /// Uploads a file. A file of a seed is refused unless it has the checksum that names it.
-    pub(crate) async fn put(&self, volume: &str, object: &Object, from: &Path) -> Result<(), StoreError> {
-        let key = self.key(volume, object);
-        let mut from_file = File::open(from).map_err(file("open", from))?;
+    /// Uploads a file. A base backup file is rejected unless its content matches the checksum in its object
+    /// name.
+    pub(crate) async fn upload(
+        &self,
+        volume: &str,
+        object: &ObjectName,
+        from: &Path,
+    ) -> Result<(), ObjectStoreError> {
+        let key = self.object_key(volume, object);
+        let mut from_file = File::open(from).map_err(file_error("open", from))?;
         let mut hasher = Xxh3Default::new();
         let mut next = || {
-            let bytes = piece(&mut from_file).map_err(file("read", from))?;
+            let bytes = read_part(&mut from_file).map_err(file_error("read", from))?;
             hasher.update(&bytes);
             match object {
-                Object::File(checksum) if bytes.len() < PIECE_BYTES && hasher.digest128() != *checksum => {
-                    Err(StoreError::Damaged(Fault::of(from)))
+                ObjectName::File(checksum)
+                    if bytes.len() < UPLOAD_PART_BYTES && hasher.digest128() != *checksum =>
+                {
+                    Err(ObjectStoreError::Damaged(FileFault::for_file(from)))
                 }
                 _ => Ok(bytes),
             }
         };
         let first = next()?;
-        if first.len() < PIECE_BYTES {
-            return self.store.put(&key, first.into()).await.map(drop).map_err(self.failed());
+        if first.len() < UPLOAD_PART_BYTES {
+            return self.store.put(&key, first.into()).await.map(drop).map_err(self.error_mapper());
         }
-        let mut upload = self.store.put_multipart(&key).await.map_err(self.failed())?;
+        let mut upload = self.store.put_multipart(&key).await.map_err(self.error_mapper())?;
         let sent = async {
             let mut bytes = first;
             while !bytes.is_empty() {
-                upload.put_part(bytes.into()).await.map_err(self.failed())?;
+                upload.put_part(bytes.into()).await.map_err(self.error_mapper())?;
                 bytes = next()?;
             }
-            upload.complete().await.map(drop).map_err(self.failed())
+            upload.complete().await.map(drop).map_err(self.error_mapper())
         };
         let sent = sent.await;
         if sent.is_err() {
-            // What has arrived costs money until it is thrown away. If that fails the bucket's own rules have to.
+            // Uploaded parts are billed until the upload is aborted. If the abort fails, the bucket's
+            // lifecycle rules must remove them.
             let _ = upload.abort().await;
         }
         sent
     }
 
-    /// `None`: there is no such object.
-    pub(crate) async fn read(&self, volume: &str, object: &Object) -> Result<Option<Bytes>, StoreError> {
-        self.read_key(&self.key(volume, object)).await
+    /// Reads a whole object into memory. Returns `None` if it does not exist.
+    pub(crate) async fn read(
+        &self,
+        volume: &str,
+        object: &ObjectName,
+    ) -> Result<Option<Bytes>, ObjectStoreError> {
+        self.read_key(&self.object_key(volume, object)).await
     }
 
-    async fn read_key(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+    async fn read_key(&self, key: &Key) -> Result<Option<Bytes>, ObjectStoreError> {
         let mut all = Vec::new();
-        let collect = |piece: &[u8]| {
-            all.extend_from_slice(piece);
+        let collect = |block: &[u8]| {
+            all.extend_from_slice(block);
             Ok(())
         };
         Ok(self.stream_key(key, collect).await?.then(|| all.into()))
     }
 
-    /// Downloads into a file. False: there is no such object, and no file.
-    pub(crate) async fn get(&self, volume: &str, object: &Object, into: &Path) -> Result<bool, StoreError> {
-        let mut to = File::create(into).map_err(file("write", into))?;
-        let found =
-            self.stream(volume, object, |piece| to.write_all(piece).map_err(file("write", into))).await?;
+    /// Downloads an object into a file. If the object does not exist, leaves no file and returns false.
+    pub(crate) async fn download(
+        &self,
+        volume: &str,
+        object: &ObjectName,
+        into: &Path,
+    ) -> Result<bool, ObjectStoreError> {
+        let mut to = File::create(into).map_err(file_error("write", into))?;
+        let found = self
+            .stream(volume, object, |block| to.write_all(block).map_err(file_error("write", into)))
+            .await?;
         if !found {
-            std::fs::remove_file(into).map_err(file("remove", into))?;
+            std::fs::remove_file(into).map_err(file_error("remove", into))?;
         }
         Ok(found)
     }
 
-    /// Passes an object to `take` piece by piece. False: there is no such object.
+    /// Streams an object to `consume`. Returns false if the object does not exist.
     pub(crate) async fn stream(
         &self,
         volume: &str,
-        object: &Object,
-        take: impl FnMut(&[u8]) -> Result<(), StoreError>,
-    ) -> Result<bool, StoreError> {
-        self.stream_key(&self.key(volume, object), take).await
+        object: &ObjectName,
+        consume: impl FnMut(&[u8]) -> Result<(), ObjectStoreError>,
+    ) -> Result<bool, ObjectStoreError> {
+        self.stream_key(&self.object_key(volume, object), consume).await
     }
 
     async fn stream_key(
         &self,
         key: &Key,
-        mut take: impl FnMut(&[u8]) -> Result<(), StoreError>,
-    ) -> Result<bool, StoreError> {
+        mut consume: impl FnMut(&[u8]) -> Result<(), ObjectStoreError>,
+    ) -> Result<bool, ObjectStoreError> {
         let mut bytes = match self.store.get(key).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(false),
-            got => got.map_err(self.failed())?.into_stream(),
+            got => got.map_err(self.error_mapper())?.into_stream(),
         };
         loop {
-            let next = time::timeout(SILENCE, bytes.next()).await.unwrap_or_else(|_| Some(Err(silent())));
-            let Some(piece) = next else { return Ok(true) };
-            take(&piece.map_err(self.failed())?)?;
+            let next = time::timeout(READ_TIMEOUT, bytes.next())
+                .await
+                .unwrap_or_else(|_| Some(Err(read_timeout_error())));
+            let Some(block) = next else { return Ok(true) };
+            consume(&block.map_err(self.error_mapper())?)?;
         }
     }
 
-    /// What is gone already is no error.
-    pub(crate) async fn remove(&self, volume: &str, object: &Object) -> Result<(), StoreError> {
-        match self.store.delete(&self.key(volume, object)).await {
+    /// Deletes an object. A missing object is not an error.
+    pub(crate) async fn remove(&self, volume: &str, object: &ObjectName) -> Result<(), ObjectStoreError> {
+        match self.store.delete(&self.object_key(volume, object)).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.failed()(error)),
+            Err(error) => Err(self.error_mapper()(error)),
         }
     }
 }
 
-/// As much of a file as goes up at once; less at its end.
-fn piece(from: &mut File) -> io::Result<Bytes> {
+/// Reads the next upload part from a file. The last part may be shorter.
+fn read_part(from: &mut File) -> io::Result<Bytes> {
     let mut bytes = Vec::new();
-    from.take(PIECE_BYTES as u64).read_to_end(&mut bytes)?;
+    from.take(UPLOAD_PART_BYTES as u64).read_to_end(&mut bytes)?;
     Ok(bytes.into())
 }
 
-fn silent() -> object_store::Error {
-    object_store::Error::Generic { store: "S3", source: "nothing comes any more".into() }
+fn read_timeout_error() -> object_store::Error {
+    object_store::Error::Generic { store: "S3", source: "timed out reading the response body".into() }
 }

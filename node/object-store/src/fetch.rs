@@ -1,209 +1,247 @@
-//! Downloads and verifies what one point in time or one snapshot needs.
+//! Downloads and verifies the objects needed to restore a point in time or a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use node_archive::{Archive, ArchiveError, Fault, Head, Moment, Problem};
-use node_base_backup::{ABOUT, About, Seed};
+use node_archive::{Archive, ArchiveError, ArchiveHead, FileFault, FileProblem, RestorePoint};
+use node_base_backup::{BackupManifest, BaseBackup, MANIFEST_FILE};
 
-use crate::names::{ChunkName, Held, Object, SeedName, Slot};
-use crate::{Bucket, StoreError, file, rules};
+use crate::layout::{BaseBackupName, ChunkName, ChunkSlot, FolderListing, ObjectName};
+use crate::{Bucket, ObjectStoreError, file_error, planner};
 
-/// Objects that are on their way at once.
-pub(crate) const AT_ONCE: usize = 8;
+/// Maximum number of concurrent downloads.
+pub(crate) const CONCURRENT_DOWNLOADS: usize = 8;
 
-/// The point in time that [`fetch`] has found.
+/// The restore point that [`fetch`] downloaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fetched {
-    pub moment: Moment,
-    /// Descriptions of the volume that it belongs to, and of the other volumes with history.
+pub struct FetchedRestorePoint {
+    pub restore_point: RestorePoint,
+    /// A human-readable description of the restore point's volume.
     pub volume: String,
     pub other_volumes: Vec<String>,
 }
 
-/// Downloads into an empty directory, which is an archive then. Without a wanted moment it takes the last one that was uploaded, and
-/// fails if only an earlier one can be restored. `volume`: of two with one name.
+/// Downloads a restore point into an empty directory, which becomes an archive. Without `target_time`, uses
+/// the latest uploaded point and fails if only an earlier one is restorable. `volume` selects between
+/// clusters that share a name.
 pub async fn fetch(
     bucket: &Bucket,
     cluster: &str,
     volume: Option<&str>,
-    wanted: Option<Moment>,
+    target_time: Option<RestorePoint>,
     into: &Path,
-) -> Result<Fetched, StoreError> {
-    let all = folders(bucket, volume).await?;
-    let latest = all.values().filter_map(|held| held.timeline().pop()).map(|chunk| chunk.last).max();
-    let latest = latest.ok_or_else(|| StoreError::Nothing(cluster.to_owned()))?;
-    let moment = wanted.unwrap_or(latest);
-    let extents = || all.iter().filter_map(|(name, held)| Some((name, held.extent()?)));
-    let after = extents().map(|(_, (first, _))| first).filter(|first| *first > moment).min();
-    let Some(folder) = choose(cluster, &all, moment)? else {
-        return Err(StoreError::Absent { wanted: moment, before: None, after });
+) -> Result<FetchedRestorePoint, ObjectStoreError> {
+    let all = list_folders(bucket, volume).await?;
+    let latest = all.values().filter_map(|listing| listing.timeline().pop()).map(|chunk| chunk.last).max();
+    let latest = latest.ok_or_else(|| ObjectStoreError::NoBackup(cluster.to_owned()))?;
+    let time = target_time.unwrap_or(latest);
+    let extents = || all.iter().filter_map(|(name, listing)| Some((name, listing.extent()?)));
+    let after = extents().map(|(_, (first, _))| first).filter(|first| *first > time).min();
+    let Some(folder) = select_folder(cluster, &all, time)? else {
+        return Err(ObjectStoreError::NotCovered { target_time: time, before: None, after });
     };
     let others = || extents().filter(|(name, _)| *name != folder);
-    let earlier = others().map(|(_, (_, last))| last).filter(|last| *last < moment).max();
-    match Download::new(bucket, folder).history(&all[folder], moment, into).await {
-        Ok(moment) => Ok(Fetched {
-            moment,
+    let earlier = others().map(|(_, (_, last))| last).filter(|last| *last < time).max();
+    match FolderDownload::new(bucket, folder).download_restore_point(&all[folder], time, into).await {
+        Ok(time) => Ok(FetchedRestorePoint {
+            restore_point: time,
             volume: all[folder].description(folder),
             other_volumes: others().map(|(name, _)| all[name].description(name)).collect(),
         }),
-        Err(StoreError::Archive(ArchiveError::Blocked { wanted, fault, before })) => {
-            Err(ArchiveError::Blocked { wanted, fault, before: before.or(earlier) }.into())
+        Err(ObjectStoreError::Archive(ArchiveError::Blocked { target_time, fault, before })) => {
+            Err(ArchiveError::Blocked { target_time, fault, before: before.or(earlier) }.into())
         }
-        Err(StoreError::Archive(ArchiveError::Absent { before, after: next })) => Err(match wanted {
-            Some(wanted) => StoreError::Absent { wanted, before: before.or(earlier), after: next.or(after) },
-            None => StoreError::Incomplete { latest, before: before.or(earlier) },
-        }),
+        Err(ObjectStoreError::Archive(ArchiveError::NotCovered { before, after: next })) => {
+            Err(match target_time {
+                Some(target_time) => ObjectStoreError::NotCovered {
+                    target_time,
+                    before: before.or(earlier),
+                    after: next.or(after),
+                },
+                None => ObjectStoreError::Incomplete { latest, before: before.or(earlier) },
+            })
+        }
         Err(error) => Err(error),
     }
 }
 
-/// Downloads a snapshot into an empty directory, which is a seed then. The moment that it is of. `volume`: of two that have one
-/// of that name.
+/// Downloads a snapshot into an empty directory, which becomes a base backup, and returns its point in time.
+/// `volume` selects between snapshots that share a name.
 pub async fn fetch_snapshot(
     bucket: &Bucket,
     cluster: &str,
     volume: Option<&str>,
     name: &str,
     into: &Path,
-) -> Result<Moment, StoreError> {
-    let (all, object) = (folders(bucket, volume).await?, Object::Snapshot(name.to_owned()));
-    let mut found = all.iter().filter(|(_, held)| held.has(&object));
-    let Some((folder, held)) = found.next() else {
-        let others = all.values().flat_map(|held| held.snapshots.keys().cloned()).collect();
-        return Err(StoreError::NoSnapshot { cluster: cluster.to_owned(), name: name.to_owned(), others });
+) -> Result<RestorePoint, ObjectStoreError> {
+    let (all, object) = (list_folders(bucket, volume).await?, ObjectName::Snapshot(name.to_owned()));
+    let mut found = all.iter().filter(|(_, listing)| listing.contains(&object));
+    let Some((folder, listing)) = found.next() else {
+        let others = all.values().flat_map(|listing| listing.snapshots.keys().cloned()).collect();
+        return Err(ObjectStoreError::NoSnapshot {
+            cluster: cluster.to_owned(),
+            name: name.to_owned(),
+            others,
+        });
     };
-    for (other, other_held) in found {
+    for (other, other_listing) in found {
         if bucket.read(other, &object).await? != bucket.read(folder, &object).await? {
-            let volumes = (held.description(folder), other_held.description(other));
-            return Err(StoreError::Ambiguous { cluster: cluster.to_owned(), volumes });
+            let volumes = (listing.description(folder), other_listing.description(other));
+            return Err(ObjectStoreError::Ambiguous { cluster: cluster.to_owned(), volumes });
         }
     }
-    let mut download = Download::new(bucket, folder);
-    download.seed(object, into).await?;
-    match Seed::open(into).and_then(|seed| seed.verify().map(|()| seed)) {
-        Ok(seed) => Ok(Moment(seed.about().made)),
-        Err(error) => Err(StoreError::Damaged(download.in_store(Fault::of_seed(into, &error)))),
+    let mut download = FolderDownload::new(bucket, folder);
+    download.download_base_backup(object, into).await?;
+    match BaseBackup::open(into).and_then(|seed| seed.verify().map(|()| seed)) {
+        Ok(seed) => Ok(RestorePoint(seed.manifest().created_at_ms)),
+        Err(error) => Err(ObjectStoreError::Damaged(
+            download.to_remote_fault(FileFault::from_backup_error(into, &error)),
+        )),
     }
 }
 
-/// Lists all folders, or only the named one.
-pub(crate) async fn folders(
+/// Lists the objects of all volume folders, or only of the named one.
+pub(crate) async fn list_folders(
     bucket: &Bucket,
     only: Option<&str>,
-) -> Result<BTreeMap<String, Held>, StoreError> {
+) -> Result<BTreeMap<String, FolderListing>, ObjectStoreError> {
     let mut all = BTreeMap::new();
-    for name in bucket.volumes().await?.into_iter().filter(|name| only.is_none_or(|only| only == name)) {
-        let held = bucket.held(&name).await?;
-        all.insert(name, held);
+    for name in bucket.list_volumes().await?.into_iter().filter(|name| only.is_none_or(|only| only == name)) {
+        let listing = bucket.list_folder(&name).await?;
+        all.insert(name, listing);
     }
     Ok(all)
 }
 
-/// The folder that was written to at a moment.
-fn choose<'a>(
+/// Selects the folder of the volume that was being archived at `time`.
+fn select_folder<'a>(
     cluster: &str,
-    all: &'a BTreeMap<String, Held>,
-    moment: Moment,
-) -> Result<Option<&'a String>, StoreError> {
-    let until = |held: &Held| held.timeline().into_iter().filter(|chunk| chunk.first <= moment).collect();
+    all: &'a BTreeMap<String, FolderListing>,
+    time: RestorePoint,
+) -> Result<Option<&'a String>, ObjectStoreError> {
+    let until = |listing: &FolderListing| {
+        listing.timeline().into_iter().filter(|chunk| chunk.first <= time).collect()
+    };
     let timelines: Vec<(&String, Vec<ChunkName>)> =
-        all.iter().map(|(name, held)| (name, until(held))).collect();
+        all.iter().map(|(name, listing)| (name, until(listing))).collect();
     let begun = timelines.iter().filter(|(_, chunks)| !chunks.is_empty());
     let Some((name, chunks)) = begun.max_by_key(|(_, chunks)| chunks.last()) else { return Ok(None) };
-    // One cluster's volumes follow each other.
+    // The volumes of one cluster never overlap in time, so an overlap means that two clusters share the name.
     let mut others = timelines.iter().filter(|(other, _)| other != name && all[*other].extent().is_some());
-    match others.find(|(_, other)| rules::overlap(chunks, other)) {
+    match others.find(|(_, other)| planner::overlaps_in_time(chunks, other)) {
         Some((other, _)) => {
             let volumes = (all[*name].description(name), all[*other].description(other));
-            Err(StoreError::Ambiguous { cluster: cluster.to_owned(), volumes })
+            Err(ObjectStoreError::Ambiguous { cluster: cluster.to_owned(), volumes })
         }
         None => Ok(Some(name)),
     }
 }
 
-/// Copies objects of one folder into local files. A missing object leaves no file, which the verification then reports.
-struct Download<'a> {
+/// Downloads objects of one folder into local files. A missing object leaves no file, which verification
+/// reports later.
+struct FolderDownload<'a> {
     bucket: &'a Bucket,
     folder: &'a str,
     /// The object behind each local path, for error messages.
     sources: BTreeMap<PathBuf, String>,
 }
 
-impl<'a> Download<'a> {
-    fn new(bucket: &'a Bucket, folder: &'a str) -> Download<'a> {
-        Download { bucket, folder, sources: BTreeMap::new() }
+impl<'a> FolderDownload<'a> {
+    fn new(bucket: &'a Bucket, folder: &'a str) -> FolderDownload<'a> {
+        FolderDownload { bucket, folder, sources: BTreeMap::new() }
     }
 
-    /// Names the object in the place of its local copy.
-    fn in_store(&self, fault: Fault) -> Fault {
-        // The listing does not say to which chunk a missing record belongs.
+    /// Rewrites a fault to name the remote object instead of its local copy.
+    fn to_remote_fault(&self, fault: FileFault) -> FileFault {
+        // The listing does not show which chunk a missing bulk payload belongs to.
         let unlisted = || format!("chunks/*/{}", fault.file.file_name().unwrap_or_default().display());
         let name = self.sources.get(&fault.file).cloned().unwrap_or_else(unlisted);
-        self.bucket.fault(self.folder, name, fault.problem)
+        self.bucket.object_fault(self.folder, name, fault.problem)
     }
 
-    async fn get_all(&mut self, mut objects: Vec<(Object, PathBuf)>) -> Result<(), StoreError> {
+    async fn download_all(
+        &mut self,
+        mut objects: Vec<(ObjectName, PathBuf)>,
+    ) -> Result<(), ObjectStoreError> {
         objects.retain(|(object, path)| self.sources.insert(path.clone(), object.to_string()).is_none());
         let (bucket, folder) = (self.bucket, self.folder);
         let gets = stream::iter(objects).map(|(object, path)| async move {
-            let dir = path.parent().expect("it is in a directory");
-            fs::create_dir_all(dir).map_err(file("create", dir))?;
-            bucket.get(folder, &object, &path).await
+            let dir = path.parent().expect("a download path has a parent directory");
+            fs::create_dir_all(dir).map_err(file_error("create", dir))?;
+            bucket.download(folder, &object, &path).await
         });
-        gets.buffer_unordered(AT_ONCE).try_collect::<Vec<bool>>().await.map(drop)
+        gets.buffer_unordered(CONCURRENT_DOWNLOADS).try_collect::<Vec<bool>>().await.map(drop)
     }
 
-    async fn seed(&mut self, object: Object, into: &Path) -> Result<(), StoreError> {
-        let path = into.join(ABOUT);
-        self.get_all(vec![(object, path.clone())]).await?;
-        let about = fs::read(&path).ok().and_then(|text| About::read(&path, &text).ok());
-        let files = about.into_iter().flat_map(|about| about.files);
-        self.get_all(files.map(|part| (Object::File(part.checksum), into.join(part.path))).collect()).await
+    async fn download_base_backup(
+        &mut self,
+        object: ObjectName,
+        into: &Path,
+    ) -> Result<(), ObjectStoreError> {
+        let path = into.join(MANIFEST_FILE);
+        self.download_all(vec![(object, path.clone())]).await?;
+        let manifest = fs::read(&path).ok().and_then(|text| BackupManifest::parse(&path, &text).ok());
+        let files = manifest.into_iter().flat_map(|manifest| manifest.files);
+        self.download_all(files.map(|part| (ObjectName::File(part.checksum), into.join(part.path))).collect())
+            .await
     }
 
-    /// Downloads the newest seed that serves the moment and the chunks from there on. Older seeds follow until the moment, or an
-    /// earlier one to offer in its place, has been verified.
-    async fn history(&mut self, held: &Held, moment: Moment, into: &Path) -> Result<Moment, StoreError> {
-        let (archive, slots) = (Archive::of(into), rules::slots_until(&held.timeline(), moment));
-        let (dir, records) = (into.join(self.folder), archive.place_of_records(self.folder));
-        fs::create_dir_all(&records).map_err(file("create", &records))?;
-        // Local chunks are numbered in their order, because the store may use a number twice.
-        let place = |index: usize| archive.place_of_chunk(self.folder, index as u64 + 1);
-        let places: Vec<PathBuf> = (0..=slots.len()).map(place).collect();
+    /// Downloads the newest base backup for `time` and the chunks after it. Falls back to older base backups
+    /// until `time`, or an earlier point to suggest instead, has been verified.
+    async fn download_restore_point(
+        &mut self,
+        listing: &FolderListing,
+        time: RestorePoint,
+        into: &Path,
+    ) -> Result<RestorePoint, ObjectStoreError> {
+        let (archive, slots) = (Archive::new(into), planner::slots_until(&listing.timeline(), time));
+        let (dir, records) = (into.join(self.folder), archive.bulk_payload_dir(self.folder));
+        fs::create_dir_all(&records).map_err(file_error("create", &records))?;
+        // Renumber the local chunks consecutively, because chunk numbers in the object store may repeat.
+        let chunk_path = |index: usize| archive.chunk_file(self.folder, index as u64 + 1);
+        let chunk_paths: Vec<PathBuf> = (0..=slots.len()).map(chunk_path).collect();
         let last = match slots.last() {
-            Some(Slot::Chunk(chunk)) => {
-                self.sources.insert(places[slots.len()].clone(), Slot::Hole(chunk.number + 1).to_string());
+            Some(ChunkSlot::Chunk(chunk)) => {
+                self.sources
+                    .insert(chunk_paths[slots.len()].clone(), ChunkSlot::Hole(chunk.number + 1).to_string());
                 chunk.last
             }
-            Some(Slot::Hole(_)) | None => Moment(u64::MAX),
+            Some(ChunkSlot::Hole(_)) | None => RestorePoint(u64::MAX),
         };
-        Head { number: slots.len() as u64, last }.write(&dir)?;
+        ArchiveHead { number: slots.len() as u64, last }.write(&dir)?;
         let mut failure: Option<ArchiveError> = None;
-        let seeds: BTreeSet<SeedName> = held.expected_seeds().filter(|seed| seed.since <= moment).collect();
+        let seeds: BTreeSet<BaseBackupName> =
+            listing.expected_backups().filter(|seed| seed.since <= time).collect();
         for seed in seeds.into_iter().rev() {
-            let Some(first) = slots.iter().position(|slot| slot.holds(seed.begins)) else { continue };
-            self.refuse_fork(&slots, first)?;
-            self.seed(Object::Seed(seed), &archive.place_of_seed(self.folder, seed.since)).await?;
+            let Some(first) = slots.iter().position(|slot| slot.contains(seed.first_chunk)) else { continue };
+            self.check_no_fork(&slots, first)?;
+            self.download_base_backup(
+                ObjectName::BaseBackup(seed),
+                &archive.base_backup_dir(self.folder, seed.since),
+            )
+            .await?;
             let mut objects = Vec::new();
-            for (slot, place) in slots.iter().zip(&places).skip(first) {
-                let Slot::Chunk(chunk) = slot else {
-                    self.sources.insert(place.clone(), slot.to_string());
+            for (slot, chunk_path) in slots.iter().zip(&chunk_paths).skip(first) {
+                let ChunkSlot::Chunk(chunk) = slot else {
+                    self.sources.insert(chunk_path.clone(), slot.to_string());
                     continue;
                 };
-                objects.push((Object::Chunk(*chunk), place.clone()));
-                let named = held.records_of(*chunk);
-                objects.extend(named.map(|name| (Object::Record(*chunk, name.clone()), records.join(name))));
+                objects.push((ObjectName::Chunk(*chunk), chunk_path.clone()));
+                let named = listing.bulk_payloads_of(*chunk);
+                objects.extend(
+                    named.map(|name| (ObjectName::BulkPayload(*chunk, name.clone()), records.join(name))),
+                );
             }
-            self.get_all(objects).await?;
-            let (error, before) = match archive.find_verified(moment) {
-                Ok(found) => return Ok(found.mark.asked),
-                Err(ArchiveError::Blocked { wanted, fault, before }) => {
-                    (ArchiveError::Blocked { wanted, fault: self.in_store(fault), before }, before)
-                }
-                Err(error @ ArchiveError::Absent { before, .. }) => (error, before),
+            self.download_all(objects).await?;
+            let (error, before) = match archive.find_verified(time) {
+                Ok(found) => return Ok(found.time_entry.requested_at),
+                Err(ArchiveError::Blocked { target_time, fault, before }) => (
+                    ArchiveError::Blocked { target_time, fault: self.to_remote_fault(fault), before },
+                    before,
+                ),
+                Err(error @ ArchiveError::NotCovered { before, .. }) => (error, before),
                 Err(error) => return Err(error.into()),
             };
             failure = Some(error);
@@ -211,15 +249,16 @@ impl<'a> Download<'a> {
                 break;
             }
         }
-        Err(failure.unwrap_or(ArchiveError::Absent { before: None, after: None }).into())
+        Err(failure.unwrap_or(ArchiveError::NotCovered { before: None, after: None }).into())
     }
 
-    /// Releases without an owner object let a cluster and its copy write into one folder.
-    fn refuse_fork(&self, slots: &[Slot], first: usize) -> Result<(), StoreError> {
-        let chunks = |slots: &[Slot]| slots.iter().filter_map(Slot::chunk).collect::<Vec<_>>();
-        let Some(fork) = rules::fork(&chunks(&slots[first..])) else { return Ok(()) };
-        let before = rules::fork(&chunks(slots)).and_then(|fork| fork.before);
-        let fault = self.bucket.fault(self.folder, Object::Chunk(fork.chunk), Problem::Damaged);
-        Err(StoreError::Mixed { object: fault.file, before })
+    /// Fails if two clusters wrote to this folder, which was possible in releases without an owner object.
+    fn check_no_fork(&self, slots: &[ChunkSlot], first: usize) -> Result<(), ObjectStoreError> {
+        let chunks = |slots: &[ChunkSlot]| slots.iter().filter_map(ChunkSlot::chunk).collect::<Vec<_>>();
+        let Some(fork) = planner::find_fork(&chunks(&slots[first..])) else { return Ok(()) };
+        let before = planner::find_fork(&chunks(slots)).and_then(|fork| fork.before);
+        let fault =
+            self.bucket.object_fault(self.folder, ObjectName::Chunk(fork.chunk), FileProblem::Damaged);
+        Err(ObjectStoreError::ForkedHistory { object: fault.file, before })
     }
 }

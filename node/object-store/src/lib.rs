@@ -1,118 +1,122 @@
-//! The archive's copy in an object store: what a cluster comes back from that has lost all its disks
+//! Backup of the archive to an object store, from which a cluster can be restored after losing all its disks
 //! (`docs/rfcs/0014-object-stores.md`).
 //!
 //! ```text
 //! PREFIX/CLUSTER/owner                         the cluster that may write
-//! PREFIX/CLUSTER/VOLUME/head                   the names of the newest chunk and seed
-//! PREFIX/CLUSTER/VOLUME/files/CHECKSUM         a file of seeds: each once, however many seeds have it
-//! PREFIX/CLUSTER/VOLUME/seeds/MOMENT.CHUNK     what a seed says of itself; since MOMENT it serves, from CHUNK on
-//! PREFIX/CLUSTER/VOLUME/snapshots/NAME         what a snapshot says of itself, which is a seed that stays
-//! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/history   a chunk
-//! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/ID.rec    what its large transactions wrote
+//! PREFIX/CLUSTER/VOLUME/head                   the names of the newest chunk and base backup
+//! PREFIX/CLUSTER/VOLUME/files/CHECKSUM         a base backup file, stored once however many backups contain it
+//! PREFIX/CLUSTER/VOLUME/seeds/TIME.CHUNK       a base backup's manifest; valid from TIME, replay starts at CHUNK
+//! PREFIX/CLUSTER/VOLUME/snapshots/NAME         the manifest of a snapshot (a named base backup)
+//! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/history   a chunk of the change log
+//! PREFIX/CLUSTER/VOLUME/chunks/CHUNK/ID.rec    a bulk payload of that chunk
 //! ```
-//! An object that names others is uploaded after them and deleted before them. Only `owner` and `head` change.
+//! An object that refers to others is uploaded after them and deleted before them. Only `owner` and `head`
+//! are ever overwritten.
 //!
-//! [`Copier`] follows an archive's directory, and nobody waits for it; [`fetch`] brings back what one moment needs. What goes
-//! where, and when it goes, [`rules`] decides without IO.
+//! [`Uploader`] uploads the archive asynchronously, and [`fetch`] downloads what one restore point needs.
+//! [`planner`] decides, without I/O, what to upload and what to delete.
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
 
 mod audit;
 mod bucket;
-mod copier;
 mod fetch;
 mod http;
-mod names;
+mod layout;
 mod owner;
-mod rules;
+mod planner;
 mod snapshots;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod uploader;
 
 use std::path::PathBuf;
 
-pub use audit::{Audit, audit};
-pub use bucket::{Bucket, Keys, Place};
-pub use copier::{Access, Copier, StoreStatus};
-pub use fetch::{Fetched, fetch, fetch_snapshot};
-pub use owner::Conflict;
+pub use audit::{AuditReport, audit};
+pub use bucket::{Bucket, BucketLocation, S3Credentials};
+pub use fetch::{FetchedRestorePoint, fetch, fetch_snapshot};
+pub use owner::OwnershipConflict;
+pub use uploader::{PrefixAccess, UploadStatus, Uploader};
 
-use node_archive::{ArchiveError, Fault, Moment, fallback};
+use node_archive::{ArchiveError, FileFault, RestorePoint, describe_fallback};
 
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub enum ObjectStoreError {
     #[error(
-        "there are no keys for the store: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file with them"
+        "no credentials for the object store: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or specify a file that contains them"
     )]
-    NoKeys,
-    #[error("there are no keys for the store: its Secret needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")]
-    NoSecret,
-    #[error("cannot read the keys for the store in {0:?}")]
-    Keys(PathBuf, #[source] std::io::Error),
-    #[error("the store cannot be used as it is described")]
-    Place(#[source] Reason),
-    #[error("the store refuses the keys, or what they are used for")]
-    Refused(#[source] Reason),
-    #[error("the store has no bucket {0}, or no such object")]
-    Missing(String, #[source] Reason),
-    #[error("the store does not answer as it should")]
-    Away(#[source] Reason),
+    NoCredentials,
+    #[error(
+        "no credentials for the object store: the Secret must contain AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    )]
+    IncompleteSecret,
+    #[error("cannot read the object store credentials from {0:?}")]
+    ReadCredentials(PathBuf, #[source] std::io::Error),
+    #[error("invalid object store configuration")]
+    InvalidConfig(#[source] RootCause),
+    #[error("the object store denied access: check the credentials and their permissions")]
+    AccessDenied(#[source] RootCause),
+    #[error("bucket {0} or the requested object does not exist in the object store")]
+    NotFound(String, #[source] RootCause),
+    #[error("the object store is unavailable or returned an unexpected response")]
+    Unavailable(#[source] RootCause),
     #[error("cannot {action} {path:?}")]
     File { action: &'static str, path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error("{0}")]
-    Damaged(Fault),
+    Damaged(FileFault),
     #[error(
-        "this cluster is not backed up, because another cluster ({owner}) owns {prefix}. {why}. You can also set another prefix, or \
+        "this cluster is not backed up, because another cluster ({owner}) owns {prefix}. {conflict}. You can also set another prefix, or \
          start a playground with `up --take-over-store`"
     )]
-    Occupied { prefix: String, owner: String, why: Conflict },
-    #[error("this cluster is a restore drill, so it never writes to the store")]
+    PrefixOwned { prefix: String, owner: String, conflict: OwnershipConflict },
+    #[error("this cluster is a restore drill, so it never writes to the object store")]
     Drill,
     #[error(
-        "cannot restore the latest point in the store, {latest}: no seed and unbroken history lead to it. {}",
-        fallback(*before)
+        "cannot restore the latest point in the object store, {latest}: no base backup with a contiguous change log reaches it. {}",
+        describe_fallback(*before)
     )]
-    Incomplete { latest: Moment, before: Option<Moment> },
-    #[error("two copies of one cluster wrote different histories into the store, for example {}. {}", object.display(), fallback(*before))]
-    Mixed { object: PathBuf, before: Option<Moment> },
-    #[error("the store has nothing of a cluster {0}")]
-    Nothing(String),
-    #[error("the store has no snapshot {name} of {cluster}: {}", if others.is_empty() { "there is none at all".to_owned() } else { format!("the names are {}", others.join(", ")) })]
+    Incomplete { latest: RestorePoint, before: Option<RestorePoint> },
+    #[error("two copies of one cluster wrote different histories to the object store, for example {}. {}", object.display(), describe_fallback(*before))]
+    ForkedHistory { object: PathBuf, before: Option<RestorePoint> },
+    #[error("the object store has no backup of cluster {0}")]
+    NoBackup(String),
+    #[error("the object store has no snapshot {name} of cluster {cluster}: {}", if others.is_empty() { "the cluster has no snapshots".to_owned() } else { format!("the available snapshots are {}", others.join(", ")) })]
     NoSnapshot { cluster: String, name: String, others: Vec<String> },
-    /// With the moments around it that are there.
-    #[error("{wanted} is not in the store: {}", node_archive::nearest(*before, *after))]
-    Absent { wanted: Moment, before: Option<Moment>, after: Option<Moment> },
+    /// The target time is not in the backup. `before` and `after` are the nearest restore points.
+    #[error("{target_time} is not covered by the backup in the object store: {}", node_archive::describe_nearest_points(*before, *after))]
+    NotCovered { target_time: RestorePoint, before: Option<RestorePoint>, after: Option<RestorePoint> },
     #[error(
-        "the store has this twice, because two clusters named {cluster} wrote to it: say which volume to restore, {} or {}",
+        "the restore source is ambiguous, because two clusters named {cluster} wrote to the object store: specify which volume to restore, {} or {}",
         volumes.0, volumes.1
     )]
     Ambiguous { cluster: String, volumes: (String, String) },
 }
 
-/// What lies at the bottom of an error of the store's: above it are the same words again, and some are whole pages.
+/// The innermost cause of an object store error, shortened. The outer errors repeat it, and some contain
+/// whole response pages.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Reason(String);
+pub struct RootCause(String);
 
-impl From<&object_store::Error> for Reason {
-    fn from(error: &object_store::Error) -> Reason {
+impl From<&object_store::Error> for RootCause {
+    fn from(error: &object_store::Error) -> RootCause {
         const CHARS_MAX: usize = 300;
-        let mut bottom: &dyn std::error::Error = error;
-        while let Some(source) = bottom.source() {
-            bottom = source;
+        let mut innermost: &dyn std::error::Error = error;
+        while let Some(source) = innermost.source() {
+            innermost = source;
         }
-        let words = bottom.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
-        Reason(words.chars().take(CHARS_MAX).collect())
+        let words = innermost.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        RootCause(words.chars().take(CHARS_MAX).collect())
     }
 }
 
-/// For `map_err`: a file cannot be used.
-pub(crate) fn file(
+/// Returns a `map_err` adapter that records the failed action and the local file.
+pub(crate) fn file_error(
     action: &'static str,
     path: &std::path::Path,
-) -> impl FnOnce(std::io::Error) -> StoreError {
-    move |source| StoreError::File { action, path: path.to_owned(), source }
+) -> impl FnOnce(std::io::Error) -> ObjectStoreError {
+    move |source| ObjectStoreError::File { action, path: path.to_owned(), source }
 }

@@ -1,11 +1,11 @@
 //! Decides which cluster may write to a backup prefix (`docs/rfcs/0014-object-stores.md`, "Ownership").
 //!
 //! ```text
-//! PREFIX/CLUSTER/owner    the run of an archive process that may write, and where it is
-//! ARCHIVE/store.json      the runs of this archive, and the folders of its volumes
+//! PREFIX/CLUSTER/owner    the incarnation of the archive process that may write, and its location
+//! ARCHIVE/store.json      this archive's incarnations, and the folders of its volumes
 //! ```
-//! Every run writes a new random id into both. A copy of the directory has only the ids up to the time of copying, so at most one
-//! of the two can continue.
+//! Every incarnation writes a new random ID to both files. A copy of the archive directory has only the IDs
+//! from before it was copied, so at most one of the two can keep writing.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,161 +15,182 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use node_archive::{Entry, Known, Moment, read_chunk};
+use node_archive::{ArchiveIndex, ChunkEntry, RestorePoint, read_chunk};
 use serde::{Deserialize, Serialize};
 
-use crate::copier::{Access, Work, now};
-use crate::{StoreError, file};
+use crate::uploader::{PrefixAccess, UploadSession, now};
+use crate::{ObjectStoreError, file_error};
 
-const STATE: &str = "store.json";
-/// An owner that has been silent for this long is considered lost.
-const SILENT_MS: u64 = 5 * 60 * 1_000;
-/// How far the clocks of two machines may differ.
+const STATE_FILE: &str = "store.json";
+/// An owner that has written nothing for this long is considered lost.
+const OWNER_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
+/// Maximum tolerated clock difference between two hosts.
 const CLOCK_SKEW_MS: u64 = 60_000;
-/// Of two simultaneous claims the later one overwrites the earlier one within this time. Not every store has conditional writes.
+/// Wait before reading a claim back, so that a concurrent claim has time to overwrite it. Not every object
+/// store supports conditional writes.
 const CLAIM_DELAY: Duration = Duration::from_millis(if cfg!(test) { 0 } else { 500 });
-/// Earlier runs are kept so that a cluster can return to a bucket that it used before.
-const RUNS_MAX: usize = 64;
+/// Number of incarnation IDs to keep, so that a cluster can return to a bucket that it used before.
+const INCARNATIONS_MAX: usize = 64;
 
 /// The content of the `owner` object.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Owner {
-    pub(crate) run: String,
-    /// When the run claimed the prefix, in milliseconds since 1970.
-    pub(crate) claimed: u64,
+pub(crate) struct PrefixOwner {
+    #[serde(rename = "run")]
+    pub(crate) incarnation: String,
+    /// When the incarnation claimed the prefix, in milliseconds since the Unix epoch.
+    #[serde(rename = "claimed")]
+    pub(crate) claimed_at_ms: u64,
     pub(crate) host: String,
-    /// The archive's directory on that host.
+    /// The archive directory on the owner's host.
     pub(crate) archive: PathBuf,
 }
 
-impl Owner {
+impl PrefixOwner {
     pub(crate) fn location(&self) -> String {
         format!("{}:{}", self.host, self.archive.display())
     }
 
-    /// Whether the owner's directory is on this machine and is not `own`: then the owner is only stopped, not lost.
-    fn exists_beside(&self, own: &Path) -> bool {
+    /// Returns whether the owner's archive is a different directory on this host. Such an owner is only
+    /// stopped, not lost.
+    fn is_other_local_archive(&self, own: &Path) -> bool {
         let identity = |dir: &Path| fs::metadata(dir).map(|found| (found.dev(), found.ino())).ok();
         identity(&self.archive) != identity(own)
-            && LocalState::read(&self.archive).is_some_and(|state| state.runs.contains(&self.run))
+            && OwnershipState::read(&self.archive)
+                .is_some_and(|state| state.incarnations.contains(&self.incarnation))
     }
 }
 
-/// What an archive remembers about the store.
+/// The ownership state that an archive stores on its own disk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct LocalState {
-    /// When this archive first used a store, in milliseconds since 1970.
+pub(crate) struct OwnershipState {
+    /// When this archive first used an object store, in milliseconds since the Unix epoch.
     pub(crate) created: u64,
-    /// The ids with which it has claimed a prefix, the oldest first.
-    runs: Vec<String>,
-    /// The folders of volumes whose usual folder holds a different history.
+    /// The incarnation IDs with which this archive has claimed a prefix, oldest first.
+    #[serde(rename = "runs")]
+    incarnations: Vec<String>,
+    /// Alternative folder names for volumes whose default folder holds a different change log.
     folders: BTreeMap<String, String>,
 }
 
-impl LocalState {
-    /// A damaged file counts as absent, which only withdraws the right to continue at once.
-    fn read(archive: &Path) -> Option<LocalState> {
-        serde_json::from_slice(&fs::read(archive.join(STATE)).ok()?).ok()
+impl OwnershipState {
+    /// Reads the state file. A damaged file is treated as absent, which only prevents resuming uploads
+    /// immediately.
+    fn read(archive: &Path) -> Option<OwnershipState> {
+        serde_json::from_slice(&fs::read(archive.join(STATE_FILE)).ok()?).ok()
     }
 
-    pub(crate) fn of(archive: &Path) -> LocalState {
-        let new = || LocalState { created: now(), runs: Vec::new(), folders: BTreeMap::new() };
-        LocalState::read(archive).unwrap_or_else(new)
+    pub(crate) fn load_or_new(archive: &Path) -> OwnershipState {
+        let new = || OwnershipState { created: now(), incarnations: Vec::new(), folders: BTreeMap::new() };
+        OwnershipState::read(archive).unwrap_or_else(new)
     }
 
-    fn write(&self, archive: &Path) -> Result<(), StoreError> {
-        let (path, new) = (archive.join(STATE), archive.join("store.json.new"));
+    fn write(&self, archive: &Path) -> Result<(), ObjectStoreError> {
+        let (path, new) = (archive.join(STATE_FILE), archive.join("store.json.new"));
         let write = || {
             let mut file = File::create(&new)?;
-            file.write_all(&serde_json::to_vec(self).expect("plain data becomes JSON"))?;
+            file.write_all(&serde_json::to_vec(self).expect("the ownership state serializes to JSON"))?;
             file.sync_all()?;
             fs::rename(&new, &path)?;
             File::open(archive)?.sync_all()
         };
-        write().map_err(file("write", &path))
+        write().map_err(file_error("write", &path))
     }
 
-    /// The folder in the store that holds a volume.
+    /// Returns the name of a volume's folder in the object store.
     pub(crate) fn folder(&self, volume: &str) -> String {
         self.folders.get(volume).map_or(volume, String::as_str).to_owned()
     }
 }
 
-/// Has the form of a volume id, so that it can name a folder.
+/// Returns a random ID in the form of a volume ID, so that it can be used as a folder name.
 pub(crate) fn random_id() -> String {
     format!("{:016x}", RandomState::new().hash_one(now()))
 }
 
-impl Work<'_> {
-    /// Makes this run the owner, or says which other cluster is.
-    pub(crate) async fn claim(&mut self) -> Result<(), StoreError> {
-        let (bucket, archive) = (self.bucket(), &self.copier.archive);
-        let current = bucket.owner().await?;
-        let continues = current.as_ref().is_none_or(|owner| self.state.runs.contains(&owner.run));
-        if !archive.join(STATE).exists() {
+impl UploadSession<'_> {
+    /// Makes this incarnation the owner of the prefix, or returns an error that identifies the current owner.
+    pub(crate) async fn claim_prefix(&mut self) -> Result<(), ObjectStoreError> {
+        let (bucket, archive) = (self.bucket(), &self.uploader.archive);
+        let current = bucket.read_owner().await?;
+        let continues =
+            current.as_ref().is_none_or(|owner| self.state.incarnations.contains(&owner.incarnation));
+        if !archive.join(STATE_FILE).exists() {
             self.state.write(archive)?;
         }
-        if self.access != Access::TakeOver {
-            self.check_vacancy(current.as_ref(), continues).await?;
+        if self.access != PrefixAccess::TakeOver {
+            self.check_prefix_available(current.as_ref(), continues).await?;
         }
-        let runs = &mut self.state.runs;
-        if !runs.contains(&self.run) {
-            let in_use = |run: &String| current.as_ref().is_some_and(|owner| owner.run == *run);
-            if let Some(oldest) = runs.iter().position(|run| !in_use(run)).filter(|_| runs.len() >= RUNS_MAX)
+        let incarnations = &mut self.state.incarnations;
+        if !incarnations.contains(&self.incarnation) {
+            let in_use = |incarnation: &String| {
+                current.as_ref().is_some_and(|owner| owner.incarnation == *incarnation)
+            };
+            if let Some(oldest) = incarnations
+                .iter()
+                .position(|incarnation| !in_use(incarnation))
+                .filter(|_| incarnations.len() >= INCARNATIONS_MAX)
             {
-                runs.remove(oldest);
+                incarnations.remove(oldest);
             }
-            runs.push(self.run.clone());
+            incarnations.push(self.incarnation.clone());
         }
         self.state.write(archive)?;
         let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
-        let path = fs::canonicalize(archive).map_err(file("find", archive))?;
+        let path = fs::canonicalize(archive).map_err(file_error("find", archive))?;
         let path = PathBuf::from(path.to_string_lossy().into_owned());
-        let owner = Owner { run: self.run.clone(), claimed: now(), host, archive: path };
+        let owner =
+            PrefixOwner { incarnation: self.incarnation.clone(), claimed_at_ms: now(), host, archive: path };
         bucket.set_owner(&owner).await?;
         tokio::time::sleep(CLAIM_DELAY).await;
-        self.confirm(&owner).await?;
+        self.verify_owner_object(&owner).await?;
         for volume in self.diverged_volumes(continues).await? {
             let folder = random_id();
             tracing::warn!(
                 volume,
                 folder,
-                "the store has another history of this volume: this one gets a new folder"
+                "the object store holds a different change log for this volume; uploading to a new folder"
             );
             self.state.folders.insert(volume, folder);
         }
         self.state.write(archive)?;
         self.folders.clear();
-        (self.owner, self.access) = (Some(owner), Access::Write);
+        (self.owner, self.access) = (Some(owner), PrefixAccess::Write);
         Ok(())
     }
 
-    /// Fails if another cluster has taken the prefix. Comes before every write that could change what a restore gives.
-    pub(crate) async fn confirm_owner(&mut self) -> Result<(), StoreError> {
-        let owner = self.owner.clone().expect("nothing is written before the claim");
-        let confirmed = self.confirm(&owner).await;
-        if matches!(confirmed, Err(StoreError::Occupied { .. })) {
+    /// Fails if another cluster has taken over the prefix. Must precede every write that could change the
+    /// result of a restore.
+    pub(crate) async fn confirm_owner(&mut self) -> Result<(), ObjectStoreError> {
+        let owner = self.owner.clone().expect("the prefix is claimed before any write");
+        let confirmed = self.verify_owner_object(&owner).await;
+        if matches!(confirmed, Err(ObjectStoreError::PrefixOwned { .. })) {
             self.owner = None;
         }
         confirmed
     }
 
-    async fn confirm(&mut self, own: &Owner) -> Result<(), StoreError> {
-        match self.bucket().owner().await? {
-            Some(owner) if owner.run == own.run => Ok(()),
-            Some(owner) => Err(self.occupied(Some(&owner), Conflict::TakenOver)),
+    async fn verify_owner_object(&mut self, own: &PrefixOwner) -> Result<(), ObjectStoreError> {
+        match self.bucket().read_owner().await? {
+            Some(owner) if owner.incarnation == own.incarnation => Ok(()),
+            Some(owner) => Err(self.prefix_owned_error(Some(&owner), OwnershipConflict::TakenOver)),
             None => {
-                // Other objects have probably been removed as well.
-                self.folders.values_mut().for_each(|folder| folder.listed = None);
+                // The owner object is gone, so other objects were probably deleted too. Invalidate the cached
+                // listings.
+                self.folders.values_mut().for_each(|folder| folder.listed_at = None);
                 self.bucket().set_owner(own).await
             }
         }
     }
 
-    /// Fails unless the prefix is this archive's or its owner is lost. `continues`: no other archive has claimed it.
-    async fn check_vacancy(&mut self, owner: Option<&Owner>, continues: bool) -> Result<(), StoreError> {
-        if owner.is_some_and(|owner| owner.exists_beside(&self.copier.archive)) {
-            return Err(self.occupied(owner, Conflict::OwnerExists));
+    /// Fails unless this archive owns the prefix or the owner is lost. `continues` is true if no other
+    /// archive has claimed the prefix.
+    async fn check_prefix_available(
+        &mut self,
+        owner: Option<&PrefixOwner>,
+        continues: bool,
+    ) -> Result<(), ObjectStoreError> {
+        if owner.is_some_and(|owner| owner.is_other_local_archive(&self.uploader.archive)) {
+            return Err(self.prefix_owned_error(owner, OwnershipConflict::OwnerExists));
         }
         let diverged = self.diverged_volumes(continues).await?;
         if owner.is_some() && continues && diverged.is_empty() {
@@ -177,76 +198,89 @@ impl Work<'_> {
         }
         let own = self.own_volumes()?.into_iter().filter(|volume| !diverged.contains(volume));
         let own: Vec<String> = own.map(|volume| self.state.folder(&volume)).collect();
-        let mut others = self.bucket().volumes().await?;
+        let mut others = self.bucket().list_volumes().await?;
         others.retain(|folder| !own.contains(folder));
-        let claimed = owner.filter(|_| !continues).map_or(0, |owner| owner.claimed);
-        // A cluster that ran beside the owner is a drill or a copy, not its recovery.
-        let began = if self.state.runs.is_empty() { self.state.created } else { self.started };
-        let beside = owner.map(|_| (began + CLOCK_SKEW_MS, Conflict::RanBeside));
-        for (since, why) in beside.into_iter().chain([(now().saturating_sub(SILENT_MS), Conflict::Active)]) {
+        let claimed = owner.filter(|_| !continues).map_or(0, |owner| owner.claimed_at_ms);
+        // A cluster that ran concurrently with the owner is a drill or a copy, not its replacement.
+        let began = if self.state.incarnations.is_empty() { self.state.created } else { self.started };
+        let beside = owner.map(|_| (began + CLOCK_SKEW_MS, OwnershipConflict::RanConcurrently));
+        for (since, conflict) in
+            beside.into_iter().chain([(now().saturating_sub(OWNER_TIMEOUT_MS), OwnershipConflict::Active)])
+        {
             let mut active = claimed > since;
             for folder in &others {
-                active = active || self.bucket().has_written(folder, Moment(since)).await?;
+                active = active || self.bucket().has_chunks_since(folder, RestorePoint(since)).await?;
             }
             if active {
-                return Err(self.occupied(owner, why));
+                return Err(self.prefix_owned_error(owner, conflict));
             }
         }
         Ok(())
     }
 
-    /// The local volumes whose folder ends with history that this archive did not record.
-    async fn diverged_volumes(&self, continues: bool) -> Result<Vec<String>, StoreError> {
+    /// Returns the local volumes whose folder ends with a change log that this archive did not record.
+    async fn diverged_volumes(&self, continues: bool) -> Result<Vec<String>, ObjectStoreError> {
         let mut diverged = Vec::new();
         for volume in self.local_volumes()? {
-            let held = self.bucket().held(&self.state.folder(&volume)).await?;
-            let Some(stored) = held.timeline().pop() else { continue };
-            let known = self.archive.look(&volume, &Known::default(), false)?;
-            let first = known.chunks.iter().find_map(|(_, chunk)| chunk.first.as_ref());
+            let listing = self.bucket().list_folder(&self.state.folder(&volume)).await?;
+            let Some(stored) = listing.timeline().pop() else { continue };
+            let index = self.archive.scan_volume(&volume, &ArchiveIndex::default(), false)?;
+            let first = index.chunks.iter().find_map(|(_, chunk)| chunk.first.as_ref());
             let pruned_here = continues
-                && self.copier.markers().join(&volume).exists()
-                && first.is_none_or(|first| stored.last < first.asked);
-            if !pruned_here && !self.has_mark(&volume, &known, stored.last)? {
+                && self.uploader.volume_marker_dir().join(&volume).exists()
+                && first.is_none_or(|first| stored.last < first.requested_at);
+            if !pruned_here && !self.has_time_entry(&volume, &index, stored.last)? {
                 diverged.push(volume);
             }
         }
         Ok(diverged)
     }
 
-    fn has_mark(&self, volume: &str, known: &Known, moment: Moment) -> Result<bool, StoreError> {
-        for (number, chunk) in &known.chunks {
+    fn has_time_entry(
+        &self,
+        volume: &str,
+        index: &ArchiveIndex,
+        time: RestorePoint,
+    ) -> Result<bool, ObjectStoreError> {
+        for (number, chunk) in &index.chunks {
             let Some((first, last)) = chunk.first.as_ref().zip(chunk.last.as_ref()) else { continue };
-            if first.asked == moment || last.asked == moment {
+            if first.requested_at == time || last.requested_at == time {
                 return Ok(true);
             }
-            // The store may have a chunk that was still open at a shutdown and has grown since.
-            if (first.asked..last.asked).contains(&moment) {
-                let content = read_chunk(&self.archive.place_of_chunk(volume, *number))?;
+            // The object store may hold an earlier version of this chunk, uploaded at a shutdown while it was
+            // still open.
+            if (first.requested_at..last.requested_at).contains(&time) {
+                let content = read_chunk(&self.archive.chunk_file(volume, *number))?;
                 let mut entries = content.into_iter().flat_map(|content| content.entries);
-                return Ok(entries.any(|entry| matches!(entry, Entry::Mark(mark) if mark.asked == moment)));
+                return Ok(entries.any(
+                    |entry| matches!(entry, ChunkEntry::TimeIndexEntry(mark) if mark.requested_at == time),
+                ));
             }
         }
         Ok(false)
     }
 
-    fn occupied(&self, owner: Option<&Owner>, why: Conflict) -> StoreError {
-        let owner = owner.map_or_else(|| "location unknown".to_owned(), Owner::location);
-        StoreError::Occupied { prefix: self.bucket().url(), owner, why }
+    fn prefix_owned_error(
+        &self,
+        owner: Option<&PrefixOwner>,
+        conflict: OwnershipConflict,
+    ) -> ObjectStoreError {
+        let owner = owner.map_or_else(|| "location unknown".to_owned(), PrefixOwner::location);
+        ObjectStoreError::PrefixOwned { prefix: self.bucket().url(), owner, conflict }
     }
 }
 
 /// Why a cluster may not write to a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Conflict {
-    #[error("Backups begin when that cluster has been silent for five minutes")]
+pub enum OwnershipConflict {
+    #[error("Backups start once that cluster has been inactive for five minutes")]
     Active,
-    #[error("Backups begin when that cluster's data directory has been removed")]
+    #[error("Backups start once that cluster's data directory has been removed")]
     OwnerExists,
     #[error(
-        "Both have run at the same time, so backups do not begin by themselves: stop that cluster and delete the object `owner` \
-         there"
+        "Both clusters have run at the same time, so backups do not start automatically: stop that cluster and delete the `owner` object under the prefix"
     )]
-    RanBeside,
-    #[error("That cluster has taken the prefix over")]
+    RanConcurrently,
+    #[error("That cluster has taken over the prefix")]
     TakenOver,
 }

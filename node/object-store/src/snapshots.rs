@@ -1,121 +1,137 @@
-//! A cluster's snapshots in the store. The listing of the store decides what is uploaded. A snapshot is deleted there only if this
-//! archive has a marker for it, so an archive that has lost its disk deletes nothing.
+//! Uploads and deletes a cluster's snapshots in the object store. The remote listing determines what is
+//! uploaded. A remote snapshot is deleted only if this archive has a marker file for it, so an archive that
+//! has lost its disk deletes nothing.
 //!
 //! ```text
-//! ARCHIVE/stored-snapshots/NAME    the volume, and the moment that it is of
+//! ARCHIVE/stored-snapshots/NAME    marker file with the snapshot's volume and creation time
 //! ```
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use node_archive::{Fault, is_volume};
-use node_base_backup::{ABOUT, Seed};
+use node_archive::{FileFault, is_volume_id};
+use node_base_backup::{BaseBackup, MANIFEST_FILE};
 
-use crate::copier::{Work, create_marker, names};
-use crate::names::Object;
-use crate::{StoreError, file};
+use crate::layout::ObjectName;
+use crate::uploader::{UploadSession, create_marker, entry_names};
+use crate::{ObjectStoreError, file_error};
 
-const STORED: &str = "stored-snapshots";
+const SNAPSHOT_MARKER_DIR: &str = "stored-snapshots";
 
-/// Distinguishes snapshots of one name.
-struct Marker {
+/// Identifies an uploaded snapshot. The volume and creation time distinguish snapshots that reuse a name.
+struct SnapshotMarker {
     name: String,
     volume: String,
-    made: u64,
+    created_at_ms: u64,
 }
 
-impl Work<'_> {
+impl UploadSession<'_> {
     fn marker_path(&self, name: &str) -> PathBuf {
-        self.copier.archive.join(STORED).join(name)
+        self.uploader.archive.join(SNAPSHOT_MARKER_DIR).join(name)
     }
 
-    fn markers(&self) -> Result<Vec<Marker>, StoreError> {
+    fn read_snapshot_markers(&self) -> Result<Vec<SnapshotMarker>, ObjectStoreError> {
         let mut markers = Vec::new();
-        for name in names(&self.copier.archive.join(STORED))? {
+        for name in entry_names(&self.uploader.archive.join(SNAPSHOT_MARKER_DIR))? {
             let path = self.marker_path(&name);
-            let text = String::from_utf8_lossy(&fs::read(&path).map_err(file("read", &path))?).into_owned();
-            let fields = text.split_once(' ').filter(|(volume, _)| is_volume(volume));
-            match fields.and_then(|(volume, made)| Some((volume.to_owned(), made.parse().ok()?))) {
-                Some((volume, made)) => markers.push(Marker { name, volume, made }),
-                // A crash has left it empty. It is written again if the snapshot exists.
-                None => fs::remove_file(&path).map_err(file("remove", &path))?,
+            let text =
+                String::from_utf8_lossy(&fs::read(&path).map_err(file_error("read", &path))?).into_owned();
+            let fields = text.split_once(' ').filter(|(volume, _)| is_volume_id(volume));
+            match fields
+                .and_then(|(volume, created_at_ms)| Some((volume.to_owned(), created_at_ms.parse().ok()?)))
+            {
+                Some((volume, created_at_ms)) => markers.push(SnapshotMarker { name, volume, created_at_ms }),
+                // A crash left the marker empty. It is rewritten if the snapshot still exists.
+                None => fs::remove_file(&path).map_err(file_error("remove", &path))?,
             }
         }
         Ok(markers)
     }
 
-    /// The volumes of all snapshots that are to be uploaded, kept or deleted.
-    pub(crate) fn snapshot_volumes(&self) -> Result<BTreeSet<String>, StoreError> {
-        let local = self.snapshots.values().map(|(_, seed)| seed.about().volume.clone());
-        Ok(self.markers()?.into_iter().map(|marker| marker.volume).chain(local).collect())
+    /// Returns the volumes of all snapshots that are to be uploaded, kept or deleted.
+    pub(crate) fn snapshot_volumes(&self) -> Result<BTreeSet<String>, ObjectStoreError> {
+        let local = self.snapshots.values().map(|(_, seed)| seed.manifest().volume.clone());
+        Ok(self.read_snapshot_markers()?.into_iter().map(|marker| marker.volume).chain(local).collect())
     }
 
-    /// Opens the local snapshots that are new. Returns those that cannot be opened.
-    pub(crate) fn read_snapshots(&mut self) -> Result<Vec<(String, Fault)>, StoreError> {
+    /// Opens new local snapshots and returns those that cannot be opened.
+    pub(crate) fn read_snapshots(&mut self) -> Result<Vec<(String, FileFault)>, ObjectStoreError> {
         let (mut before, mut unreadable) = (std::mem::take(&mut self.snapshots), Vec::new());
-        for name in names(&self.copier.snapshots)?.into_iter().filter(|name| !name.starts_with('.')) {
-            let dir = self.copier.snapshots.join(&name);
-            let Ok(modified) = fs::metadata(dir.join(ABOUT)).and_then(|found| found.modified()) else {
+        for name in entry_names(&self.uploader.snapshots)?.into_iter().filter(|name| !name.starts_with('.')) {
+            let dir = self.uploader.snapshots.join(&name);
+            let Ok(modified) = fs::metadata(dir.join(MANIFEST_FILE)).and_then(|found| found.modified())
+            else {
                 continue;
             };
             let cached = before.remove(&name).filter(|(then, _)| *then == modified);
-            match cached.map_or_else(|| Seed::open(&dir), |(_, seed)| Ok(seed)) {
+            match cached.map_or_else(|| BaseBackup::open(&dir), |(_, seed)| Ok(seed)) {
                 Ok(seed) => drop(self.snapshots.insert(name, (modified, seed))),
-                Err(error) => unreadable.push((name, Fault::of_seed(&dir, &error))),
+                Err(error) => unreadable.push((name, FileFault::from_backup_error(&dir, &error))),
             }
         }
         Ok(unreadable)
     }
 
-    /// Uploads the snapshots that are not complete in the store. Returns a message if one of them is damaged here.
-    pub(crate) async fn put_snapshots(
+    /// Uploads the snapshots that are incomplete in the object store. Returns a warning if a local snapshot
+    /// is damaged.
+    pub(crate) async fn upload_snapshots(
         &mut self,
-        mut failed: Vec<(String, Fault)>,
-    ) -> Result<Option<String>, StoreError> {
-        // A damaged snapshot is no concern of the backup while the store has a complete copy.
+        mut failed: Vec<(String, FileFault)>,
+    ) -> Result<Option<String>, ObjectStoreError> {
+        // A damaged local snapshot does not affect the backup while the object store has a complete copy.
         failed.retain(|(name, _)| {
-            !self.folders.values().any(|folder| folder.held.complete_snapshot(name).is_some())
+            !self.folders.values().any(|folder| folder.listing.complete_snapshot_time(name).is_some())
         });
         for name in self.snapshots.keys().cloned().collect::<Vec<_>>() {
             let seed = &self.snapshots[&name].1;
-            let (volume, made) = (seed.about().volume.clone(), seed.about().made);
-            create_marker(&self.marker_path(&name), &format!("{volume} {made}"))?;
-            if self.folders.get(&volume).and_then(|folder| folder.held.complete_snapshot(&name)) != Some(made)
+            let (volume, created_at_ms) = (seed.manifest().volume.clone(), seed.manifest().created_at_ms);
+            create_marker(&self.marker_path(&name), &format!("{volume} {created_at_ms}"))?;
+            if self.folders.get(&volume).and_then(|folder| folder.listing.complete_snapshot_time(&name))
+                != Some(created_at_ms)
             {
                 let seed = seed.clone();
-                let uploaded = self.put_seed(&volume, Object::Snapshot(name.clone()), &seed).await;
-                failed.extend(self.tolerate(uploaded)?.map(|fault| (name, fault)));
+                let uploaded =
+                    self.upload_base_backup(&volume, ObjectName::Snapshot(name.clone()), &seed).await;
+                failed.extend(self.tolerate_local_fault(uploaded)?.map(|fault| (name, fault)));
             }
         }
-        let failed =
-            failed.into_iter().find(|(name, _)| self.copier.snapshots.join(name).join(ABOUT).exists());
+        let failed = failed
+            .into_iter()
+            .find(|(name, _)| self.uploader.snapshots.join(name).join(MANIFEST_FILE).exists());
         Ok(failed.map(|(name, fault)| {
-            format!("the snapshot {name} cannot be uploaded, because {fault}: delete it")
+            format!("snapshot {name} cannot be uploaded, because {fault}: delete the snapshot")
         }))
     }
 
-    /// Deletes the snapshots that were deleted or replaced here. The copy of a snapshot that is damaged here stays.
-    pub(crate) async fn remove_snapshots(&mut self) -> Result<(), StoreError> {
-        for Marker { name, volume, made } in self.markers()? {
-            let local =
-                self.snapshots.get(&name).map(|(_, seed)| (seed.about().volume.clone(), seed.about().made));
+    /// Deletes remote snapshots that were deleted or replaced locally. The remote copy of a locally damaged
+    /// snapshot is kept.
+    pub(crate) async fn remove_snapshots(&mut self) -> Result<(), ObjectStoreError> {
+        for SnapshotMarker { name, volume, created_at_ms } in self.read_snapshot_markers()? {
+            let local = self
+                .snapshots
+                .get(&name)
+                .map(|(_, seed)| (seed.manifest().volume.clone(), seed.manifest().created_at_ms));
             let obsolete = match &local {
-                Some((new_volume, new_made)) => (new_volume, *new_made) != (&volume, made),
-                None => !self.copier.snapshots.join(&name).exists(),
+                Some((new_volume, new_created_at_ms)) => {
+                    (new_volume, *new_created_at_ms) != (&volume, created_at_ms)
+                }
+                None => !self.uploader.snapshots.join(&name).exists(),
             };
             if !obsolete {
                 continue;
             }
-            let stored = self.held(&volume).snapshots.get(&name);
-            if stored.is_some_and(|stored| stored.as_ref().is_none_or(|stored| stored.made == made)) {
+            let stored = self.listing_mut(&volume).snapshots.get(&name);
+            if stored.is_some_and(|stored| {
+                stored.as_ref().is_none_or(|stored| stored.created_at_ms == created_at_ms)
+            }) {
                 self.confirm_owner().await?;
-                self.remove(&volume, &Object::Snapshot(name.clone())).await?;
+                self.remove(&volume, &ObjectName::Snapshot(name.clone())).await?;
             }
             let path = self.marker_path(&name);
-            fs::remove_file(&path).map_err(file("remove", &path))?;
-            if let Some((volume, made)) = local {
-                create_marker(&path, &format!("{volume} {made}"))?;
+            fs::remove_file(&path).map_err(file_error("remove", &path))?;
+            if let Some((volume, created_at_ms)) = local {
+                create_marker(&path, &format!("{volume} {created_at_ms}"))?;
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! The command lines of the playground.
+//! Command-line arguments of the playground.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
@@ -7,115 +7,118 @@ use clap::{Args, Subcommand, ValueEnum};
 use crds::moments::When;
 
 use crate::domain::Domain;
-use crate::store::StoreArgs;
+use crate::object_store::RestoreFromStoreArgs;
 use crate::verify::VerifyArgs;
 
 /// Arguments of `borealis-node playground`.
 #[derive(Args, Debug)]
 pub struct PlaygroundArgs {
     #[command(subcommand)]
-    pub(crate) command: Command,
-    /// Directory of the playground's data, logs and password.
-    /// Default: $XDG_DATA_HOME/borealis/playground, or ~/.local/share/borealis/playground.
+    pub(crate) command: PlaygroundCommand,
+    /// Directory for the playground's data, logs and password. Default: $XDG_DATA_HOME/borealis/playground,
+    /// or ~/.local/share/borealis/playground.
     #[arg(long, value_name = "DIR", env = "BOREALIS_PLAYGROUND_DIR", global = true)]
     pub(crate) data_dir: Option<PathBuf>,
 }
 
 #[derive(Subcommand, Debug)]
-pub(crate) enum Command {
-    /// Starts a cluster and prints its endpoints: that of a manifest, or the usual one.
+pub(crate) enum PlaygroundCommand {
+    /// Start a cluster and print its endpoints.
     Up(Box<UpArgs>),
-    /// Shows endpoints, instances and storage nodes.
+    /// Show the endpoints, instances and storage nodes.
     Status {
-        /// Form of the answer.
-        #[arg(short = 'o', long = "output", value_enum, default_value_t = Output::Table)]
-        output: Output,
+        /// Output format.
+        #[arg(short = 'o', long = "output", value_enum, default_value_t = OutputFormat::Table)]
+        output: OutputFormat,
     },
-    /// Kills a process at once (SIGKILL); it stays dead until `start`.
-    Kill(NameArgs),
-    /// Asks a process to end in order (SIGTERM) and waits for it; it stays down until `start`.
-    Stop(NameArgs),
-    /// Starts a killed or stopped process again.
-    Start(NameArgs),
-    /// Freezes a process (SIGSTOP), as a machine that hangs or loses its network.
-    Pause(NameArgs),
-    /// Lets a paused process go on (SIGCONT).
-    Resume(NameArgs),
-    /// Empties a storage node's disk: it starts again, and gets a copy of the data from the others.
-    LoseDisk(NameArgs),
-    /// Has the writer hand over (single-master mode), as before a repair of its machine.
+    /// Kill a process (SIGKILL). It stays down until you run `start`.
+    Kill(ProcessNameArgs),
+    /// Shut down a process gracefully (SIGTERM) and wait for it to exit. It stays down until you run `start`.
+    Stop(ProcessNameArgs),
+    /// Start a process that was killed or stopped.
+    Start(ProcessNameArgs),
+    /// Freeze a process (SIGSTOP) to simulate a host that hangs or loses its network.
+    Pause(ProcessNameArgs),
+    /// Resume a paused process (SIGCONT).
+    Resume(ProcessNameArgs),
+    /// Erase a storage node's disk. The node restarts and copies the data from the other storage nodes.
+    LoseDisk(ProcessNameArgs),
+    /// Switch the writer role over to a replica (single-master mode), as for planned maintenance.
     #[command(name = "failover")]
     FailOver {
-        /// The replica that takes over; without it the one with the best promotion tier.
+        /// Replica to promote. Default: the replica with the lowest promotion tier.
         #[arg(value_name = "NAME")]
         to: Option<String>,
     },
-    /// Has the cluster behave less well than it can, as Aurora does; without words it says how it behaves now. docs/realism.md
-    /// says what each value is for.
+    /// Simulate Aurora's DNS delay, replica lag, failover time and connection limit. With no arguments, show
+    /// the current settings.
     Realism {
-        /// `aurora`, `off`, or what there shall be: staleEndpointSeconds=10 replicaLagMilliseconds=50 minFailoverSeconds=6
-        /// maxFailoverSeconds=16 instanceClass=db.t4g.medium; these also behind `aurora`.
+        /// `aurora` for the preset, `off`, or individual settings, which may also follow `aurora`:
+        /// staleEndpointSeconds=10 replicaLagMilliseconds=50 minFailoverSeconds=6 maxFailoverSeconds=16
+        /// instanceClass=db.t4g.medium.
         #[arg(value_name = "WORD")]
         words: Vec<String>,
     },
-    /// Cuts a member off from the others, or from one of them; needs `up --cuttable`. Clients are not cut off.
+    /// Simulate a network partition between a node and the rest of the cluster, or between two nodes.
+    /// Requires `up --cuttable`. Client connections are not affected.
     Cut {
-        /// The instance or storage node to cut off, as `status` names it.
+        /// Instance or storage node to isolate, as named in `status`.
         #[arg(value_name = "NAME")]
         name: String,
-        /// From whom; without it from everybody that it talks to (instances talk to storage nodes only).
+        /// Node to disconnect it from. Default: all of its peers. Instances connect only to storage nodes.
         #[arg(value_name = "NAME")]
         other: Option<String>,
-        /// Breaks connections and refuses new ones, so that everybody notices at once. Without it the cut is silent:
-        /// connections stay open and nothing moves.
+        /// Close existing connections and refuse new ones, so that both sides notice immediately. By default,
+        /// connections stay open and traffic stalls.
         #[arg(long, conflicts_with = "one_way")]
         refuse: bool,
-        /// Loses only what the first NAME sends; what is sent to it arrives.
+        /// Block only the traffic that the first NAME sends. It still receives traffic.
         #[arg(long)]
         one_way: bool,
     },
-    /// Ends cuts: those between two members, those of one member, or all.
+    /// Remove network partitions: those between two nodes, those of one node, or all.
     Heal {
-        /// A member whose cuts end; without it all cuts end.
+        /// Node whose partitions to remove. Default: remove all partitions.
         #[arg(value_name = "NAME")]
         name: Option<String>,
-        /// Only the cuts between the first NAME and this one.
+        /// Remove only the partition between the first NAME and this node.
         #[arg(value_name = "NAME")]
         other: Option<String>,
     },
-    /// Keeps the cluster as it is now: with everything that has been acknowledged, and no write waits for it.
+    /// Create a snapshot that contains all acknowledged writes. Writes are not blocked.
     Snapshot {
-        /// What it is called; without it snapshot-1 and so on.
+        /// Name of the snapshot. Default: snapshot-1, snapshot-2 and so on.
         #[arg(value_name = "NAME")]
         name: Option<String>,
-        /// Writes its live rows into one new file, for others or another machine. Without a name it is only there.
+        /// Export the snapshot's live rows to a new file that you can share or copy to another host. Without
+        /// NAME, only the file is kept.
         #[arg(long, value_name = "FILE")]
         output: Option<PathBuf>,
     },
-    /// Lists snapshots, or removes one.
+    /// List snapshots, or delete or export one.
     Snapshots(SnapshotsArgs),
-    /// Starts a second cluster that begins with what this one has now, or had at a snapshot. Then they have nothing to do with
-    /// each other.
+    /// Start an independent copy of the cluster from its current state, a snapshot or a point in time.
     Clone(CloneArgs),
-    /// Takes the cluster back to a moment, or forwards again, in place. Its state before is kept as a snapshot. The manifest has
-    /// to say how long the history is kept: spec.backtrackWindow.
+    /// Rewind the cluster in place to a point in time. The current state is saved as a snapshot, and you can
+    /// backtrack again to a later time. Requires spec.backtrackWindow in the manifest.
     Backtrack(BacktrackArgs),
-    /// Takes the cluster back to a snapshot, in place. Its state before is kept as another one.
+    /// Restore the cluster in place from a snapshot. The current state is saved as another snapshot.
     Restore {
-        /// The snapshot, as `snapshots` names it.
+        /// Snapshot to restore, as listed by `snapshots`.
         #[arg(value_name = "NAME")]
         name: String,
         #[command(flatten)]
-        going: GoingBack,
+        going: RestoreOptions,
     },
-    /// Proves that the snapshots, the archive and the store can be restored. Compares all checksums, and writes nothing to the store.
+    /// Verify that the snapshots, the archive and the backup in the object store can be restored. Checks all
+    /// checksums and writes nothing to the object store.
     Verify(VerifyArgs),
-    /// Ends all processes and deletes the data, except snapshots. On a terminal it asks first.
+    /// Stop the cluster and delete its data, except snapshots. Asks for confirmation on a terminal.
     Down {
-        /// Keeps rows, password and logs, for the next `up` on the same directory.
+        /// Keep the data, password and logs for the next `up` in the same directory.
         #[arg(long)]
         keep_data: bool,
-        /// Deletes the data without asking.
+        /// Delete the data without asking for confirmation.
         #[arg(short, long)]
         yes: bool,
     },
@@ -123,148 +126,152 @@ pub(crate) enum Command {
 
 #[derive(Args, Debug)]
 pub(crate) struct SnapshotsArgs {
-    /// One of them; without it all are listed.
+    /// Snapshot to show, delete or export. Default: list all snapshots.
     #[arg(value_name = "NAME")]
     pub(crate) name: Option<String>,
-    /// Removes it. Clusters that began from it stay as they are.
+    /// Delete the snapshot. Clusters created from it are not affected.
     #[arg(long, requires = "name")]
     pub(crate) delete: bool,
-    /// Writes its live rows into one new file.
+    /// Export the snapshot's live rows to a new file.
     #[arg(long, value_name = "FILE", requires = "name", conflicts_with = "delete")]
     pub(crate) output: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct BacktrackArgs {
-    /// How long ago, such as 90s, 5m or 1h30m.
+    /// How far to rewind, such as 90s, 5m or 1h30m.
     #[arg(value_name = "AGO", required_unless_present = "to")]
     pub(crate) ago: Option<When>,
-    /// The moment itself, such as 2026-12-24T08:30:00Z.
+    /// Point in time to rewind to, such as 2026-12-24T08:30:00Z.
     #[arg(long, value_name = "TIME", conflicts_with = "ago")]
     pub(crate) to: Option<When>,
     #[command(flatten)]
-    pub(crate) going: GoingBack,
+    pub(crate) going: RestoreOptions,
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct GoingBack {
-    /// Goes back even if the present state cannot be kept, as when too many storage nodes are down or have lost their disks.
+pub(crate) struct RestoreOptions {
+    /// Proceed even if the current state cannot be saved as a snapshot, for example because too many storage
+    /// nodes are down or have lost their disks.
     #[arg(long)]
     pub(crate) force: bool,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct CloneArgs {
-    /// Directory of the new playground's data, logs and password.
+    /// Directory for the clone's data, logs and password.
     #[arg(long, value_name = "DIR")]
     pub(crate) to: PathBuf,
-    /// Begins with this snapshot instead of the present.
+    /// Clone from this snapshot instead of the current state.
     #[arg(long, value_name = "NAME")]
     pub(crate) snapshot: Option<String>,
-    /// Begins with what there was at this moment: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
+    /// Clone from this point in time: 2026-12-24T08:30:00Z, or 5m for five minutes ago.
     #[arg(long, value_name = "TIME", conflicts_with = "snapshot")]
     pub(crate) at: Option<When>,
-    /// A manifest of its own: mode, instances and number of storage nodes may differ.
+    /// Manifest for the clone. Its mode, instances and number of storage nodes may differ from the source's.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// First port for MySQL, as for `up`.
+    /// First MySQL port of the clone, as for `up`.
     #[arg(long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct UpArgs {
-    /// Manifest with one AuroraCluster, the same that Kubernetes takes. Without it the cluster whose data or snapshot is there,
-    /// or one writer and two replicas over six storage nodes.
+    /// AuroraCluster manifest, in the same format as on Kubernetes. Default: the manifest of the existing
+    /// data or snapshot, or else one writer, two replicas and six storage nodes.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Begins a new cluster with the rows of a snapshot: a file of `snapshot --output`, or a directory of `snapshots`.
+    /// Create the cluster from a snapshot: a file written by `snapshot --output`, or a snapshot directory.
     #[arg(long, value_name = "FILE")]
     pub(crate) seed: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) store: StoreArgs,
-    /// That snapshot was verified a moment ago.
+    pub(crate) store: RestoreFromStoreArgs,
+    /// Skip verification of the snapshot, because it has just been verified.
     #[arg(long, hide = true, requires = "seed")]
     pub(crate) trusted: bool,
-    /// Where endpoints, instances and the console listen, such as 0.0.0.0 for clients on other machines. Without it they
-    /// are reached from this machine only.
+    /// IP address for the endpoints, instances and console to listen on, such as 0.0.0.0 to accept clients
+    /// from other hosts. Default: loopback only.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "domain")]
     pub(crate) bind: Option<IpAddr>,
-    /// First port for MySQL: the cluster endpoint, then the reader endpoint, then the instances
-    /// (multi-master: the instances). Without it 3306, or free ports where those are taken; 0: free ports.
+    /// First MySQL port. Consecutive ports go to the cluster endpoint, the reader endpoint and the instances
+    /// (multi-master: only the instances). Use 0 for any free ports. Default: 3306, or free ports if it is in
+    /// use.
     #[arg(long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
-    /// Gives every endpoint a name under DOMAIN, as Aurora does, an address of its own in 127.0.0.0/8 and the same port;
-    /// prints the lines that the hosts file needs.
+    /// Give each endpoint an Aurora-style DNS name under DOMAIN and its own address in 127.0.0.0/8, all with
+    /// the same port. Prints the lines to add to /etc/hosts.
     #[arg(long, value_name = "DOMAIN")]
     pub(crate) domain: Option<Domain>,
-    /// The same without names: every endpoint has an address of its own, and all have one port.
+    /// Give each endpoint its own address in 127.0.0.0/8, all with the same port, without DNS names.
     #[arg(long, conflicts_with = "bind")]
     pub(crate) one_port: bool,
-    /// A new cluster begins without instances: they are added while it runs.
+    /// Create the cluster without instances. They are added while it runs.
     #[arg(long, hide = true)]
     pub(crate) no_instances: bool,
-    /// The database user of a new cluster.
+    /// Name of the database administrator of a new cluster.
     #[arg(long, hide = true, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Instances take tokens of IAM that are signed with the access key `test`, unless BOREALIS_IAM_KEYS names others.
+    /// Accept IAM authentication tokens signed with the access key `test`, or with the keys in
+    /// BOREALIS_IAM_KEYS.
     #[arg(long, hide = true)]
     pub(crate) iam: bool,
-    /// Serves the API of Amazon RDS on this port, for `aws rds`, SDKs and Terraform. Without a manifest there is no cluster
-    /// before a client makes one.
+    /// Serve the Amazon RDS API on this port, for `aws rds`, the AWS SDKs and Terraform. Without a manifest,
+    /// no cluster exists until a client creates one.
     #[arg(long, value_name = "PORT", conflicts_with_all = ["bind", "console", "cuttable"])]
     pub(crate) aws: Option<u16>,
-    /// Port of the console, a page that shows the cluster and breaks it; without it a free one.
+    /// Port of the web console, which shows the cluster and injects faults. Default: a free port.
     #[arg(long, value_name = "PORT")]
     pub(crate) console: Option<u16>,
-    /// The console only shows: nobody can break anything there, or speak SQL.
+    /// Make the console read-only: no fault injection and no SQL.
     #[arg(long)]
     pub(crate) read_only: bool,
-    /// Returns when the cluster is ready; it goes on in the background until `down`.
+    /// Return when the cluster is ready, and keep it running in the background until `down`.
     #[arg(long)]
     pub(crate) detach: bool,
-    /// Memory for cached rows of each instance, in bytes.
+    /// Size of each instance's row cache, in bytes. Default: 256 MiB.
     #[arg(long, value_name = "BYTES")]
     pub(crate) cache_bytes: Option<u64>,
-    /// Leads every connection between members through this process, so that `cut` can cut it. Costs some speed.
+    /// Proxy all connections between nodes so that `cut` can simulate network partitions. Reduces
+    /// performance.
     #[arg(long)]
     pub(crate) cuttable: bool,
     /// How long to wait for the cluster to be ready, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     pub(crate) wait: u64,
-    /// This process is the background half of `up --detach`.
+    /// Run as the background process of `up --detach`.
     #[arg(long, hide = true)]
     pub(crate) supervise: bool,
-    /// The manifest as the foreground half has read it.
+    /// Copy of the manifest that the foreground process of `up --detach` has validated.
     #[arg(long, hide = true, value_name = "FILE", requires = "supervise")]
     pub(crate) accepted_manifest: Option<PathBuf>,
-    /// A container's server options that are not parameters, each with a warning for the status.
+    /// Container server options that have no effect, each with a warning to show in the status.
     #[arg(skip)]
     pub(crate) ignored_options: Vec<(String, String)>,
 }
 
 impl UpArgs {
-    /// Whether every endpoint has an address of its own.
-    pub(crate) fn has_one_port(&self) -> bool {
+    /// Returns whether each endpoint has its own address and all share one port.
+    pub(crate) fn uses_shared_port(&self) -> bool {
         self.one_port || self.domain.is_some()
     }
-    /// Where it all listens.
-    pub(crate) fn ip(&self) -> IpAddr {
+    /// Returns the IP address that endpoints, instances and the console listen on.
+    pub(crate) fn bind_ip(&self) -> IpAddr {
         self.bind.unwrap_or(Ipv4Addr::LOCALHOST.into())
     }
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Output {
-    /// For people.
+pub(crate) enum OutputFormat {
+    /// Human-readable tables.
     Table,
-    /// For programs.
+    /// JSON, for scripts.
     Json,
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct NameArgs {
-    /// An instance or a storage node, as `status` names it.
+pub(crate) struct ProcessNameArgs {
+    /// Instance or storage node, as named in `status`.
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
 }

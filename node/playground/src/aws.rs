@@ -1,170 +1,179 @@
-//! `up --aws PORT`: the API of Amazon RDS (`node_aws`) on playgrounds.
+//! `up --aws PORT`: serves the Amazon RDS API (`node_aws`) with playgrounds as its clusters.
 //!
-//! This process runs no cluster. Each has a supervisor of its own, as with plain `up`, and is changed by the same orders
-//! ([`keeper`]); the first one has the data directory itself, so that `status`, `kill` and the other commands find it, and the
-//! others have directories in it ([`clusters`]).
+//! This process runs no cluster itself. As with a plain `up`, each cluster has its own supervisor and is
+//! changed through control requests ([`runner`]). The first cluster uses the data directory itself, so that
+//! `status`, `kill` and the other commands find it. Further clusters get subdirectories ([`clusters`]).
 
 mod clusters;
-mod keeper;
 mod platform;
+mod runner;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use node_aws::Service;
-use node_aws::store::FileShelf;
+use node_aws::RdsService;
+use node_aws::metadata::FileMetadataStore;
 use tokio::net::UnixStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 
-use crate::Error;
+use crate::PlaygroundError;
 use crate::args::UpArgs;
-use crate::commands::{say, start_in_background, system};
-use crate::container::Check;
-use crate::control::{self, Answer, Asker, ControlError, Order};
-use crate::layout::{Layout, LayoutError};
+use crate::commands::{print_line, start_in_background, system_error};
+use crate::container::ParameterCheck;
+use crate::control::{self, ControlError, ControlRequest, ControlResponse, ReplyTo};
+use crate::data_dir::{DataDir, LayoutError};
 use crate::ports;
 
-use self::clusters::{Clusters, News};
+use self::clusters::{ClusterNotification, PlaygroundPlatform};
 
-/// What the API remembers.
-const STORE: &str = "rds.json";
-/// How long all clusters may take to end.
-const PATIENCE_END: Duration = Duration::from_secs(90);
-/// Pause between two looks at whether the background process listens yet.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// File that holds the RDS API's metadata.
+const METADATA_FILE: &str = "rds.json";
+/// Timeout for all clusters to shut down.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(90);
+/// Interval between checks of whether the background process is listening.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Runs the API, or has a process in the background do so.
-pub(crate) fn up(args: &UpArgs, port: u16, layout: &Layout, check: Check) -> Result<(), Error> {
-    let own = layout.aws();
-    let held = own.prepare()?;
+/// Runs the RDS API, in the background if `--detach` is set.
+pub(crate) fn up(
+    args: &UpArgs,
+    port: u16,
+    layout: &DataDir,
+    check: ParameterCheck,
+) -> Result<(), PlaygroundError> {
+    let api_dir = layout.aws_api_dir();
+    let dir_lock = api_dir.create_and_lock()?;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let listener = match TcpListener::bind(address) {
         Ok(listener) => listener,
         Err(error) => {
-            if !own.root().join(STORE).exists() {
-                own.remove(held)?;
+            if !api_dir.root().join(METADATA_FILE).exists() {
+                api_dir.remove(dir_lock)?;
             }
-            return Err(Error::Refused(format!(
-                "the API cannot listen at {address}, as --aws says: {error}"
+            return Err(PlaygroundError::Rejected(format!(
+                "cannot serve the RDS API on {address} (--aws): {error}"
             )));
         }
     };
     if args.detach && !args.supervise {
-        drop((held, listener));
-        return detach(args, &own);
+        drop((dir_lock, listener));
+        return detach(args, &api_dir);
     }
-    let address = listener.local_addr().map_err(system("listen for AWS's clients"))?;
-    let (news, incoming) = mpsc::channel();
-    let clusters = Arc::new(Clusters::open(args, layout.clone(), check, news.clone())?);
-    let (service, followed) = service(&clusters, &own, incoming)?;
-    if let Err(error) = clusters.begin(args) {
-        clusters.end();
+    let address = listener.local_addr().map_err(system_error("listen for RDS API requests"))?;
+    let (notifications, incoming) = mpsc::channel();
+    let clusters = Arc::new(PlaygroundPlatform::open(args, layout.clone(), check, notifications.clone())?);
+    let (service, event_thread) = service(&clusters, &api_dir, incoming)?;
+    if let Err(error) = clusters.start_all(args) {
+        clusters.stop_all();
         return Err(error);
     }
-    let text = announcement(address);
+    let text = startup_message(address);
     if !args.supervise {
-        say(&text);
+        print_line(&text);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(system("start the runtime"))?;
-    let asker = runtime.block_on(async {
+    let runtime = runtime.map_err(system_error("start the runtime"))?;
+    let reply_to = runtime.block_on(async {
         tokio::select! {
             served = node_aws::serve(listener, service) => served.map(|()| None),
-            ended = until_told(&own, &text) => ended,
+            ended = wait_for_shutdown(&api_dir, &text) => ended,
         }
     });
-    clusters.end();
-    let _ = news.send(News::End);
-    let _ = followed.join();
-    let asker = asker.map_err(system("serve AWS's clients"))?;
-    if let Some(asker) = asker {
-        runtime.block_on(Asker::Command(asker).answer(Answer::Done("all clusters have ended".into())));
+    clusters.stop_all();
+    let _ = notifications.send(ClusterNotification::Shutdown);
+    let _ = event_thread.join();
+    let reply_to = reply_to.map_err(system_error("serve the RDS API"))?;
+    if let Some(reply_to) = reply_to {
+        runtime.block_on(
+            ReplyTo::Socket(reply_to).send(ControlResponse::Success("all clusters have stopped".into())),
+        );
     }
-    let _ = std::fs::remove_file(own.control_socket());
-    drop(held);
+    let _ = std::fs::remove_file(api_dir.control_socket());
+    drop(dir_lock);
     Ok(())
 }
 
-/// The API on these clusters, and the thread that follows them.
+/// Creates the RDS service for these clusters and starts the thread that feeds it their changes.
 fn service(
-    clusters: &Arc<Clusters>,
-    own: &Layout,
-    news: mpsc::Receiver<News>,
-) -> Result<(Arc<Service>, JoinHandle<()>), Error> {
-    let file = own.root().join(STORE);
-    let service = Service::open(clusters.clone(), FileShelf(file.clone()), None);
+    clusters: &Arc<PlaygroundPlatform>,
+    api_dir: &DataDir,
+    notifications: mpsc::Receiver<ClusterNotification>,
+) -> Result<(Arc<RdsService>, JoinHandle<()>), PlaygroundError> {
+    let file = api_dir.root().join(METADATA_FILE);
+    let service = RdsService::open(clusters.clone(), FileMetadataStore(file.clone()), None);
     let service = service.map_err(LayoutError::io("read", &file))?;
     let service = Arc::new(service);
-    let follower = service.clone();
-    let followed = std::thread::Builder::new().name("aws-events".into()).spawn(move || {
-        for news in news {
-            match news {
-                News::Changed => follower.look(),
-                News::Started(cluster) => follower.started(&cluster),
-                News::End => return,
+    let event_service = service.clone();
+    let event_thread = std::thread::Builder::new().name("aws-events".into()).spawn(move || {
+        for notifications in notifications {
+            match notifications {
+                ClusterNotification::Changed => event_service.observe_clusters(),
+                ClusterNotification::Started(cluster) => event_service.on_cluster_started(&cluster),
+                ClusterNotification::Shutdown => return,
             }
         }
     });
-    Ok((service, followed.map_err(system("start a thread"))?))
+    Ok((service, event_thread.map_err(system_error("start a thread"))?))
 }
 
-/// Serves the API for the cluster of this directory, which this process runs, until the sender of `life` is dropped.
-pub(crate) fn beside(
-    layout: &Layout,
+/// Serves the RDS API for the cluster that this process runs, until the sender of `shutdown` is dropped.
+pub(crate) fn serve_for_container(
+    layout: &DataDir,
     cluster: &str,
     address: SocketAddr,
-    check: Check,
-    life: oneshot::Receiver<()>,
-) -> Result<JoinHandle<()>, Error> {
-    let own = layout.aws();
-    let held = own.prepare()?;
+    check: ParameterCheck,
+    shutdown: oneshot::Receiver<()>,
+) -> Result<JoinHandle<()>, PlaygroundError> {
+    let api_dir = layout.aws_api_dir();
+    let dir_lock = api_dir.create_and_lock()?;
     let listener = ports::listen(address)?;
-    let (news, incoming) = mpsc::channel();
-    let clusters = Arc::new(Clusters::adopt(layout.clone(), cluster, check, news.clone())?);
-    let (service, followed) = service(&clusters, &own, incoming)?;
+    let (notifications, incoming) = mpsc::channel();
+    let clusters =
+        Arc::new(PlaygroundPlatform::adopt(layout.clone(), cluster, check, notifications.clone())?);
+    let (service, event_thread) = service(&clusters, &api_dir, incoming)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(system("start the runtime"))?;
+    let runtime = runtime.map_err(system_error("start the runtime"))?;
     let serving = std::thread::Builder::new().name("aws".into()).spawn(move || {
         runtime.block_on(async {
             tokio::select! {
-                Err(error) = node_aws::serve(listener, service) => tracing::error!(%error, "the API of Amazon RDS has ended"),
-                _ = life => {}
+                Err(error) = node_aws::serve(listener, service) => tracing::error!(%error, "the RDS API server failed"),
+                _ = shutdown => {}
             }
         });
-        let _ = news.send(News::End);
-        let _ = followed.join();
-        drop(held);
+        let _ = notifications.send(ClusterNotification::Shutdown);
+        let _ = event_thread.join();
+        drop(dir_lock);
     });
-    serving.map_err(system("start a thread"))
+    serving.map_err(system_error("start a thread"))
 }
 
-fn announcement(address: SocketAddr) -> String {
+fn startup_message(address: SocketAddr) -> String {
     format!(
-        "The API of Amazon RDS is at http://{address}. For clients in this shell:\n\n\
+        "The Amazon RDS API is at http://{address}. To use it from this shell, run:\n\n\
          export AWS_ENDPOINT_URL=http://{address} AWS_REGION=eu-west-1 AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test\n\n\
          Then: aws rds describe-db-clusters"
     )
 }
 
-/// Waits for a signal, or for `down`, whose connection it gives back.
-async fn until_told(own: &Layout, ready: &str) -> std::io::Result<Option<UnixStream>> {
-    let listener = control::listen(&own.control_socket())?;
-    let (mut interrupted, mut told) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+/// Waits for a signal or a `down` request. Returns the connection of the `down` request.
+async fn wait_for_shutdown(api_dir: &DataDir, ready: &str) -> std::io::Result<Option<UnixStream>> {
+    let listener = control::listen(&api_dir.control_socket())?;
+    let (mut interrupted, mut terminated) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     loop {
         tokio::select! {
             _ = interrupted.recv() => return Ok(None),
-            _ = told.recv() => return Ok(None),
+            _ = terminated.recv() => return Ok(None),
             accepted = listener.accept() => {
                 let mut stream = accepted?.0;
-                match control::read_order(&mut stream).await {
-                    Ok(Order::Down) => return Ok(Some(stream)),
-                    Ok(Order::Ready) => Asker::Command(stream).answer(Answer::Done(ready.to_owned())).await,
+                match control::read_request(&mut stream).await {
+                    Ok(ControlRequest::Down) => return Ok(Some(stream)),
+                    Ok(ControlRequest::WaitUntilReady) => ReplyTo::Socket(stream).send(ControlResponse::Success(ready.to_owned())).await,
                     Ok(_) | Err(_) => {
-                        let text = "this serves AWS's clients: name the directory of a cluster";
-                        Asker::Command(stream).answer(Answer::Refused(text.into())).await;
+                        let text = "this directory belongs to the RDS API server: pass a cluster's directory with --data-dir";
+                        ReplyTo::Socket(stream).send(ControlResponse::Rejected(text.into())).await;
                     }
                 }
             }
@@ -172,61 +181,62 @@ async fn until_told(own: &Layout, ready: &str) -> std::io::Result<Option<UnixStr
     }
 }
 
-fn detach(args: &UpArgs, own: &Layout) -> Result<(), Error> {
-    let patience = Duration::from_secs(args.wait);
+fn detach(args: &UpArgs, api_dir: &DataDir) -> Result<(), PlaygroundError> {
+    let timeout = Duration::from_secs(args.wait);
     let started = Instant::now();
-    let mut process = start_in_background(own, &[])?;
-    while started.elapsed() < patience {
-        match control::ask(&own.control_socket(), &Order::Ready, patience) {
-            Ok(Answer::Done(text)) => {
-                say(&text);
+    let mut process = start_in_background(api_dir, &[])?;
+    while started.elapsed() < timeout {
+        match control::send_request(&api_dir.control_socket(), &ControlRequest::WaitUntilReady, timeout) {
+            Ok(ControlResponse::Success(text)) => {
+                print_line(&text);
                 return Ok(());
             }
-            Ok(Answer::Status(_) | Answer::Refused(_)) => break,
-            Err(ControlError::NotRunning { .. } | ControlError::Broken { .. }) => {}
+            Ok(ControlResponse::Status(_) | ControlResponse::Rejected(_)) => break,
+            Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {}
             Err(error) => return Err(error.into()),
         }
         if let Ok(Some(status)) = process.try_wait() {
-            let log = own.log_tail("playground", 5).join("\n");
-            return Err(Error::Background { how: status.to_string(), log });
+            let log = api_dir.log_tail("playground", 5).join("\n");
+            return Err(PlaygroundError::BackgroundExited { how: status.to_string(), log });
         }
-        std::thread::park_timeout(LOOK_AGAIN);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
-    let log = own.log_tail("playground", 5).join("\n");
-    Err(Error::Background { how: "it does not answer".into(), log })
+    let log = api_dir.log_tail("playground", 5).join("\n");
+    Err(PlaygroundError::BackgroundExited { how: "it did not respond in time".into(), log })
 }
 
-/// Ends what serves AWS's clients of this directory, and all clusters with it. False if there is none.
-pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<bool, Error> {
-    let own = layout.aws();
-    if !own.root().exists() {
+/// Stops this directory's RDS API server and all its clusters. Returns false if there is no such server.
+pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<bool, PlaygroundError> {
+    let api_dir = layout.aws_api_dir();
+    if !api_dir.root().exists() {
         return Ok(false);
     }
-    let held = match control::ask(&own.control_socket(), &Order::Down, PATIENCE_END) {
-        Ok(_) => own.hold_after_its_end()?,
-        Err(ControlError::NotRunning { .. }) => match own.hold() {
-            // It is beside a cluster, and ends with that.
-            Err(LayoutError::Running { .. }) => return Ok(false),
-            held => held?,
-        },
-        Err(error) => return Err(error.into()),
-    };
+    let dir_lock =
+        match control::send_request(&api_dir.control_socket(), &ControlRequest::Down, SHUTDOWN_TIMEOUT) {
+            Ok(_) => api_dir.lock_after_supervisor_exits()?,
+            Err(ControlError::NotRunning { .. }) => match api_dir.try_lock() {
+                // The API runs inside a container's cluster process and stops with it.
+                Err(LayoutError::AlreadyRunning { .. }) => return Ok(false),
+                dir_lock => dir_lock?,
+            },
+            Err(error) => return Err(error.into()),
+        };
     if keep_data {
-        let (dir, up) = (layout.root().display(), layout.hint("up --aws PORT"));
-        say(&format!("Down. All data stays in {dir}; {up} goes on with it."));
+        let (dir, up) = (layout.root().display(), layout.command_hint("up --aws PORT"));
+        print_line(&format!("Stopped. The data is kept in {dir}. To start again, run {up}."));
         return Ok(true);
     }
-    for home in clusters::homes(layout) {
-        let held = home.hold_after_its_end()?;
-        home.remove(held)?;
+    for cluster_dir in clusters::cluster_dirs(layout) {
+        let dir_lock = cluster_dir.lock_after_supervisor_exits()?;
+        cluster_dir.remove(dir_lock)?;
     }
-    let removed = [own.root().to_path_buf(), layout.clusters_dir()];
-    drop(held);
+    let removed = [api_dir.root().to_path_buf(), layout.clusters_dir()];
+    drop(dir_lock);
     for path in removed.iter().filter(|path| path.exists()) {
         std::fs::remove_dir_all(path).map_err(LayoutError::io("remove", path))?;
     }
-    // Fails if something else is in there, such as snapshots.
+    // This fails harmlessly if the directory still has other content, such as snapshots.
     let _ = std::fs::remove_dir(layout.root());
-    say(&format!("Down. All data is removed from {}.", layout.root().display()));
+    print_line(&format!("Stopped. All data was deleted from {}.", layout.root().display()));
     Ok(true)
 }

@@ -1,4 +1,4 @@
-//! What each command line does.
+//! Implementations of the `up`, `status` and `down` commands, and helpers shared by all commands.
 
 use std::ffi::OsStr;
 use std::io::{IsTerminal, Write};
@@ -8,177 +8,187 @@ use std::time::Duration;
 
 use crds::node_api::Role;
 
-use crate::Error;
-use crate::args::{Output, UpArgs};
-use crate::control::{self, Answer, ControlError, Order, Verb};
-use crate::layout::{Layout, LayoutError, hint};
+use crate::PlaygroundError;
+use crate::args::{OutputFormat, UpArgs};
+use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
+use crate::data_dir::{DataDir, LayoutError, command_hint};
 use crate::manifest;
 use crate::process;
-use crate::snapshots::{self, Shelf};
-use crate::start::Taken;
-use crate::status::Report;
+use crate::snapshots::{self, SnapshotDir};
+use crate::start::ReservedCluster;
+use crate::status::StatusReport;
 
-/// How long an order that only asks or signals may take.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long `stop` and `down` may take: the processes' own time to end in order, and some more.
-const PATIENCE_END: Duration = Duration::from_secs(60);
-/// Pause between two looks at whether the background process listens yet.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// Timeout for a request that only reads the status or sends a signal.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for `stop` and `down`: the processes' grace period plus a margin.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval between checks of whether the background process is listening.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Name of the background process's log.
-const SUPERVISOR: &str = "playground";
-/// The database user that is made, as in the Secret of a cluster in Kubernetes.
-pub(crate) const USER: &str = "admin";
+const SUPERVISOR_LOG: &str = "playground";
+/// Default name of the database administrator, the same as on Kubernetes.
+pub(crate) const DEFAULT_USER: &str = "admin";
 
-/// For `map_err`: the system refuses something.
-pub(crate) fn system(action: &'static str) -> impl FnOnce(std::io::Error) -> Error {
-    move |source| Error::System { action, source }
+/// Returns a `map_err` closure that wraps an I/O error with the action that failed.
+pub(crate) fn system_error(action: &'static str) -> impl FnOnce(std::io::Error) -> PlaygroundError {
+    move |source| PlaygroundError::System { action, source }
 }
 
-pub(crate) fn up(args: &UpArgs, layout: Layout) -> Result<(), Error> {
+pub(crate) fn up(args: &UpArgs, layout: DataDir) -> Result<(), PlaygroundError> {
     if args.supervise {
-        process::leave_the_terminal();
+        process::detach_from_terminal();
     }
     // The file may be a pipe, which can be read only once.
     let file = args.accepted_manifest.as_ref().or(args.file.as_ref());
     let (manifest, origin) = match (file, &args.seed) {
-        (None, Some(seed)) => manifest::of_snapshot(seed, &snapshots::look(seed)?)?,
+        (None, Some(snapshot_path)) => {
+            manifest::read_from_snapshot(snapshot_path, &snapshots::read_backup_manifest(snapshot_path)?)?
+        }
         (file, _) => manifest::read(file.map(PathBuf::as_path), layout.record()?.as_ref())?,
     };
     if args.accepted_manifest.is_some() {
-        // `down` removes the file if this fails.
+        // If this fails, `down` removes the file.
         let _ = std::fs::remove_file(layout.accepted_manifest());
     }
-    let wanted = manifest::accept(manifest, origin)?;
+    let accepted_cluster = manifest::validate_for_playground(manifest, origin)?;
     let last = layout.record()?.and_then(|last| last.user);
-    let user = args.user.clone().or(last).unwrap_or_else(|| USER.to_owned());
-    let name = wanted.cluster.name.clone();
-    let text = serde_json::to_string(&wanted.manifest).expect("plain data becomes JSON");
-    let taken = Taken::take(args, &layout, wanted)?;
+    let user = args.user.clone().or(last).unwrap_or_else(|| DEFAULT_USER.to_owned());
+    let name = accepted_cluster.cluster.name.clone();
+    let text = serde_json::to_string(&accepted_cluster.manifest).expect("plain data becomes JSON");
+    let reserved = ReservedCluster::reserve(args, &layout, accepted_cluster)?;
     if args.detach && !args.supervise {
-        // Refusals have come from here, before anything runs in the background.
+        // All validation errors have been reported in the foreground by now.
         let accepted = layout.accepted_manifest();
         std::fs::write(&accepted, text).map_err(LayoutError::io("write", &accepted))?;
-        drop(taken);
+        drop(reserved);
         return detach(args, name.as_str(), &layout);
     }
-    let ready = taken.make_ready(args.clone(), layout, &user)?;
-    let endpoints = ready.doors().open()?;
+    let ready = reserved.prepare(args.clone(), layout, &user)?;
+    let endpoints = ready.pending_endpoints().open()?;
     ready.run()?;
-    // The routes' sender is gone with the supervisor, which ends the endpoints.
+    // The endpoint thread exits because the supervisor has dropped the routes' sender.
     let _ = endpoints.join();
     Ok(())
 }
 
 /// Starts the supervisor in the background and waits until the cluster is ready.
-fn detach(args: &UpArgs, cluster: &str, layout: &Layout) -> Result<(), Error> {
+fn detach(args: &UpArgs, cluster: &str, layout: &DataDir) -> Result<(), PlaygroundError> {
     let started = std::time::Instant::now();
-    let patience = Duration::from_secs(args.wait);
+    let timeout = Duration::from_secs(args.wait);
     let accepted = layout.accepted_manifest();
     let mut supervisor =
         start_in_background(layout, &["--accepted-manifest".as_ref(), accepted.as_os_str()])?;
     let socket = layout.control_socket();
     loop {
-        match control::ask(&socket, &Order::Ready, patience.saturating_sub(started.elapsed()).max(LOOK_AGAIN))
-        {
-            Ok(Answer::Status(report)) => {
-                announce(&report, layout.root(), started.elapsed());
+        match control::send_request(
+            &socket,
+            &ControlRequest::WaitUntilReady,
+            timeout.saturating_sub(started.elapsed()).max(POLL_INTERVAL),
+        ) {
+            Ok(ControlResponse::Status(report)) => {
+                print_ready_message(&report, layout.root(), started.elapsed());
                 return Ok(());
             }
-            Ok(Answer::Done(text) | Answer::Refused(text)) => return Err(Error::Refused(text)),
-            // It does not listen yet, or has not answered in time.
-            Err(ControlError::NotRunning { .. } | ControlError::Broken { .. }) => {}
+            Ok(ControlResponse::Success(text) | ControlResponse::Rejected(text)) => {
+                return Err(PlaygroundError::Rejected(text));
+            }
+            // The supervisor is not listening yet, or did not respond in time.
+            Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {}
             Err(error) => return Err(error.into()),
         }
         if let Ok(Some(status)) = supervisor.try_wait() {
-            let log = layout.log_tail(SUPERVISOR, 5).join("\n");
-            return Err(Error::Background { how: status.to_string(), log });
+            let log = layout.log_tail(SUPERVISOR_LOG, 5).join("\n");
+            return Err(PlaygroundError::BackgroundExited { how: status.to_string(), log });
         }
-        if started.elapsed() >= patience {
-            return Err(not_ready(cluster, layout, patience));
+        if started.elapsed() >= timeout {
+            return Err(not_ready_error(cluster, layout, timeout));
         }
-        std::thread::park_timeout(LOOK_AGAIN);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
-pub(crate) fn start_in_background(layout: &Layout, more: &[&OsStr]) -> Result<Child, Error> {
-    let failed = || system("start the background process");
-    let log = layout.open_log(SUPERVISOR)?;
-    let mut command = Command::new(process::own_program().map_err(failed())?);
-    // The same command line again, with what it says about logs.
+pub(crate) fn start_in_background(layout: &DataDir, more: &[&OsStr]) -> Result<Child, PlaygroundError> {
+    let failed = || system_error("start the background process");
+    let log = layout.open_log(SUPERVISOR_LOG)?;
+    let mut command = Command::new(process::current_binary().map_err(failed())?);
+    // Reuse the command line, including its logging options.
     command.args(std::env::args_os().skip(1)).arg("--supervise").args(more);
     command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed())?).stderr(log);
     command.spawn().map_err(failed())
 }
 
-fn not_ready(cluster: &str, layout: &Layout, patience: Duration) -> Error {
-    let missing = match control::ask(&layout.control_socket(), &Order::Status, PATIENCE) {
-        Ok(Answer::Status(report)) => report.unready(),
-        Ok(Answer::Done(_) | Answer::Refused(_)) | Err(_) => Vec::new(),
-    };
+fn not_ready_error(cluster: &str, layout: &DataDir, timeout: Duration) -> PlaygroundError {
+    let missing =
+        match control::send_request(&layout.control_socket(), &ControlRequest::Status, REQUEST_TIMEOUT) {
+            Ok(ControlResponse::Status(report)) => report.unready_processes(),
+            Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) | Err(_) => Vec::new(),
+        };
     let lines = missing.iter().map(|(name, state)| {
-        let said = layout.log_tail(name, 1).join("");
-        format!("  {name} is {state:?}: {said}")
+        let last_log_line = layout.log_tail(name, 1).join("");
+        format!("  {name} is {state:?}: {last_log_line}")
     });
-    Error::NotReady {
+    PlaygroundError::NotReady {
         cluster: cluster.to_owned(),
-        seconds: patience.as_secs(),
+        seconds: timeout.as_secs(),
         missing: lines.collect::<Vec<_>>().join("\n"),
         data_dir: layout.root().to_owned(),
     }
 }
 
 /// Prints the endpoints of a cluster that has become ready.
-pub(crate) fn announce(report: &Report, data_dir: &Path, took: Duration) {
-    let endpoints = report.endpoints();
+pub(crate) fn print_ready_message(report: &StatusReport, data_dir: &Path, took: Duration) {
+    let endpoints = report.format_endpoints();
     let writer = report.instances.iter().find(|instance| instance.role == Role::Writer);
     let writer = writer.map_or("NAME", |instance| instance.name.as_str());
-    say(&format!("Ready after {:.1} s.\n\n{endpoints}", took.as_secs_f64()));
-    if let Some(names) = report.names() {
-        say(&names);
+    print_line(&format!("Ready after {:.1} s.\n\n{endpoints}", took.as_secs_f64()));
+    if let Some(names) = report.format_dns_instructions() {
+        print_line(&names);
     }
     if let Some(console) = &report.console {
-        say(&format!("See it, break it, learn from it: {console}"));
+        print_line(&format!("Web console: {console}"));
     }
-    say(&format!("Data, logs and the password are in {}.", data_dir.display()));
-    let authority = data_dir.join("tls/ca.crt");
-    say(&format!("TLS: --ssl-mode=VERIFY_IDENTITY --ssl-ca={}", authority.display()));
+    print_line(&format!("Data, logs and the password are in {}.", data_dir.display()));
+    let ca_file = data_dir.join("tls/ca.crt");
+    print_line(&format!("TLS: --ssl-mode=VERIFY_IDENTITY --ssl-ca={}", ca_file.display()));
     for (purpose, words) in [
-        ("Break something:", format!("kill {writer}")),
+        ("Kill the writer:", format!("kill {writer}")),
         ("Start it again:", format!("start {writer}")),
-        ("Show the cluster:", "status".to_owned()),
+        ("Show the status:", "status".to_owned()),
         ("Stop, keep data:", "down --keep-data".to_owned()),
         ("Stop, delete data:", "down".to_owned()),
     ] {
-        say(&format!("{purpose:<19}{}", hint(data_dir, &words).trim_matches('`')));
+        print_line(&format!("{purpose:<19}{}", command_hint(data_dir, &words).trim_matches('`')));
     }
 }
 
-/// Prints a line. Whoever closes the pipe early, as `head` does, has read what it wanted.
-pub(crate) fn say(text: &str) {
+/// Prints a line to standard output, ignoring a pipe closed by a reader such as `head`.
+pub(crate) fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
 
-pub(crate) fn status(layout: &Layout, output: Output) -> Result<(), Error> {
-    if let Answer::Status(report) = order(layout, &Order::Status)? {
+pub(crate) fn status(layout: &DataDir, output: OutputFormat) -> Result<(), PlaygroundError> {
+    if let ControlResponse::Status(report) = send_request(layout, &ControlRequest::Status)? {
         match output {
-            Output::Table => say(report.table().trim_end()),
-            Output::Json => say(&serde_json::to_string(&report).expect("plain values serialise")),
+            OutputFormat::Table => print_line(report.format_table().trim_end()),
+            OutputFormat::Json => {
+                print_line(&serde_json::to_string(&report).expect("plain values serialise"))
+            }
         }
     }
     Ok(())
 }
 
-/// Gives an order that is answered by a sentence, and prints that.
-pub(crate) fn tell(layout: &Layout, what: &Order) -> Result<(), Error> {
-    if let Answer::Done(text) = order(layout, what)? {
-        say(&text);
+/// Sends a control request and prints the message in its response.
+pub(crate) fn send_and_print(layout: &DataDir, request: &ControlRequest) -> Result<(), PlaygroundError> {
+    if let ControlResponse::Success(text) = send_request(layout, request)? {
+        print_line(&text);
     }
     Ok(())
 }
 
 /// Asks a user at a terminal before `down` deletes rows. A script, whose input or output is redirected, is not asked.
-pub(crate) fn confirm_deletion(layout: &Layout) -> Result<(), Error> {
-    let has_data = layout.root().join("storage").exists() || layout.aws().root().exists();
+pub(crate) fn confirm_deletion(layout: &DataDir) -> Result<(), PlaygroundError> {
+    let has_data = layout.root().join("storage").exists() || layout.aws_api_dir().root().exists();
     if !has_data || !std::io::stdin().is_terminal() || !std::io::stdout().is_terminal() {
         return Ok(());
     }
@@ -186,49 +196,53 @@ pub(crate) fn confirm_deletion(layout: &Layout) -> Result<(), Error> {
     write!(output, "Delete all databases in {}? This cannot be undone. [y/N] ", layout.root().display())
         .and_then(|()| output.flush())
         .and_then(|()| std::io::stdin().read_line(&mut answer))
-        .map_err(system("ask for confirmation"))?;
+        .map_err(system_error("ask for confirmation"))?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Error::Refused(format!(
+        _ => Err(PlaygroundError::Rejected(format!(
             "nothing was stopped or deleted; to stop the cluster and keep its data, run {}",
-            layout.hint("down --keep-data")
+            layout.command_hint("down --keep-data")
         ))),
     }
 }
 
-pub(crate) fn down(layout: &Layout, keep_data: bool) -> Result<(), Error> {
-    match order(layout, &Order::Down) {
-        // Where nothing runs, what is on the disk can be removed all the same.
-        Ok(_) | Err(Error::Control(ControlError::NotRunning { .. })) => {}
-        Err(Error::Layout(LayoutError::Absent { .. })) if layout.is_unstarted() => {}
+pub(crate) fn down(layout: &DataDir, keep_data: bool) -> Result<(), PlaygroundError> {
+    match send_request(layout, &ControlRequest::Down) {
+        // The data can be deleted even if the cluster is not running.
+        Ok(_) | Err(PlaygroundError::Control(ControlError::NotRunning { .. })) => {}
+        Err(PlaygroundError::Layout(LayoutError::NotFound { .. })) if layout.is_unstarted() => {}
         Err(error) => return Err(error),
     }
-    let held = layout.hold_after_its_end()?;
+    let dir_lock = layout.lock_after_supervisor_exits()?;
     if keep_data {
-        say(&format!(
-            "Down. Its data stays in {}; {} goes on with it.",
+        print_line(&format!(
+            "Stopped. The data is kept in {}. To start again, run {}.",
             layout.root().display(),
-            layout.hint("up")
+            layout.command_hint("up")
         ));
         return Ok(());
     }
-    layout.remove(held)?;
-    say(&format!("Down. Its data is removed from {}.", layout.root().display()));
-    if Shelf::of(layout).all().is_ok_and(|all| !all.is_empty()) {
-        say(&format!("Its snapshots stay: see {}.", layout.hint("snapshots")));
+    layout.remove(dir_lock)?;
+    print_line(&format!("Stopped. The data was deleted from {}.", layout.root().display()));
+    if SnapshotDir::new(layout).list().is_ok_and(|all| !all.is_empty()) {
+        print_line(&format!("Snapshots were kept. To list them, run {}.", layout.command_hint("snapshots")));
     }
     Ok(())
 }
 
-pub(crate) fn order(layout: &Layout, order: &Order) -> Result<Answer, Error> {
-    let record = layout.record()?.ok_or_else(|| LayoutError::Absent { path: layout.root().to_path_buf() })?;
-    let patience = match order {
-        Order::Down | Order::Process(Verb::Stop, _) => PATIENCE_END,
-        Order::Snapshot { .. } | Order::Restore { .. } => control::SNAPSHOT_TIMEOUT,
-        _ => PATIENCE,
+pub(crate) fn send_request(
+    layout: &DataDir,
+    request: &ControlRequest,
+) -> Result<ControlResponse, PlaygroundError> {
+    let record =
+        layout.record()?.ok_or_else(|| LayoutError::NotFound { path: layout.root().to_path_buf() })?;
+    let timeout = match request {
+        ControlRequest::Down | ControlRequest::Process(ProcessAction::Stop, _) => SHUTDOWN_TIMEOUT,
+        ControlRequest::Snapshot { .. } | ControlRequest::Restore { .. } => control::SNAPSHOT_TIMEOUT,
+        _ => REQUEST_TIMEOUT,
     };
-    match control::ask(&layout.socket_of(&record), order, patience)? {
-        Answer::Refused(text) => Err(Error::Refused(text)),
+    match control::send_request(&layout.control_socket_for(&record), request, timeout)? {
+        ControlResponse::Rejected(text) => Err(PlaygroundError::Rejected(text)),
         answer => Ok(answer),
     }
 }

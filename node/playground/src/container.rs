@@ -1,9 +1,9 @@
-//! A whole cluster in one container, where MySQL's image stood: the same variables, folders and words in the log
-//! (`docs/container.md`).
+//! Runs a whole cluster in one container, as a drop-in replacement for the MySQL image: same environment
+//! variables, directories and log lines (`docs/container.md`).
 //!
-//! The cluster is the playground's, started with no client in sight: endpoints listen once the first start is complete
-//! ([`first_start`]), so that whoever is let in finds what the variables and scripts asked for. A first start that was
-//! interrupted begins anew, without what it had made.
+//! The cluster is a playground whose endpoints start listening only after initialization ([`first_start`]),
+//! so every client sees the accounts and data that the variables and scripts create. An interrupted
+//! initialization starts over from an empty directory.
 
 mod datadir;
 mod first_start;
@@ -23,55 +23,57 @@ use clap::Args;
 use crds::cluster::{IntOrText, Mode};
 use crds::manifest::AuroraClusterManifest;
 
-use self::first_start::FirstStep;
-use self::options::Options;
-pub use self::options::{Check, Refusal};
-use self::settings::{FirstStart, Lookup, SettingError, value};
-use crate::Error;
+use self::first_start::Initializer;
+use self::options::ServerOptions;
+pub use self::options::{ParameterCheck, ParameterError};
+use self::settings::{EnvLookup, InitSettings, SettingError, value};
+use crate::PlaygroundError;
 use crate::args::UpArgs;
 use crate::aws;
-use crate::commands::system;
-use crate::layout::{Layout, LayoutError, Record};
+use crate::commands::system_error;
+use crate::data_dir::{DataDir, LayoutError, PlaygroundRecord};
 use crate::manifest;
+use crate::object_store::RestoreFromStoreArgs;
 use crate::process;
-use crate::start::Taken;
-use crate::store::StoreArgs;
+use crate::start::ReservedCluster;
 
-/// The user whom nobody is told of: the console and the first start use it.
-const USER: &str = "rdsadmin";
-/// How long instances, and then storage nodes, may take to end in order: `docker stop` waits for ten seconds.
-const ORDERLY_END: Duration = Duration::from_secs(4);
-/// The longest start that is not worth a word, in seconds.
-const START_SECONDS: u64 = 30;
-const MODES: &str = "single-master or multi-master";
-const PORT: &str = "a port, such as 4566";
-const INSTANCES: &str = "a number from 1 to 16";
+/// Internal account used by the console and by initialization.
+const INTERNAL_USER: &str = "rdsadmin";
+/// Grace period for the instances, and then again for the storage nodes, to shut down. `docker stop` waits
+/// ten seconds in total.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(4);
+/// A start that takes longer than this logs a warning.
+const SLOW_START_SECONDS: u64 = 30;
+const EXPECTED_MODE: &str = "single-master or multi-master";
+const EXPECTED_PORT: &str = "a port, such as 4566";
+const EXPECTED_INSTANCES: &str = "a number from 1 to 16";
 
 /// Arguments of `borealis-node container`.
 #[derive(Args, Debug)]
 pub struct ContainerArgs {
-    /// Directory of everything that is kept, unless MySQL's option datadir names another one.
+    /// Data directory, unless the MySQL option datadir names another one.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/mysql")]
     data_dir: PathBuf,
-    /// Scripts of the first start: .sql, .sql.gz and .sh.
+    /// Directory of initialization scripts (.sql, .sql.gz and .sh), which run at the first start.
     #[arg(long, value_name = "DIR", default_value = "/docker-entrypoint-initdb.d")]
     scripts: PathBuf,
-    /// Option files of MySQL's server, and folders with such.
+    /// MySQL option files, or directories of .cnf files.
     #[arg(long, value_name = "PATH,...", value_delimiter = ',', default_values = ["/etc/my.cnf", "/etc/mysql/my.cnf", "/etc/mysql/conf.d"])]
     option_files: Vec<PathBuf>,
-    /// Where it listens.
+    /// IP address to listen on.
     #[arg(long, value_name = "ADDRESS", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED))]
     bind: IpAddr,
-    /// Port of the cluster endpoint; the reader endpoint and the instances have the next ones. 0: free ones.
+    /// Port of the cluster endpoint. The reader endpoint and the instances use the following ports. Use 0 for
+    /// any free ports.
     #[arg(long, value_name = "PORT", default_value_t = 3306)]
     port: u16,
-    /// Port of the console. 0: a free one.
+    /// Port of the web console. Use 0 for any free port.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     console: u16,
-    /// Whoever starts it as root has it go on as this user and group, to whom the data belongs then.
+    /// When started as root, switch to this user and group ID and make it the owner of the data directory.
     #[arg(long, value_name = "ID")]
     run_as: Option<u32>,
-    /// Options of MySQL's server, such as --max_connections=200, or another command to run in this place.
+    /// MySQL server options, such as --max_connections=200, or another command to run instead of the cluster.
     #[arg(value_name = "OPTION", trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<String>,
 }
@@ -84,38 +86,39 @@ pub enum ContainerError {
     Option(String),
     #[error("cannot run {program}")]
     Command { program: String, source: std::io::Error },
-    #[error("cannot give {path:?} to the user {user}")]
-    Owner { path: PathBuf, user: u32, source: std::io::Error },
-    #[error("the statement failed: {statement}")]
+    #[error("cannot change the owner of {path:?} to user {user}")]
+    ChangeOwner { path: PathBuf, user: u32, source: std::io::Error },
+    #[error("initialization statement failed: {statement}")]
     Statement { statement: String, source: Box<mysql::Error> },
-    #[error("the script {path:?} failed ({how}); the next start begins anew")]
-    Script { path: PathBuf, how: String },
-    #[error("cannot run the script {path:?}")]
-    NoScript { path: PathBuf, source: std::io::Error },
+    #[error(
+        "initialization script {path:?} failed ({how}); the next start initializes the cluster from scratch"
+    )]
+    ScriptFailed { path: PathBuf, how: String },
+    #[error("cannot run initialization script {path:?}")]
+    ScriptIo { path: PathBuf, source: std::io::Error },
 }
 
-/// Runs the container's cluster until a signal. Must be called on the process's main thread.
-pub fn run(args: &ContainerArgs, check: Check) -> Result<(), Error> {
+/// Runs the container's cluster until it receives a signal. Must be called on the main thread.
+pub fn run(args: &ContainerArgs, check: ParameterCheck) -> Result<(), PlaygroundError> {
     let options = match args.command.first().map(String::as_str) {
         Some("mysqld") => &args.command[1..],
-        Some(option) if !option.starts_with('-') => return Err(run_instead(&args.command).into()),
+        Some(option) if !option.starts_with('-') => return Err(exec_command(&args.command).into()),
         Some(_) | None => &args.command[..],
     };
-    let written = [options::of_places(&args.option_files), options::of_command_line(options)].concat();
-    let (layout, warning) = datadir::choose(&args.data_dir, options::last(&written, "datadir"))?;
+    let raw_options =
+        [options::read_option_files(&args.option_files), options::parse_command_line(options)].concat();
+    let (layout, warning) =
+        datadir::choose_data_dir(&args.data_dir, options::last_value(&raw_options, "datadir"))?;
     if let Some(user) = args.run_as.filter(|_| rustix::process::geteuid().is_root()) {
-        return Err(become_user(user, layout.root()).into());
+        return Err(reexec_as_user(user, layout.root()).into());
     }
     if let Some(warning) = warning {
         tracing::warn!("{warning}");
     }
-    let port = options::port(&written).unwrap_or(args.port);
-    let options = Options::of(written, check).map_err(ContainerError::Option)?;
-    if !options.left_out.is_empty() {
-        tracing::warn!(
-            options = options.left_out.join(", "),
-            "these options have no effect and are left out"
-        );
+    let port = options::port(&raw_options).unwrap_or(args.port);
+    let options = ServerOptions::from_raw(raw_options, check).map_err(ContainerError::Option)?;
+    if !options.ignored.is_empty() {
+        tracing::warn!(options = options.ignored.join(", "), "ignoring options that have no effect");
     }
     let environment = |name: &str| std::env::var(name).ok();
     if let Some(zone) = environment("TZ").filter(|zone| !["", "UTC", "Etc/UTC"].contains(&zone.as_str())) {
@@ -126,34 +129,36 @@ pub fn run(args: &ContainerArgs, check: Check) -> Result<(), Error> {
 
 fn start(
     args: &ContainerArgs,
-    layout: &Layout,
+    layout: &DataDir,
     port: u16,
-    (options, check): (Options, Check),
-    environment: Lookup<'_>,
-) -> Result<(), Error> {
+    (options, check): (ServerOptions, ParameterCheck),
+    environment: EnvLookup<'_>,
+) -> Result<(), PlaygroundError> {
     let aws = match value("BOREALIS_AWS", environment).map_err(ContainerError::from)? {
-        Some(text) => Some(text.parse::<u16>().map_err(|_| wrong("BOREALIS_AWS", PORT, text))?),
+        Some(text) => {
+            Some(text.parse::<u16>().map_err(|_| invalid_setting("BOREALIS_AWS", EXPECTED_PORT, text))?)
+        }
         None => None,
     };
     let unfinished = layout.root().join("first-start");
     if unfinished.exists() {
-        tracing::warn!("the first start did not come to its end: it begins anew");
-        let held = layout.prepare()?;
-        layout.remove(held)?;
+        tracing::warn!("the previous initialization did not finish; initializing from scratch");
+        let dir_lock = layout.create_and_lock()?;
+        layout.remove(dir_lock)?;
         std::fs::remove_file(&unfinished).map_err(LayoutError::io("remove", &unfinished))?;
     }
     let last = layout.record()?;
     let first = match &last {
         Some(_) => None,
-        None => Some(FirstStart::of(environment).map_err(ContainerError::from)?),
+        None => Some(InitSettings::from_env(environment).map_err(ContainerError::from)?),
     };
     let ignored_options = options.warnings();
-    let (manifest, origin) = wanted(last.as_ref(), first.as_ref(), options, environment)?;
-    let wanted = manifest::accept(manifest, origin)?;
+    let (manifest, origin) = build_manifest(last.as_ref(), first.as_ref(), options, environment)?;
+    let accepted_cluster = manifest::validate_for_playground(manifest, origin)?;
     let up = UpArgs {
         file: None,
         seed: None,
-        store: StoreArgs::default(),
+        store: RestoreFromStoreArgs::default(),
         trusted: false,
         bind: Some(args.bind),
         port: Some(port),
@@ -168,37 +173,41 @@ fn start(
         detach: false,
         cache_bytes: None,
         cuttable: false,
-        wait: START_SECONDS,
+        wait: SLOW_START_SECONDS,
         supervise: true,
         accepted_manifest: None,
         ignored_options,
     };
-    let cluster = wanted.cluster.name.as_str().to_owned();
-    let taken = Taken::take(&up, layout, wanted)?;
+    let cluster = accepted_cluster.cluster.name.as_str().to_owned();
+    let reserved = ReservedCluster::reserve(&up, layout, accepted_cluster)?;
     if first.is_some() {
         std::fs::write(&unfinished, "").map_err(LayoutError::io("write", &unfinished))?;
     }
-    let ready = taken.make_ready(up, layout.clone(), USER)?.that_ends_within(ORDERLY_END);
-    let step = FirstStep {
+    let ready = reserved.prepare(up, layout.clone(), INTERNAL_USER)?.with_grace_period(SHUTDOWN_GRACE_PERIOD);
+    let initializer = Initializer {
         socket: layout.control_socket(),
         password: layout.password()?,
         instances: ready.instances(),
         scripts: args.scripts.clone(),
-        unfinished,
+        in_progress_marker: unfinished,
     };
-    let (life, ended) = tokio::sync::oneshot::channel();
-    let serve = |port| aws::beside(layout, &cluster, SocketAddr::new(args.bind, port), check, ended);
-    let served = aws.map(serve).transpose()?;
-    let doors = ready.doors();
+    let (api_shutdown_sender, api_shutdown) = tokio::sync::oneshot::channel();
+    let serve = |port| {
+        aws::serve_for_container(layout, &cluster, SocketAddr::new(args.bind, port), check, api_shutdown)
+    };
+    let api_thread = aws.map(serve).transpose()?;
+    let pending_endpoints = ready.pending_endpoints();
     let opening = std::thread::Builder::new().name("first-start".into());
     let (sender, outcome) = mpsc::channel();
-    opening.spawn(move || step.take(first, doors, &sender)).map_err(system("start a thread"))?;
+    opening
+        .spawn(move || initializer.run(first, pending_endpoints, &sender))
+        .map_err(system_error("start a thread"))?;
     ready.run()?;
-    drop(life);
-    if let Some(served) = served {
-        let _ = served.join();
+    drop(api_shutdown_sender);
+    if let Some(api_thread) = api_thread {
+        let _ = api_thread.join();
     }
-    // Without an outcome it was told to end during the first start, which begins anew the next time.
+    // There is no outcome if the cluster was stopped during initialization. The next start repeats it.
     if let Ok(opened) = outcome.try_recv()
         && let Some(endpoints) = opened?
     {
@@ -207,13 +216,14 @@ fn start(
     Ok(())
 }
 
-/// The manifest that is named, or the usual one, in the shape that the environment asks for. What cannot change is as it was.
-fn wanted(
-    last: Option<&Record>,
-    first: Option<&FirstStart>,
-    options: Options,
-    environment: Lookup<'_>,
-) -> Result<(AuroraClusterManifest, PathBuf), Error> {
+/// Builds the manifest from `BOREALIS_MANIFEST` or the default, adjusted by the environment and the options.
+/// Immutable fields keep their values from the previous run.
+fn build_manifest(
+    last: Option<&PlaygroundRecord>,
+    first: Option<&InitSettings>,
+    options: ServerOptions,
+    environment: EnvLookup<'_>,
+) -> Result<(AuroraClusterManifest, PathBuf), PlaygroundError> {
     let get = |name| value(name, environment).map_err(ContainerError::from);
     let path = get("BOREALIS_MANIFEST")?.map(PathBuf::from);
     let (mut manifest, origin) = manifest::read(path.as_deref(), None)?;
@@ -227,7 +237,7 @@ fn wanted(
         spec.mode = match mode.to_ascii_lowercase().replace(['-', '_'], "").as_str() {
             "singlemaster" => Mode::SingleMaster,
             "multimaster" => Mode::MultiMaster,
-            _ => Err(wrong("BOREALIS_MODE", MODES, mode))?,
+            _ => Err(invalid_setting("BOREALIS_MODE", EXPECTED_MODE, mode))?,
         };
     }
     if path.is_none() && spec.mode == Mode::MultiMaster {
@@ -235,57 +245,58 @@ fn wanted(
     }
     if let Some(number) = get("BOREALIS_INSTANCES")? {
         let allowed = number.parse().ok().filter(|number| (1..=16).contains(number));
-        spec.instances = allowed.ok_or_else(|| wrong("BOREALIS_INSTANCES", INSTANCES, number))?;
+        spec.instances =
+            allowed.ok_or_else(|| invalid_setting("BOREALIS_INSTANCES", EXPECTED_INSTANCES, number))?;
     }
     if let Some(name) = first.and_then(|first| first.database.as_ref()) {
-        // Names that a manifest does not take are made by a statement.
+        // A database name that a manifest would reject is created with SQL instead.
         let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if path.is_none() && plain && name != "mysql" && name != "sys" {
             spec.database.clone_from(name);
         }
     }
-    let given = options.parameters.into_iter().map(|(name, value)| (name, IntOrText::Text(value)));
-    spec.parameters.extend(given);
+    let overrides = options.parameters.into_iter().map(|(name, value)| (name, IntOrText::Text(value)));
+    spec.parameters.extend(overrides);
     Ok((manifest, path.unwrap_or(origin)))
 }
 
-fn wrong(name: &'static str, allowed: &'static str, value: String) -> Error {
+fn invalid_setting(name: &'static str, allowed: &'static str, value: String) -> PlaygroundError {
     ContainerError::from(SettingError::Value { name, allowed, value }).into()
 }
 
-/// Becomes another program, as MySQL's image does with `docker run IMAGE bash`.
-fn run_instead(command: &[String]) -> ContainerError {
+/// Replaces this process with another command, as the MySQL image does for `docker run IMAGE bash`.
+fn exec_command(command: &[String]) -> ContainerError {
     let source = Command::new(&command[0]).args(&command[1..]).exec();
     ContainerError::Command { program: command[0].clone(), source }
 }
 
-/// Goes on as this user, who gets the data.
-fn become_user(user: u32, data: &Path) -> ContainerError {
-    if let Err(source) = give(data, user) {
-        return ContainerError::Owner { path: data.to_path_buf(), user, source };
+/// Makes `user` the owner of the data and re-executes this binary as that user.
+fn reexec_as_user(user: u32, data: &Path) -> ContainerError {
+    if let Err(source) = chown_recursively(data, user) {
+        return ContainerError::ChangeOwner { path: data.to_path_buf(), user, source };
     }
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    let program = process::own_program().unwrap_or_else(|_| "/proc/self/exe".into());
+    let program = process::current_binary().unwrap_or_else(|_| "/proc/self/exe".into());
     let source = Command::new(&program).args(arguments).uid(user).gid(user).exec();
     ContainerError::Command { program: program.display().to_string(), source }
 }
 
-fn give(path: &Path, user: u32) -> std::io::Result<()> {
+fn chown_recursively(path: &Path, user: u32) -> std::io::Result<()> {
     let metadata = std::fs::symlink_metadata(path)?;
     if metadata.uid() != user {
         match chown(path, Some(user), Some(user)) {
-            // Some folders of other systems have no owners, and let everybody write.
+            // Some mounted file systems have no owners and are writable by all users.
             Err(error) if error.kind() != std::io::ErrorKind::PermissionDenied => return Err(error),
             _ => {}
         }
     }
     if metadata.is_dir() {
         for entry in std::fs::read_dir(path)? {
-            give(&entry?.path(), user)?;
+            chown_recursively(&entry?.path(), user)?;
         }
     }
     Ok(())
 }
 
-/// An instance's name, and where this machine reaches it.
-pub(crate) type Place = (String, SocketAddr);
+/// An instance's name and its local address.
+pub(crate) type InstanceAddress = (String, SocketAddr);

@@ -1,4 +1,5 @@
-//! Orders to a running playground, over a Unix socket in its directory: one line of JSON each way.
+//! The control protocol of a running playground: one JSON line per request and response, over a Unix socket
+//! in the data directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -13,122 +14,133 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 use tokio::sync::oneshot;
 
-use crate::customs::Custom;
-use crate::layout::hint;
-use crate::links::CutKind;
-use crate::status::Report;
+use crate::custom_endpoints::CustomEndpointSpec;
+use crate::data_dir::command_hint;
+use crate::fault_proxy::PartitionKind;
+use crate::status::StatusReport;
 
-/// Longest path of a Unix socket that every system takes, in bytes.
+/// Longest Unix socket path that all systems accept, in bytes.
 const SOCKET_PATH_MAX: usize = 100;
-/// Longest order, in bytes.
-const ORDER_BYTES_MAX: u64 = 256 << 10;
-/// How long a snapshot or a restore may take. Both read all rows once.
+/// Maximum size of a control request.
+const REQUEST_BYTES_MAX: u64 = 256 << 10;
+/// Timeout for a snapshot or a restore. Both read all rows once.
 pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Order {
+pub(crate) enum ControlRequest {
     Status,
-    /// Answer with the status once everything serves.
-    Ready,
-    /// Answer with the status once it is another one than this.
-    Change(Box<Report>),
-    Process(Verb, String),
-    /// One more instance, of that name and promotion tier.
+    /// Responds with the status once all processes are ready.
+    #[serde(rename = "ready")]
+    WaitUntilReady,
+    /// Responds with the status once it differs from this report.
+    #[serde(rename = "change")]
+    WaitForChange(Box<StatusReport>),
+    Process(ProcessAction, String),
+    /// Adds an instance with this name and promotion tier.
     AddInstance {
         name: String,
         tier: u8,
     },
-    /// The instance ends, and is forgotten.
+    /// Stops an instance and removes it from the cluster.
     RemoveInstance(String),
-    /// Server variables, where they change, and promotion tiers by the instances' names: from now on, as far as that is possible without a
-    /// restart and wanted. The answer names the variables that wait for one.
-    Settings {
+    /// Applies server variables, if given, and promotion tiers by instance name. Variables in `at_restart`,
+    /// and those that are not dynamic, take effect at the next restart. The response lists the variables that
+    /// are waiting for one.
+    #[serde(rename = "settings")]
+    ApplySettings {
         parameters: Option<BTreeMap<String, String>>,
         #[serde(default)]
         at_restart: BTreeSet<String>,
         tiers: BTreeMap<String, u8>,
     },
-    /// Another password for the database user.
-    Password(String),
-    /// All endpoints that lead to some instances.
-    Customs(Vec<Custom>),
-    /// The writer hands over, to the named replica or to the best one.
+    /// Changes the database administrator's password.
+    #[serde(rename = "password")]
+    SetPassword(String),
+    /// Replaces the set of custom endpoints.
+    #[serde(rename = "customs")]
+    SetCustomEndpoints(Vec<CustomEndpointSpec>),
+    /// Switches the writer role over to the named replica, or to the best candidate.
     FailOver(Option<String>),
-    /// Aurora's manners, in the words of the command line; none: which there are.
+    /// Changes the realism settings, given as command-line words. With no words, reports the current
+    /// settings.
     Realism(Vec<String>),
     Cut {
         name: String,
-        /// From whom; everybody if nobody is named.
+        /// The node to partition it from, or `None` for all its peers.
         other: Option<String>,
-        kind: CutKind,
-        /// Only what the first one sends.
+        kind: PartitionKind,
+        /// Whether only traffic sent by `name` is blocked.
         one_way: bool,
     },
     Heal {
-        /// Of whom; all if nobody is named.
+        /// The node whose partitions are removed, or `None` for all nodes.
         name: Option<String>,
-        /// Only those between the two.
+        /// If set, only the partition between `name` and this node is removed.
         other: Option<String>,
     },
-    /// The answer is the snapshot's name.
+    /// Creates a snapshot. The response is its name.
     Snapshot {
         name: Option<String>,
-        /// It is not for people, and removed soon.
+        /// Whether the snapshot is temporary and hidden from listings.
         hidden: bool,
     },
-    /// Back to the snapshot of that name.
+    /// Restores the cluster from the named snapshot.
     Restore {
         name: String,
-        /// What the answer says that the cluster is back at.
-        called: String,
-        /// Also if what the cluster has now cannot be kept.
+        /// How the response refers to the restored state: a snapshot name or a point in time.
+        #[serde(rename = "called")]
+        label: String,
+        /// Whether to proceed even if the current state cannot be saved.
         force: bool,
     },
-    /// From now on the history is kept for so long.
-    KeepMoments(String),
-    /// End everything.
+    /// Starts archiving changes, with this backtrack window.
+    #[serde(rename = "keep_moments")]
+    EnableArchive(String),
+    /// Shuts the cluster down.
     Down,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Verb {
+pub(crate) enum ProcessAction {
     Kill,
     Stop,
     Start,
     Pause,
     Resume,
-    /// A storage node's disk is emptied.
+    /// Erases a storage node's disk.
     LoseDisk,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Answer {
-    /// It is done; in one sentence.
-    Done(String),
-    Status(Box<Report>),
-    /// It cannot be done; in one sentence that says what to do instead.
-    Refused(String),
+pub(crate) enum ControlResponse {
+    /// The request succeeded. Holds a message for the user.
+    #[serde(rename = "done")]
+    Success(String),
+    Status(Box<StatusReport>),
+    /// The request failed. Holds an error message that suggests what to do.
+    #[serde(rename = "refused")]
+    Rejected(String),
 }
 
-/// Whoever has given an order and waits for the answer.
+/// The destination of the response to a control request.
 #[derive(Debug)]
-pub(crate) enum Asker {
-    Command(tokio::net::UnixStream),
-    Console(oneshot::Sender<Answer>),
+pub(crate) enum ReplyTo {
+    Socket(tokio::net::UnixStream),
+    Channel(oneshot::Sender<ControlResponse>),
 }
 
-impl Asker {
-    /// Whoever asked may have gone away.
-    pub(crate) async fn answer(self, answer: Answer) {
+impl ReplyTo {
+    /// Sends the response, ignoring a requester that has disconnected.
+    pub(crate) async fn send(self, response: ControlResponse) {
         match self {
-            Asker::Command(mut stream) => {
-                let _ = write_answer(&mut stream, &answer).await;
+            ReplyTo::Socket(mut stream) => {
+                let _ = write_response(&mut stream, &response).await;
             }
-            Asker::Console(reply) => {
-                let _ = reply.send(answer);
+            ReplyTo::Channel(reply) => {
+                let _ = reply.send(response);
             }
         }
     }
@@ -138,17 +150,19 @@ impl Asker {
 pub enum ControlError {
     #[error(
         "the playground is not running (nothing listens on {path:?}): start it with {}",
-        hint(path.parent().unwrap_or(path), "up")
+        command_hint(path.parent().unwrap_or(path), "up")
     )]
     NotRunning { path: PathBuf },
-    #[error("the playground did not answer on {path:?}: see its log in the data directory")]
-    Broken { path: PathBuf, source: io::Error },
-    #[error("the playground's answer is not understood: was it started by another version?")]
-    Strange { source: serde_json::Error },
+    #[error("the playground did not respond on {path:?}: see its log in the data directory")]
+    NoResponse { path: PathBuf, source: io::Error },
+    #[error(
+        "cannot parse the playground's response: it may have been started by a different version of borealis-node"
+    )]
+    InvalidResponse { source: serde_json::Error },
 }
 
 /// Calls `open` with a path to the socket that is short enough for a socket address, however deep its directory is.
-fn by_short_path<T>(socket: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+fn with_short_socket_path<T>(socket: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     match (socket.parent(), socket.file_name()) {
         (Some(dir), Some(name)) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
             let dir = File::open(dir)?;
@@ -158,43 +172,48 @@ fn by_short_path<T>(socket: &Path, open: impl FnOnce(&Path) -> io::Result<T>) ->
     }
 }
 
-/// Listens for orders. The caller holds the directory's lock, so an existing socket is stale.
+/// Listens for control requests. The caller holds the directory's lock, so an existing socket is stale.
 pub(crate) fn listen(socket: &Path) -> io::Result<UnixListener> {
     let _ = std::fs::remove_file(socket);
-    by_short_path(socket, |path| UnixListener::bind(path))
+    with_short_socket_path(socket, |path| UnixListener::bind(path))
 }
 
-/// Gives an order and waits for the answer.
-pub(crate) fn ask(socket: &Path, order: &Order, patience: Duration) -> Result<Answer, ControlError> {
+/// Sends a control request and waits for the response.
+pub(crate) fn send_request(
+    socket: &Path,
+    request: &ControlRequest,
+    timeout: Duration,
+) -> Result<ControlResponse, ControlError> {
     let path = || socket.to_path_buf();
-    let mut stream =
-        by_short_path(socket, |path| UnixStream::connect(path)).map_err(|error| match error.kind() {
+    let mut stream = with_short_socket_path(socket, |path| UnixStream::connect(path)).map_err(|error| {
+        match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
                 ControlError::NotRunning { path: path() }
             }
-            _ => ControlError::Broken { path: path(), source: error },
-        })?;
-    let broken = |source| ControlError::Broken { path: path(), source };
-    stream.set_read_timeout(Some(patience)).map_err(broken)?;
-    let mut line = serde_json::to_vec(order).expect("an order of plain values serialises");
+            _ => ControlError::NoResponse { path: path(), source: error },
+        }
+    })?;
+    let broken = |source| ControlError::NoResponse { path: path(), source };
+    stream.set_read_timeout(Some(timeout)).map_err(broken)?;
+    let mut line = serde_json::to_vec(request).expect("a control request serializes to JSON");
     line.push(b'\n');
     stream.write_all(&line).map_err(broken)?;
-    let mut answer = String::new();
-    let read = BufReader::new(stream).read_line(&mut answer).map_err(broken)?;
+    let mut response = String::new();
+    let read = BufReader::new(stream).read_line(&mut response).map_err(broken)?;
     if read == 0 {
         return Err(broken(io::ErrorKind::UnexpectedEof.into()));
     }
-    serde_json::from_str(&answer).map_err(|source| ControlError::Strange { source })
+    serde_json::from_str(&response).map_err(|source| ControlError::InvalidResponse { source })
 }
 
-pub(crate) async fn read_order(stream: &mut tokio::net::UnixStream) -> io::Result<Order> {
+pub(crate) async fn read_request(stream: &mut tokio::net::UnixStream) -> io::Result<ControlRequest> {
     let mut line = String::new();
-    tokio::io::BufReader::new(stream.take(ORDER_BYTES_MAX)).read_line(&mut line).await?;
+    tokio::io::BufReader::new(stream.take(REQUEST_BYTES_MAX)).read_line(&mut line).await?;
     serde_json::from_str(&line).map_err(io::Error::from)
 }
 
-async fn write_answer(stream: &mut tokio::net::UnixStream, answer: &Answer) -> io::Result<()> {
-    let mut line = serde_json::to_vec(answer).expect("an answer of plain values serialises");
+async fn write_response(stream: &mut tokio::net::UnixStream, response: &ControlResponse) -> io::Result<()> {
+    let mut line = serde_json::to_vec(response).expect("a control response serializes to JSON");
     line.push(b'\n');
     stream.write_all(&line).await?;
     stream.shutdown().await

@@ -1,15 +1,15 @@
-//! The cluster endpoint and the reader endpoint of single-master mode, as Services would be: a TCP connection is
-//! led to an instance and stays there until one side ends it.
+//! The cluster endpoint and the reader endpoint of single-master mode. Like a Kubernetes Service, an endpoint
+//! routes a TCP connection to one instance for the connection's lifetime.
 //!
-//! The accepted socket itself is passed to the instance's process, through its side door; no byte between client and
-//! instance comes through this one. What stays here is a second descriptor of the socket, because an instance that is
-//! frozen cannot close its connections: one through the cluster endpoint is closed from here as soon as another
-//! instance is the writer. The end of an instance's process ends its connections too.
+//! The accepted socket is handed off to the instance's process, so no client traffic passes through this one.
+//! The endpoint keeps a duplicate descriptor, because a frozen instance cannot close its connections: a
+//! connection made through the cluster endpoint is closed from here as soon as another instance becomes the
+//! writer. An instance's connections also close when its process exits.
 //!
-//! Where the playground listens for other machines, each instance has an endpoint as well, which leads to it alone.
+//! If the playground accepts clients from other hosts, each instance also has its own endpoint.
 //!
-//! A connection that comes while there is no writer waits a few seconds for one before it is refused with an error
-//! that MySQL clients show.
+//! A connection that arrives while there is no writer waits a few seconds for one. It is then rejected with a
+//! MySQL error packet.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use node_mysql::{MysqlError, Usher, turn_away};
+use node_mysql::{HandoffSender, MysqlError, reject_connection};
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::unix::pipe;
 use tokio::net::{TcpStream, UnixStream};
@@ -26,96 +26,101 @@ use tokio::sync::{Mutex, watch};
 use tokio::time;
 
 use crate::listeners;
-use crate::routes::{Backend, Routes};
+use crate::routes::{RouteTarget, Routes};
 
-/// How long a new connection waits for somebody to lead it to.
-const HOLD: Duration = Duration::from_secs(5);
-/// How long an instance may leave its side door full of connections.
-const PASS: Duration = Duration::from_secs(2);
+/// How long a new connection waits for an instance to become available.
+const BACKEND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait while an instance's socket handoff queue is full.
+const HANDOFF_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Which instances an endpoint leads to.
+/// The kind of an endpoint, which determines the instances it routes to.
 #[derive(Clone)]
-pub(crate) enum Endpoint {
-    /// To the writer.
+pub(crate) enum EndpointKind {
+    /// Routes to the writer.
     Cluster,
-    /// To the replicas.
-    Reader(Load),
-    /// To the one of this name.
+    /// Routes to the replicas.
+    Reader(ConnectionCounts),
+    /// Routes to the named instance.
     Instance(String),
 }
 
-/// Connections of the reader endpoint, by the instance's name.
-pub(crate) type Load = Arc<Mutex<HashMap<String, usize>>>;
+/// Number of open reader endpoint connections, by instance name.
+pub(crate) type ConnectionCounts = Arc<Mutex<HashMap<String, usize>>>;
 
 /// Runs the endpoints until the routes' sender is dropped.
 pub(crate) fn start(
-    endpoints: Vec<(TcpListener, Endpoint)>,
+    endpoints: Vec<(TcpListener, EndpointKind)>,
     routes: &watch::Receiver<Routes>,
 ) -> io::Result<JoinHandle<()>> {
     let with_routes = |(listener, endpoint)| (listener, endpoint, routes.clone());
     let listeners = endpoints.into_iter().map(with_routes).collect();
-    listeners::start("endpoints", "an endpoint", listeners, connection)
+    listeners::start("endpoints", "an endpoint", listeners, handle_connection)
 }
 
-async fn connection(client: TcpStream, endpoint: Endpoint, mut routes: watch::Receiver<Routes>) {
-    let deadline = time::Instant::now() + HOLD;
-    // Out of this thread's epoll instance, which every packet of the client would wake.
+async fn handle_connection(client: TcpStream, endpoint: EndpointKind, mut routes: watch::Receiver<Routes>) {
+    let deadline = time::Instant::now() + BACKEND_WAIT_TIMEOUT;
+    // Deregister the socket from this thread's epoll instance, which every client packet would otherwise
+    // wake.
     let Ok(client) = client.into_std() else { return };
-    let Some((place, backend, mut pipe)) = reach(&endpoint, &client, &mut routes, deadline).await else {
-        return refuse(&client, &endpoint);
+    let Some((target, backend, mut pipe)) = route_connection(&endpoint, &client, &mut routes, deadline).await
+    else {
+        return send_unavailable_error(&client, &endpoint);
     };
-    // Nothing is ever written to the pipe: to read from it is to wait for the connection's end.
+    // Nothing is ever written to the pipe, so the read completes when the connection closes.
     let mut byte = [0];
     let ended = pipe.read(&mut byte);
-    match place {
-        Endpoint::Cluster => tokio::select! {
+    match target {
+        EndpointKind::Cluster => tokio::select! {
             _ = ended => {}
-            () = replaced(&backend, &mut routes) => {
+            () = wait_for_new_writer(&backend, &mut routes) => {
                 let _ = client.shutdown(Shutdown::Both);
             }
         },
-        Endpoint::Reader(load) => {
+        EndpointKind::Reader(load) => {
             let _ = ended.await;
-            leave(&load, &backend).await;
+            release_connection(&load, &backend).await;
         }
-        Endpoint::Instance(_) => {
+        EndpointKind::Instance(_) => {
             let _ = ended.await;
         }
     }
 }
 
-/// Passes the connection to whoever the endpoint leads to, as soon as there is somebody. The pipe ends with the
-/// connection. Whoever comes to a cluster endpoint that follows late stays where it led, as at that instance's own.
-async fn reach(
-    endpoint: &Endpoint,
+/// Hands the connection to the endpoint's target as soon as there is one. The returned pipe closes with the
+/// connection. While the cluster endpoint is stale, a connection is treated as one to the former writer's
+/// instance endpoint.
+async fn route_connection(
+    endpoint: &EndpointKind,
     client: &StdStream,
     routes: &mut watch::Receiver<Routes>,
     deadline: time::Instant,
-) -> Option<(Endpoint, Backend, pipe::Receiver)> {
+) -> Option<(EndpointKind, RouteTarget, pipe::Receiver)> {
     loop {
         let now = routes.borrow_and_update().clone();
-        let place = match (endpoint, &now.former) {
-            (Endpoint::Cluster, Some(former)) => Endpoint::Instance(former.clone()),
+        let target = match (endpoint, &now.stale_writer) {
+            (EndpointKind::Cluster, Some(former)) => EndpointKind::Instance(former.clone()),
             _ => endpoint.clone(),
         };
-        let chosen = match &place {
-            Endpoint::Cluster => now.writer,
-            Endpoint::Reader(load) => least_used(load, &now).await,
-            Endpoint::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
+        let chosen = match &target {
+            EndpointKind::Cluster => now.writer,
+            EndpointKind::Reader(load) => acquire_least_loaded(load, &now).await,
+            EndpointKind::Instance(name) => now.instances.iter().find(|one| one.name == *name).cloned(),
         };
         if let Some(backend) = chosen {
-            if let Ok(Ok(pipe)) = time::timeout(PASS, pass(&backend.usher, client)).await {
-                return Some((place, backend, pipe));
+            if let Ok(Ok(pipe)) =
+                time::timeout(HANDOFF_TIMEOUT, hand_off_socket(&backend.handoff, client)).await
+            {
+                return Some((target, backend, pipe));
             }
-            if let Endpoint::Reader(load) = endpoint {
-                leave(load, &backend).await;
+            if let EndpointKind::Reader(load) = endpoint {
+                release_connection(load, &backend).await;
             }
         }
-        if matches!(place, Endpoint::Instance(_)) {
-            // Whoever wants this one and no other learns at once that it is not there.
+        if matches!(target, EndpointKind::Instance(_)) {
+            // A connection to a specific instance fails immediately if that instance is down.
             return None;
         }
-        // Nobody, or somebody who just died: the next change of the routes tells.
+        // There is no target, or it has just died. Wait for the routes to change.
         match time::timeout_at(deadline, routes.changed()).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) | Err(_) => return None,
@@ -123,13 +128,13 @@ async fn reach(
     }
 }
 
-async fn pass(usher: &Usher, client: &StdStream) -> io::Result<pipe::Receiver> {
-    let socket = UnixStream::from_std(usher.socket()?)?;
-    let pipe = socket.async_io(Interest::WRITABLE, || usher.pass(client)).await?;
+async fn hand_off_socket(handoff: &HandoffSender, client: &StdStream) -> io::Result<pipe::Receiver> {
+    let socket = UnixStream::from_std(handoff.socket()?)?;
+    let pipe = socket.async_io(Interest::WRITABLE, || handoff.hand_off(client)).await?;
     pipe::Receiver::from_owned_fd(pipe.into())
 }
 
-async fn least_used(load: &Load, routes: &Routes) -> Option<Backend> {
+async fn acquire_least_loaded(load: &ConnectionCounts, routes: &Routes) -> Option<RouteTarget> {
     let mut load = load.lock().await;
     let candidates = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
     let chosen = candidates.iter().min_by_key(|backend| load.get(&backend.name).copied().unwrap_or(0))?;
@@ -137,27 +142,27 @@ async fn least_used(load: &Load, routes: &Routes) -> Option<Backend> {
     Some(chosen.clone())
 }
 
-async fn leave(load: &Load, backend: &Backend) {
+async fn release_connection(load: &ConnectionCounts, backend: &RouteTarget) {
     if let Some(count) = load.lock().await.get_mut(&backend.name) {
         *count = count.saturating_sub(1);
     }
 }
 
-/// Completes when another instance is the writer. While a new one is not known the old one keeps its connections:
-/// storage fences it if it must.
-async fn replaced(backend: &Backend, routes: &mut watch::Receiver<Routes>) {
-    // An error means that the playground ends, and its endpoints with it.
+/// Completes when another instance becomes the writer. Until then the old writer keeps its connections, and
+/// the storage nodes fence it if necessary.
+async fn wait_for_new_writer(backend: &RouteTarget, routes: &mut watch::Receiver<Routes>) {
+    // An error means that the playground is shutting down.
     let _ = routes.wait_for(|now| now.writer.as_ref().is_some_and(|writer| writer != backend)).await;
 }
 
-/// Tells the client that nobody is there, in place of the greeting.
-fn refuse(client: &StdStream, endpoint: &Endpoint) {
+/// Sends the client an error packet instead of the server greeting.
+fn send_unavailable_error(client: &StdStream, endpoint: &EndpointKind) {
     let text = match endpoint {
-        Endpoint::Cluster => "The cluster has no writer at the moment; try again",
-        Endpoint::Reader(_) => "The cluster has no instance to read from at the moment; try again",
-        Endpoint::Instance(_) => "This instance is not running",
+        EndpointKind::Cluster => "The cluster currently has no writer; try again",
+        EndpointKind::Reader(_) => "The cluster currently has no instance available for reads; try again",
+        EndpointKind::Instance(_) => "This instance is not running",
     };
-    turn_away(client, &MysqlError::new(1053, "08S01", text));
+    reject_connection(client, &MysqlError::new(1053, "08S01", text));
 }
 
 #[cfg(test)]

@@ -1,67 +1,69 @@
-//! The playground: a cluster as local processes on loopback, from the manifest that Kubernetes takes.
+//! The playground: runs a cluster as local processes, from the same manifest as on Kubernetes.
 //!
-//! `up` starts one *supervisor* process per data directory ([`start`], [`supervisor`]); it starts the storage nodes and the
-//! instances as child processes of the same program ([`setup`], [`process`]), follows what they say of themselves
-//! ([`follow`]), and in single-master mode leads connections to the writer and the replicas ([`routes`],
-//! [`endpoints`]), as Services would. The console ([`screen`]) shows all that. With `up --cuttable` it also stands between the members, so that the network can
-//! be cut ([`links`]). A cluster can begin from a [snapshot](snapshots) of another one, and go back to one
-//! ([`clusters`]). The other commands talk to it through a socket ([`control`]).
+//! `up` starts one *supervisor* process per data directory ([`start`], [`supervisor`]). The supervisor runs
+//! the storage nodes and instances as child processes of the same binary ([`setup`], [`process`]) and watches
+//! their status ([`status_watch`]). In single-master mode it routes connections to the writer and the
+//! replicas, as Kubernetes Services would ([`routes`], [`endpoints`]). It also serves the console
+//! ([`web_console`]). With `up --cuttable` it proxies the connections between nodes to simulate network
+//! partitions ([`fault_proxy`]). A cluster can be created or restored from a [snapshot](snapshots)
+//! ([`backup_commands`]). The other commands talk to the supervisor through a socket ([`control`]).
 //!
 //! Invariants:
-//! - One supervisor per data directory (a lock), and no child outlives it.
-//! - What a command ended stays ended; what fell by itself is started again ([`member`]).
-//! - Everything listens on loopback only, unless `--bind` says otherwise; what members say to each other always does.
+//! - A lock ensures one supervisor per data directory, and no child process outlives it.
+//! - A process stopped by a command stays down. A process that crashes is restarted ([`managed_process`]).
+//! - Everything listens on loopback only, unless `--bind` is given. Traffic between nodes always uses
+//!   loopback.
 
-#![allow(missing_docs, reason = "comments say what names and types do not")]
+#![allow(missing_docs, reason = "only items whose name and type are not self-explanatory are documented")]
 
 mod args;
 mod aws;
-mod clusters;
+mod backup_commands;
 mod commands;
 mod container;
 mod control;
-mod customs;
+mod custom_endpoints;
+mod data_dir;
 mod domain;
 mod endpoints;
-mod follow;
-mod layout;
-mod links;
+mod fault_proxy;
 mod listeners;
+mod managed_process;
 mod manifest;
-mod member;
-mod moments;
-mod past;
+mod object_store;
+mod point_in_time;
 mod ports;
 mod process;
+mod restore_points;
 mod roster;
 mod routes;
-mod screen;
 mod setup;
 mod snapshots;
 mod start;
 mod status;
-mod store;
+mod status_watch;
 mod supervisor;
 mod verify;
+mod web_console;
 
 use std::path::PathBuf;
 
 pub use args::PlaygroundArgs;
-pub use clusters::Export;
-pub use container::{Check, ContainerArgs, ContainerError, Refusal, run as run_container};
+pub use backup_commands::ExportFn;
+pub use container::{ContainerArgs, ContainerError, ParameterCheck, ParameterError, run as run_container};
 
-use args::{Command, NameArgs};
-use control::{ControlError, Order, Verb};
-use layout::{Layout, LayoutError, hint};
-use links::CutKind;
+use args::{PlaygroundCommand, ProcessNameArgs};
+use control::{ControlError, ControlRequest, ProcessAction};
+use data_dir::{DataDir, LayoutError, command_hint};
+use fault_proxy::PartitionKind;
 use manifest::ManifestError;
 use node_archive::ArchiveError;
 use ports::PortsError;
 use snapshots::SnapshotError;
 
-/// A command that did not do what was asked; its message says what to do instead.
+/// The error of a playground command. Its message tells the user what to do next.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum PlaygroundError {
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     #[error(transparent)]
@@ -74,98 +76,107 @@ pub enum Error {
     Container(#[from] ContainerError),
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
-    #[error("the archive cannot be used")]
+    #[error("cannot read the archive")]
     Archive(#[source] ArchiveError),
     #[error("cannot {action}")]
     System { action: &'static str, source: std::io::Error },
-    /// The running playground says no, in these words.
+    /// The request was rejected, with this message.
     #[error("{0}")]
-    Refused(String),
-    #[error("the playground ended ({how}); it said:\n{log}")]
-    Background { how: String, log: String },
+    Rejected(String),
+    #[error("the playground's background process failed ({how}). Last lines of its log:\n{log}")]
+    BackgroundExited { how: String, log: String },
     #[error(
-        "{cluster} is not ready after {seconds} s; it is left running: see {} and the logs in {:?}, or stop it with {}\n{missing}",
-        hint(data_dir, "status"),
+        "{cluster} is not ready after {seconds} s and was left running: run {}, check the logs in {:?}, or stop it with {}\n{missing}",
+        command_hint(data_dir, "status"),
         data_dir.join("logs"),
-        hint(data_dir, "down --keep-data")
+        command_hint(data_dir, "down --keep-data")
     )]
     NotReady {
         cluster: String,
         seconds: u64,
-        /// What does not serve, and what it last said.
+        /// The processes that are not ready, each with its last log line.
         missing: String,
         data_dir: PathBuf,
     },
 }
 
-impl Error {
-    /// 2 for what the user wrote, 1 for what went wrong.
+impl PlaygroundError {
+    /// Returns 2 for invalid user input and 1 for any other failure.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Error::Manifest(_)
-            | Error::Layout(LayoutError::Foreign { .. } | LayoutError::Used { .. } | LayoutError::NoHome)
-            | Error::Snapshot(
-                SnapshotError::Name(_)
-                | SnapshotError::Taken { .. }
-                | SnapshotError::Unknown { .. }
-                | SnapshotError::FileTaken(_),
+            PlaygroundError::Manifest(_)
+            | PlaygroundError::Layout(
+                LayoutError::NotADataDir { .. } | LayoutError::ClusterExists { .. } | LayoutError::HomeNotSet,
             )
-            | Error::Ports(_)
-            | Error::Container(ContainerError::Setting(_) | ContainerError::Option(_)) => 2,
-            Error::Layout(_)
-            | Error::Snapshot(_)
-            | Error::Container(_)
-            | Error::Control(_)
-            | Error::Archive(_)
-            | Error::System { .. }
-            | Error::Refused(_)
-            | Error::Background { .. }
-            | Error::NotReady { .. } => 1,
+            | PlaygroundError::Snapshot(
+                SnapshotError::InvalidName(_)
+                | SnapshotError::AlreadyExists { .. }
+                | SnapshotError::NotFound { .. }
+                | SnapshotError::FileExists(_),
+            )
+            | PlaygroundError::Ports(_)
+            | PlaygroundError::Container(ContainerError::Setting(_) | ContainerError::Option(_)) => 2,
+            PlaygroundError::Layout(_)
+            | PlaygroundError::Snapshot(_)
+            | PlaygroundError::Container(_)
+            | PlaygroundError::Control(_)
+            | PlaygroundError::Archive(_)
+            | PlaygroundError::System { .. }
+            | PlaygroundError::Rejected(_)
+            | PlaygroundError::BackgroundExited { .. }
+            | PlaygroundError::NotReady { .. } => 1,
         }
     }
 }
 
 /// Runs one playground command. Must be called on the process's main thread.
-pub fn run(args: &PlaygroundArgs, check: Check, export: Export) -> Result<(), Error> {
-    let layout = Layout::of(args.data_dir.as_deref())?;
-    let process = |verb, whom: &NameArgs| commands::tell(&layout, &Order::Process(verb, whom.name.clone()));
+pub fn run(args: &PlaygroundArgs, check: ParameterCheck, export: ExportFn) -> Result<(), PlaygroundError> {
+    let data_dir = DataDir::resolve(args.data_dir.as_deref())?;
+    let process = |action, target: &ProcessNameArgs| {
+        commands::send_and_print(&data_dir, &ControlRequest::Process(action, target.name.clone()))
+    };
     match &args.command {
-        Command::Up(args) => match args.aws {
-            Some(port) => aws::up(args, port, &layout, check),
-            None => commands::up(args, layout),
+        PlaygroundCommand::Up(args) => match args.aws {
+            Some(port) => aws::up(args, port, &data_dir, check),
+            None => commands::up(args, data_dir),
         },
-        Command::Status { output } => commands::status(&layout, *output),
-        Command::Kill(whom) => process(Verb::Kill, whom),
-        Command::Stop(whom) => process(Verb::Stop, whom),
-        Command::Start(whom) => process(Verb::Start, whom),
-        Command::Pause(whom) => process(Verb::Pause, whom),
-        Command::Resume(whom) => process(Verb::Resume, whom),
-        Command::LoseDisk(whom) => process(Verb::LoseDisk, whom),
-        Command::FailOver { to } => commands::tell(&layout, &Order::FailOver(to.clone())),
-        Command::Realism { words } => commands::tell(&layout, &Order::Realism(words.clone())),
-        Command::Cut { name, other, refuse, one_way } => {
-            let kind = if *refuse { CutKind::Refusing } else { CutKind::Silent };
+        PlaygroundCommand::Status { output } => commands::status(&data_dir, *output),
+        PlaygroundCommand::Kill(target) => process(ProcessAction::Kill, target),
+        PlaygroundCommand::Stop(target) => process(ProcessAction::Stop, target),
+        PlaygroundCommand::Start(target) => process(ProcessAction::Start, target),
+        PlaygroundCommand::Pause(target) => process(ProcessAction::Pause, target),
+        PlaygroundCommand::Resume(target) => process(ProcessAction::Resume, target),
+        PlaygroundCommand::LoseDisk(target) => process(ProcessAction::LoseDisk, target),
+        PlaygroundCommand::FailOver { to } => {
+            commands::send_and_print(&data_dir, &ControlRequest::FailOver(to.clone()))
+        }
+        PlaygroundCommand::Realism { words } => {
+            commands::send_and_print(&data_dir, &ControlRequest::Realism(words.clone()))
+        }
+        PlaygroundCommand::Cut { name, other, refuse, one_way } => {
+            let kind = if *refuse { PartitionKind::Refusing } else { PartitionKind::Silent };
             let (name, other, one_way) = (name.clone(), other.clone(), *one_way);
-            commands::tell(&layout, &Order::Cut { name, other, kind, one_way })
+            commands::send_and_print(&data_dir, &ControlRequest::Cut { name, other, kind, one_way })
         }
-        Command::Heal { name, other } => {
-            commands::tell(&layout, &Order::Heal { name: name.clone(), other: other.clone() })
+        PlaygroundCommand::Heal { name, other } => commands::send_and_print(
+            &data_dir,
+            &ControlRequest::Heal { name: name.clone(), other: other.clone() },
+        ),
+        PlaygroundCommand::Snapshot { name, output } => {
+            backup_commands::snapshot(&data_dir, name.clone(), output.as_deref(), export)
         }
-        Command::Snapshot { name, output } => {
-            clusters::snapshot(&layout, name.clone(), output.as_deref(), export)
-        }
-        Command::Snapshots(args) => clusters::snapshots(&layout, args, export),
-        Command::Clone(args) => clusters::clone(&layout, args),
-        Command::Backtrack(args) => clusters::backtrack(&layout, args),
-        Command::Restore { name, going } => clusters::restore(&layout, name, going.force),
-        Command::Verify(args) => verify::verify(&layout, args),
-        Command::Down { keep_data, yes } => {
+        PlaygroundCommand::Snapshots(args) => backup_commands::snapshots(&data_dir, args, export),
+        PlaygroundCommand::Clone(args) => backup_commands::clone(&data_dir, args),
+        PlaygroundCommand::Backtrack(args) => backup_commands::backtrack(&data_dir, args),
+        PlaygroundCommand::Restore { name, going } => backup_commands::restore(&data_dir, name, going.force),
+        PlaygroundCommand::Verify(args) => verify::verify(&data_dir, args),
+        PlaygroundCommand::Down { keep_data, yes } => {
             if !keep_data && !yes {
-                commands::confirm_deletion(&layout)?;
+                commands::confirm_deletion(&data_dir)?;
             }
-            match aws::down(&layout, *keep_data)? {
+            match aws::down(&data_dir, *keep_data)? {
                 true => Ok(()),
-                false => commands::down(&layout, *keep_data),
+                false => commands::down(&data_dir, *keep_data),
             }
         }
     }

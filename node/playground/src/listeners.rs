@@ -1,4 +1,5 @@
-//! A thread that accepts connections: the endpoints have one, and the links between members another.
+//! A thread that accepts connections on several listeners. The endpoints use one such thread and the fault
+//! proxies another.
 
 use std::io;
 use std::net::TcpListener as StdListener;
@@ -10,31 +11,33 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;
 
-/// Connections of one listener at a time.
+/// Maximum number of concurrent connections per listener.
 const CONNECTIONS_MAX: usize = 20_000;
-/// Pause after a listener could not accept: descriptors, most likely, which connections that end give back.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(50);
+/// Delay after a failed accept. The likely cause is running out of file descriptors, which closing
+/// connections will free.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Serves connections on a thread of their own until nobody sends news any more. Each listener comes with what its
-/// connections are given: their place, and the news. In the log it is `name`.
-pub(crate) fn start<Place, News, Served>(
+/// Serves connections on a new thread until the senders of all watch channels are dropped. Each listener
+/// comes with the target and the watch channel that are passed to its connections. `name` identifies the
+/// listeners in the log.
+pub(crate) fn start<Target, SharedState, ConnectionFuture>(
     thread: &str,
     name: &'static str,
-    listeners: Vec<(StdListener, Place, watch::Receiver<News>)>,
-    connection: fn(TcpStream, Place, watch::Receiver<News>) -> Served,
+    listeners: Vec<(StdListener, Target, watch::Receiver<SharedState>)>,
+    connection: fn(TcpStream, Target, watch::Receiver<SharedState>) -> ConnectionFuture,
 ) -> io::Result<JoinHandle<()>>
 where
-    Place: Clone + Send + 'static,
-    News: Send + Sync + 'static,
-    Served: Future<Output = ()> + Send + 'static,
+    Target: Clone + Send + 'static,
+    SharedState: Send + Sync + 'static,
+    ConnectionFuture: Future<Output = ()> + Send + 'static,
 {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
     let mut serving = JoinSet::new();
     let entered = runtime.enter();
-    for (listener, place, news) in listeners {
+    for (listener, target, shared_state) in listeners {
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
-        serving.spawn(accept(name, listener, place, news, connection));
+        serving.spawn(accept_loop(name, listener, target, shared_state, connection));
     }
     drop(entered);
     std::thread::Builder::new()
@@ -42,29 +45,29 @@ where
         .spawn(move || runtime.block_on(async move { while serving.join_next().await.is_some() {} }))
 }
 
-async fn accept<Place: Clone, News, Served: Future<Output = ()> + Send + 'static>(
+async fn accept_loop<Target: Clone, SharedState, ConnectionFuture: Future<Output = ()> + Send + 'static>(
     name: &'static str,
     listener: TcpListener,
-    place: Place,
-    news: watch::Receiver<News>,
-    connection: fn(TcpStream, Place, watch::Receiver<News>) -> Served,
+    target: Target,
+    shared_state: watch::Receiver<SharedState>,
+    connection: fn(TcpStream, Target, watch::Receiver<SharedState>) -> ConnectionFuture,
 ) {
     let mut connections = JoinSet::new();
-    let mut ended = news.clone();
+    let mut shutdown = shared_state.clone();
     loop {
         let full = connections.len() >= CONNECTIONS_MAX;
         tokio::select! {
             accepted = listener.accept(), if !full => match accepted {
                 Ok((client, _)) => {
-                    connections.spawn(connection(client, place.clone(), news.clone()));
+                    connections.spawn(connection(client, target.clone(), shared_state.clone()));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "{name} cannot accept a connection");
-                    time::sleep(ACCEPT_AGAIN).await;
+                    time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
             Some(_) = connections.join_next() => {}
-            () = async { while ended.changed().await.is_ok() {} } => return,
+            () = async { while shutdown.changed().await.is_ok() {} } => return,
         }
     }
 }

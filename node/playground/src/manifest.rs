@@ -1,4 +1,4 @@
-//! Whether a manifest may be run, and on the data that is there already.
+//! Reads a manifest and checks that it is valid and compatible with the existing data.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,60 +6,63 @@ use std::path::{Path, PathBuf};
 use crds::cluster::IntOrText;
 use crds::manifest::{self, AuroraClusterManifest, ManifestMetadata};
 use crds::validate::{SpecError, ValidatedCluster, validate, validate_change};
-use node_base_backup::About;
+use node_base_backup::BackupManifest;
 
-use crate::layout::{Layout, Record, hint};
+use crate::data_dir::{DataDir, PlaygroundRecord, command_hint};
 
-/// The usual shape of a cluster, for whoever names no manifest.
-const USUAL: &str = include_str!("../../../examples/single-master.yaml");
+/// The manifest used when none is given.
+const DEFAULT_MANIFEST: &str = include_str!("../../../examples/single-master.yaml");
 
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
     #[error("cannot read the manifest {path:?}")]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("{path:?} is refused:\n{}", sentences(errors))]
-    Refused { path: PathBuf, errors: Vec<SpecError> },
+    #[error("{path:?} is not a valid manifest:\n{}", format_errors(errors))]
+    Invalid { path: PathBuf, errors: Vec<SpecError> },
     #[error(
-        "{path:?} does not fit the data in {data_dir:?}:\n{}\nchange the manifest, pass another --data-dir, or delete that data with {}",
-        sentences(errors),
-        hint(data_dir, "down")
+        "{path:?} is incompatible with the existing data in {data_dir:?}:\n{}\nchange the manifest, pass another --data-dir, or delete that data with {}",
+        format_errors(errors),
+        command_hint(data_dir, "down")
     )]
-    Changed { path: PathBuf, data_dir: PathBuf, errors: Vec<SpecError> },
+    IncompatibleWithData { path: PathBuf, data_dir: PathBuf, errors: Vec<SpecError> },
 }
 
-fn sentences(errors: &[SpecError]) -> String {
+fn format_errors(errors: &[SpecError]) -> String {
     errors.iter().map(|error| format!("  {error}")).collect::<Vec<_>>().join("\n")
 }
 
-/// Server variables as a manifest has them.
-pub(crate) fn as_written<'a>(
+/// Converts server variables to their representation in a manifest.
+pub(crate) fn to_spec_parameters<'a>(
     parameters: impl IntoIterator<Item = (&'a String, &'a String)>,
 ) -> BTreeMap<String, IntOrText> {
     parameters.into_iter().map(|(name, value)| (name.clone(), IntOrText::Text(value.clone()))).collect()
 }
 
-/// What a playground is to run.
+/// A validated manifest that the playground can run.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct AcceptedManifest {
     pub(crate) manifest: AuroraClusterManifest,
     pub(crate) cluster: ValidatedCluster,
-    /// The file that says so, or what is there in its place.
+    /// The manifest's path, or a description of its source, for error messages.
     pub(crate) origin: PathBuf,
 }
 
-/// The manifest in a file; without one that of the data which is there already, or the usual one.
+/// Reads the manifest at `path`. Without a path, returns the manifest of the previous run, or the default.
 pub(crate) fn read(
     path: Option<&Path>,
-    last: Option<&Record>,
+    last: Option<&PlaygroundRecord>,
 ) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
     let Some(path) = path else {
-        let usual = || manifest::parse(USUAL).expect("the usual manifest is right");
-        let again = |last: &Record| AuroraClusterManifest {
+        let default_manifest = || manifest::parse(DEFAULT_MANIFEST).expect("the default manifest is valid");
+        let from_record = |last: &PlaygroundRecord| AuroraClusterManifest {
             metadata: ManifestMetadata { name: last.cluster.clone(), ..ManifestMetadata::default() },
             spec: last.spec.clone(),
-            ..usual()
+            ..default_manifest()
         };
-        return Ok((last.map_or_else(usual, again), PathBuf::from("what ran here")));
+        return Ok((
+            last.map_or_else(default_manifest, from_record),
+            PathBuf::from("stored or default manifest"),
+        ));
     };
     let read_error = |source| ManifestError::Read { path: path.to_path_buf(), source };
     let text = std::fs::read_to_string(path).map_err(read_error)?;
@@ -67,40 +70,47 @@ pub(crate) fn read(
 }
 
 fn parse(path: &Path, text: &str) -> Result<AuroraClusterManifest, ManifestError> {
-    manifest::parse(text).map_err(|errors| ManifestError::Refused { path: path.to_path_buf(), errors })
+    manifest::parse(text).map_err(|errors| ManifestError::Invalid { path: path.to_path_buf(), errors })
 }
 
-/// The manifest that a snapshot has with it, or the usual one.
-pub(crate) fn of_snapshot(
+/// Returns the manifest stored in a snapshot, or the default.
+pub(crate) fn read_from_snapshot(
     path: &Path,
-    about: &About,
+    backup_manifest: &BackupManifest,
 ) -> Result<(AuroraClusterManifest, PathBuf), ManifestError> {
-    let mut manifest = parse(path, about.manifest.as_deref().unwrap_or(USUAL))?;
-    // That part of the store is the other cluster's.
+    let mut manifest = parse(path, backup_manifest.cluster_manifest.as_deref().unwrap_or(DEFAULT_MANIFEST))?;
+    // The backup location belongs to the snapshot's source cluster.
     manifest.spec.backup = None;
     Ok((manifest, path.to_path_buf()))
 }
 
-/// Whether it may run here.
-pub(crate) fn accept(manifest: AuroraClusterManifest, origin: PathBuf) -> Result<Wanted, ManifestError> {
-    let refused = |errors| ManifestError::Refused { path: origin.clone(), errors };
-    let cluster = validate(&manifest).map_err(refused)?;
+/// Validates a manifest and rejects the fields that the playground does not support.
+pub(crate) fn validate_for_playground(
+    manifest: AuroraClusterManifest,
+    origin: PathBuf,
+) -> Result<AcceptedManifest, ManifestError> {
+    let invalid = |errors| ManifestError::Invalid { path: origin.clone(), errors };
+    let cluster = validate(&manifest).map_err(invalid)?;
     if cluster.hibernated {
-        let message = "a hibernated cluster runs nothing: leave it out to start this one".to_owned();
-        return Err(refused(vec![SpecError { field: "spec.hibernated".to_owned(), message }]));
+        let message = "the playground cannot run a hibernated cluster: remove this field".to_owned();
+        return Err(invalid(vec![SpecError { field: "spec.hibernated".to_owned(), message }]));
     }
     if cluster.begins_from.is_some() || cluster.recovers.is_some() {
-        let message = "is for Kubernetes: here `clone` makes a cluster that begins from a moment or a snapshot of another, and `up \
-             --from-store` one that comes from a store";
+        let message = "is supported only on Kubernetes. In the playground, use `clone` to start from a snapshot or a point in time, or `up \
+             --from-store` to restore from an object store";
         let error = SpecError { field: "spec.bootstrap".to_owned(), message: message.to_owned() };
-        return Err(refused(vec![error]));
+        return Err(invalid(vec![error]));
     }
-    Ok(Wanted { manifest, cluster, origin })
+    Ok(AcceptedManifest { manifest, cluster, origin })
 }
 
-/// Refuses what cannot change between two runs on the same data.
-pub(crate) fn check_change(wanted: &Wanted, layout: &Layout, last: &Record) -> Result<(), ManifestError> {
-    let Wanted { manifest, origin, .. } = wanted;
+/// Rejects changes to fields that are immutable for existing data.
+pub(crate) fn check_compatible_with_data(
+    accepted: &AcceptedManifest,
+    layout: &DataDir,
+    last: &PlaygroundRecord,
+) -> Result<(), ManifestError> {
+    let AcceptedManifest { manifest, origin, .. } = accepted;
     let mut errors = validate_change(&last.spec, &manifest.spec).err().unwrap_or_default();
     if last.cluster != manifest.metadata.name {
         let message = format!("the data belongs to the cluster {}", last.cluster);
@@ -110,7 +120,7 @@ pub(crate) fn check_change(wanted: &Wanted, layout: &Layout, last: &Record) -> R
         return Ok(());
     }
     let (path, data_dir) = (origin.clone(), layout.root().to_path_buf());
-    Err(ManifestError::Changed { path, data_dir, errors })
+    Err(ManifestError::IncompatibleWithData { path, data_dir, errors })
 }
 
 #[cfg(test)]
@@ -118,21 +128,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_a_manifest_the_usual_cluster_runs_or_what_ran_before() {
+    fn missing_manifest_defaults_to_previous_or_default_cluster() {
         let (manifest, origin) = read(None, None).expect("there is one");
-        let usual = accept(manifest, origin).expect("it is right").cluster;
-        assert_eq!((usual.name.as_str(), usual.instances, usual.storage_nodes), ("shop", 3, 6));
+        let default_manifest = validate_for_playground(manifest, origin).expect("it is right").cluster;
+        assert_eq!(
+            (default_manifest.name.as_str(), default_manifest.instances, default_manifest.storage_nodes),
+            ("shop", 3, 6)
+        );
         let (mut other, _) = read(None, None).expect("there is one");
         (other.metadata.name, other.spec.instances) = ("other".into(), 1);
-        let last = Record {
+        let last = PlaygroundRecord {
             cluster: other.metadata.name.clone(),
             spec: other.spec.clone(),
             domain: None,
             roster: None,
             user: None,
             bind: None,
-            seeded: false,
-            block: None,
+            from_snapshot: false,
+            port_block: None,
             control: PathBuf::new(),
         };
         assert_eq!(read(None, Some(&last)).expect("the same again").0, other);

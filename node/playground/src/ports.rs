@@ -1,71 +1,79 @@
-//! Which ports a playground uses.
+//! Port allocation for a playground.
 //!
-//! MySQL's ports are the ones people type: 3306 and following, or what `--port` says. The others (HTTP, storage
-//! nodes) come from a *block*: a run of ports below the range from which the system takes ports for outgoing
-//! connections, so that no client can take the port of a process that is being restarted. A block belongs to
-//! whoever listens on its first port, so two playgrounds that start at once cannot choose the same one. Addresses of
-//! an endpoint's own belong to a block as well.
+//! MySQL ports are the ones that users type: 3306 and following, or as set by `--port`. All other ports
+//! (HTTP, storage nodes) come from a *block*, a range of ports below the ephemeral range, so that an outgoing
+//! connection cannot take the port of a restarting process. A playground reserves a block by listening on its
+//! first port, so two playgrounds that start at the same time cannot choose the same one. Each block also
+//! owns a range of loopback addresses for endpoints.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
-/// Ports of a block, its guard included.
-const BLOCK_PORTS: u16 = 64;
-const BLOCKS_FIRST: u16 = 20_000;
-const BLOCKS: u16 = 190;
-/// Tried in turn where `--port` is not given.
-const MYSQL_BASES: [u16; 3] = [3306, 13_306, 23_306];
+/// Number of ports in a block, including the guard port.
+const PORTS_PER_BLOCK: u16 = 64;
+const FIRST_BLOCK_PORT: u16 = 20_000;
+const BLOCK_COUNT: u16 = 190;
+/// First MySQL ports to try, in order, if `--port` is not given.
+const DEFAULT_MYSQL_PORTS: [u16; 3] = [3306, 13_306, 23_306];
 
-const _: () = assert!(BLOCKS < 256, "a block is a number of an address");
-const _: () = assert!(BLOCKS_FIRST + BLOCKS * BLOCK_PORTS <= 32_768, "blocks end below the ephemeral ports");
+const _: () = assert!(BLOCK_COUNT < 256, "a block index must fit in one octet of an address");
+const _: () = assert!(
+    FIRST_BLOCK_PORT + BLOCK_COUNT * PORTS_PER_BLOCK <= 32_768,
+    "blocks end below the ephemeral ports"
+);
 // 16 instances with MySQL and HTTP, 6 storage nodes with a volume port and HTTP, two endpoints, and the guard.
-const _: () = assert!(16 * 2 + 6 * 2 + 2 < BLOCK_PORTS, "the largest cluster fits into a block");
+const _: () = assert!(16 * 2 + 6 * 2 + 2 < PORTS_PER_BLOCK, "the largest cluster fits into a block");
 
 #[derive(Debug, thiserror::Error)]
 pub enum PortsError {
     #[error(
-        "port {} is taken at {}: choose another first port with --port, or leave --port out to get free ones",
+        "port {} is already in use on {}: choose another first port with --port, or omit --port to use free ports",
         address.port(), address.ip()
     )]
-    Taken { address: SocketAddr, source: io::Error },
-    #[error("--port {port} leaves no room for {count} ports above it")]
+    InUse { address: SocketAddr, source: io::Error },
+    #[error("--port {port} is too high: {count} consecutive ports are needed")]
     Range { port: u16, count: usize },
-    #[error("no free ports between {BLOCKS_FIRST} and 32000: is something else using them?")]
+    #[error(
+        "no free ports between {FIRST_BLOCK_PORT} and 32000: stop other playgrounds or processes that use this range"
+    )]
     Exhausted,
 }
 
-/// Ports that belong to this playground for as long as the block lives.
+/// A range of ports reserved for this playground until the value is dropped.
 #[derive(Debug)]
-pub(crate) struct Block {
+pub(crate) struct PortBlock {
     _guard: TcpListener,
     first: u16,
-    next: u16,
+    next_port: u16,
 }
 
-impl Block {
-    /// Takes the preferred block if it is free, otherwise another one, looking from a random place on.
-    pub(crate) fn take(preferred: Option<u16>, random: u32) -> Result<Block, PortsError> {
-        let start = (random % u32::from(BLOCKS)) as u16;
-        let others = (0..BLOCKS).map(|step| BLOCKS_FIRST + (start + step) % BLOCKS * BLOCK_PORTS);
-        let known = |first: &u16| (BLOCKS_FIRST..BLOCKS_FIRST + BLOCKS * BLOCK_PORTS).contains(first);
-        for first in preferred.into_iter().filter(known).chain(others) {
+impl PortBlock {
+    /// Reserves the preferred block if it is free. Otherwise searches for a free one from a random position.
+    pub(crate) fn reserve(preferred: Option<u16>, random: u32) -> Result<PortBlock, PortsError> {
+        let start = (random % u32::from(BLOCK_COUNT)) as u16;
+        let others =
+            (0..BLOCK_COUNT).map(|step| FIRST_BLOCK_PORT + (start + step) % BLOCK_COUNT * PORTS_PER_BLOCK);
+        let is_in_range = |first: &u16| {
+            (FIRST_BLOCK_PORT..FIRST_BLOCK_PORT + BLOCK_COUNT * PORTS_PER_BLOCK).contains(first)
+        };
+        for first in preferred.into_iter().filter(is_in_range).chain(others) {
             if let Ok(guard) = listen(loopback(first)) {
-                return Ok(Block { _guard: guard, first, next: first + 1 });
+                return Ok(PortBlock { _guard: guard, first, next_port: first + 1 });
             }
         }
         Err(PortsError::Exhausted)
     }
 
-    /// The block's name: its first port.
+    /// Returns the first port, which identifies the block.
     pub(crate) fn first(&self) -> u16 {
         self.first
     }
 
-    /// The next port that nobody listens on.
-    pub(crate) fn next(&mut self) -> Result<u16, PortsError> {
-        while self.next < self.first + BLOCK_PORTS {
-            let port = self.next;
-            self.next += 1;
+    /// Returns the next free port of the block.
+    pub(crate) fn next_port(&mut self) -> Result<u16, PortsError> {
+        while self.next_port < self.first + PORTS_PER_BLOCK {
+            let port = self.next_port;
+            self.next_port += 1;
             if listen(loopback(port)).is_ok() {
                 return Ok(port);
             }
@@ -73,81 +81,87 @@ impl Block {
         Err(PortsError::Exhausted)
     }
 
-    /// A port that nobody listens on and that is not among those.
-    pub(crate) fn another(&self, taken: &[u16]) -> Result<u16, PortsError> {
-        let mut all = self.first + 1..self.first + BLOCK_PORTS;
+    /// Returns a free port of the block that is not in `taken`.
+    pub(crate) fn free_port_except(&self, taken: &[u16]) -> Result<u16, PortsError> {
+        let mut all = self.first + 1..self.first + PORTS_PER_BLOCK;
         let free = |port: &u16| !taken.contains(port) && listen(loopback(*port)).is_ok();
         all.find(free).ok_or(PortsError::Exhausted)
     }
 
-    /// An address that is this playground's, for its endpoint of that number.
-    pub(crate) fn address(&self, endpoint: u8) -> Ipv4Addr {
-        let block = (self.first - BLOCKS_FIRST) / BLOCK_PORTS;
+    /// Returns the loopback address of the endpoint with this number.
+    pub(crate) fn loopback_address(&self, endpoint: u8) -> Ipv4Addr {
+        let block = (self.first - FIRST_BLOCK_PORT) / PORTS_PER_BLOCK;
         Ipv4Addr::new(127, 1, block as u8, endpoint)
     }
 }
 
-/// `count` addresses for MySQL that have the same port: the one asked for, or a usual or free one.
-pub(crate) fn own_addresses(
-    asked: Option<u16>,
+/// Returns `count` distinct MySQL addresses that share one port: the requested one, a default one, or a free
+/// one.
+pub(crate) fn shared_port_addresses(
+    requested: Option<u16>,
     count: usize,
-    block: &mut Block,
+    block: &mut PortBlock,
 ) -> Result<Vec<SocketAddr>, PortsError> {
-    let hosts: Vec<Ipv4Addr> = (1..).take(count).map(|endpoint| block.address(endpoint)).collect();
+    let hosts: Vec<Ipv4Addr> = (1..).take(count).map(|endpoint| block.loopback_address(endpoint)).collect();
     let on = |port: u16| -> Result<Vec<SocketAddr>, PortsError> {
         let all: Vec<_> = hosts.iter().map(|host| SocketAddr::from((*host, port))).collect();
         all.iter().try_for_each(|address| listen(*address).map(drop))?;
         Ok(all)
     };
-    let usual = match asked {
+    let default_addresses = match requested {
         Some(0) => None,
         Some(port) => return on(port),
-        None => MYSQL_BASES.iter().find_map(|port| on(*port).ok()),
+        None => DEFAULT_MYSQL_PORTS.iter().find_map(|port| on(*port).ok()),
     };
-    usual.map_or_else(|| on(block.next()?), Ok)
+    default_addresses.map_or_else(|| on(block.next_port()?), Ok)
 }
 
-/// `count` addresses for MySQL on this IP address: exactly those from the port `asked` on if it says so, otherwise the
-/// usual ones or free ones.
+/// Returns `count` MySQL addresses on one IP address: consecutive ports from the requested one, or else
+/// default or free ports.
 pub(crate) fn mysql_addresses(
     ip: IpAddr,
-    asked: Option<u16>,
+    requested: Option<u16>,
     count: usize,
-    block: &mut Block,
+    block: &mut PortBlock,
 ) -> Result<Vec<SocketAddr>, PortsError> {
     let on = |ports: Vec<u16>| ports.into_iter().map(|port| SocketAddr::new(ip, port)).collect::<Vec<_>>();
-    match asked {
-        Some(0) => Ok(on((0..count).map(|_| block.next()).collect::<Result<_, _>>()?)),
+    match requested {
+        Some(0) => Ok(on((0..count).map(|_| block.next_port()).collect::<Result<_, _>>()?)),
         Some(first) => {
-            let all = on(run(first, count).ok_or(PortsError::Range { port: first, count })?);
+            let all = on(port_range(first, count).ok_or(PortsError::Range { port: first, count })?);
             all.iter().try_for_each(|address| listen(*address).map(drop))?;
             Ok(all)
         }
         None => {
-            let usual = MYSQL_BASES.iter().filter_map(|first| run(*first, count)).map(on);
+            let default_addresses =
+                DEFAULT_MYSQL_PORTS.iter().filter_map(|first| port_range(*first, count)).map(on);
             let free = |all: &Vec<SocketAddr>| all.iter().all(|address| listen(*address).is_ok());
-            usual.into_iter().find(free).map_or_else(|| mysql_addresses(ip, Some(0), count, block), Ok)
+            default_addresses
+                .into_iter()
+                .find(free)
+                .map_or_else(|| mysql_addresses(ip, Some(0), count, block), Ok)
         }
     }
 }
 
-fn run(first: u16, count: usize) -> Option<Vec<u16>> {
+fn port_range(first: u16, count: usize) -> Option<Vec<u16>> {
     let last = first.checked_add(u16::try_from(count).ok()?.checked_sub(1)?)?;
     Some((first..=last).collect())
 }
 
-/// Listens on an address of this machine.
+/// Binds a listener to a local address.
 pub(crate) fn listen(address: SocketAddr) -> Result<TcpListener, PortsError> {
-    TcpListener::bind(address).map_err(|source| PortsError::Taken { address, source })
+    TcpListener::bind(address).map_err(|source| PortsError::InUse { address, source })
 }
 
-/// A port of this machine, reachable from this machine only.
+/// Returns the loopback address with this port.
 pub(crate) fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-/// Where somebody on this machine reaches what listens there.
-pub(crate) fn reached(address: SocketAddr) -> SocketAddr {
+/// Returns the address at which a local client can connect to a listener. A wildcard address becomes
+/// loopback.
+pub(crate) fn local_connect_address(address: SocketAddr) -> SocketAddr {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
@@ -160,60 +174,63 @@ pub(crate) fn reached(address: SocketAddr) -> SocketAddr {
 mod tests {
     use super::*;
 
-    const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     #[test]
     fn two_playgrounds_get_different_blocks() {
-        let one = Block::take(None, 7).expect("a block");
-        let two = Block::take(Some(one.first()), 7).expect("another block");
+        let one = PortBlock::reserve(None, 7).expect("a block");
+        let two = PortBlock::reserve(Some(one.first()), 7).expect("another block");
         assert_ne!(one.first(), two.first());
     }
 
     #[test]
-    fn a_block_that_was_let_go_is_taken_again_where_preferred() {
-        let first = Block::take(None, 11).expect("a block").first();
-        let again = Block::take(Some(first), 50).expect("a block").first();
+    fn released_block_is_reused_when_preferred() {
+        let first = PortBlock::reserve(None, 11).expect("a block").first();
+        let again = PortBlock::reserve(Some(first), 50).expect("a block").first();
         assert_eq!(again, first);
     }
 
     #[test]
-    fn port_zero_means_free_ports_that_are_all_different() {
-        let mut block = Block::take(None, 3).expect("a block");
-        let mut all = mysql_addresses(HERE, Some(0), 5, &mut block).expect("ports");
+    fn port_zero_allocates_distinct_free_ports() {
+        let mut block = PortBlock::reserve(None, 3).expect("a block");
+        let mut all = mysql_addresses(LOCALHOST, Some(0), 5, &mut block).expect("ports");
         all.dedup();
         assert_eq!(all.len(), 5);
     }
 
     #[test]
-    fn own_addresses_differ_and_have_one_port() {
-        let mut block = Block::take(None, 13).expect("a block");
-        let mut all = own_addresses(Some(0), 18, &mut block).expect("addresses");
+    fn shared_port_addresses_are_distinct() {
+        let mut block = PortBlock::reserve(None, 13).expect("a block");
+        let mut all = shared_port_addresses(Some(0), 18, &mut block).expect("addresses");
         assert!(all.iter().all(|one| one.ip().is_loopback() && one.port() == all[0].port()));
         all.dedup();
         assert_eq!(all.len(), 18);
     }
 
     #[test]
-    fn a_taken_port_that_was_asked_for_is_an_error_that_names_it() {
-        let mut block = Block::take(None, 5).expect("a block");
+    fn requested_port_in_use_is_named_in_the_error() {
+        let mut block = PortBlock::reserve(None, 5).expect("a block");
         let busy = TcpListener::bind(loopback(0)).expect("a port");
         let port = busy.local_addr().expect("an address").port();
-        let error = mysql_addresses(HERE, Some(port), 1, &mut block).expect_err("taken");
-        assert!(error.to_string().contains(&format!("port {port} is taken")), "{error}");
+        let error = mysql_addresses(LOCALHOST, Some(port), 1, &mut block).expect_err("taken");
+        assert!(error.to_string().contains(&format!("port {port} is already in use")), "{error}");
     }
 
     #[test]
-    fn what_listens_everywhere_is_reached_here() {
+    fn wildcard_address_is_reached_through_loopback() {
         for (listens, at) in
             [("0.0.0.0:1", "127.0.0.1:1"), ("[::]:1", "[::1]:1"), ("10.0.0.7:1", "10.0.0.7:1")]
         {
-            assert_eq!(reached(listens.parse().expect("an address")).to_string(), at);
+            assert_eq!(local_connect_address(listens.parse().expect("an address")).to_string(), at);
         }
     }
 
     #[test]
-    fn a_first_port_without_room_above_it_is_refused() {
-        let mut block = Block::take(None, 9).expect("a block");
-        assert!(matches!(mysql_addresses(HERE, Some(65_535), 3, &mut block), Err(PortsError::Range { .. })));
+    fn port_range_overflow_is_rejected() {
+        let mut block = PortBlock::reserve(None, 9).expect("a block");
+        assert!(matches!(
+            mysql_addresses(LOCALHOST, Some(65_535), 3, &mut block),
+            Err(PortsError::Range { .. })
+        ));
     }
 }

@@ -1,9 +1,10 @@
-//! Child processes: how they are started and signalled.
+//! Spawning and signalling child processes.
 //!
-//! A child is in a session of its own. So Ctrl-C in a terminal reaches the supervisor only, which then ends the
-//! children in order; and Linux, which shares a busy processor out between sessions, gives each child the part that a
-//! pod has on Kubernetes, where one part for the whole cluster would starve it. Should the supervisor itself be killed, the kernel kills its children: no
-//! process is left over that holds ports or disks nobody knows of.
+//! Each child runs in its own session, for two reasons. Ctrl-C in a terminal reaches only the supervisor,
+//! which then shuts the children down gracefully. And Linux divides a busy CPU between sessions, so each
+//! child gets a share like a pod on Kubernetes, whereas one share for the whole cluster would starve it.
+//!
+//! If the supervisor is killed, the kernel kills its children, so no orphan keeps ports or disks in use.
 
 use std::fs::File;
 use std::io;
@@ -12,53 +13,58 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use node_mysql::SideDoor;
+use node_mysql::HandoffReceiver;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process, set_parent_process_death_signal, setsid};
 
-/// Starts a child; its output goes to the log. An instance that endpoints lead to gets a side door.
+/// Spawns a child process that writes its output to `log`. An instance behind an endpoint gets a socket
+/// handoff as its standard input.
 ///
-/// Must be called on a thread that lasts as long as the child, such as the supervisor's main one: the kernel kills the child
-/// when the *thread* ends that started it.
-#[allow(unsafe_code)] // What runs between fork and exec has no safe interface.
-pub(crate) fn spawn(mut command: Command, side_door: Option<SideDoor>, log: File) -> io::Result<Child> {
+/// Must be called on a thread that outlives the child, such as the supervisor's main thread: the kernel kills
+/// the child when the *thread* that spawned it exits.
+#[allow(unsafe_code)] // There is no safe API for running code between fork and exec.
+pub(crate) fn spawn(
+    mut command: Command,
+    handoff_receiver: Option<HandoffReceiver>,
+    log: File,
+) -> io::Result<Child> {
     command.arg0("borealis-node").stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    if let Some(side_door) = side_door {
-        command.arg("--side-door").stdin(OwnedFd::from(side_door));
+    if let Some(handoff_receiver) = handoff_receiver {
+        command.arg("--side-door").stdin(OwnedFd::from(handoff_receiver));
     }
     let supervisor = getpid();
-    // SAFETY: between fork and exec only async-signal-safe functions may run: setsid, prctl, getppid and the making of
-    // an error from a number, which allocates nothing.
+    // SAFETY: only async-signal-safe functions may run between fork and exec. The closure calls setsid, prctl
+    // and getppid, and builds an error from an errno, which does not allocate.
     unsafe {
         command.pre_exec(move || {
             setsid()?;
-            die_with(supervisor)
+            set_parent_death_signal(supervisor)
         })
     };
     command.spawn()
 }
 
-/// Ties this process's life to its parent's.
-fn die_with(parent: Pid) -> io::Result<()> {
+/// Makes the kernel kill this process when its parent exits.
+fn set_parent_death_signal(parent: Pid) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have died before the line above took effect.
     if getppid() == Some(parent) { Ok(()) } else { Err(Errno::SRCH.into()) }
 }
 
-/// Makes this process the leader of its own session: it survives the terminal that started it.
-pub(crate) fn leave_the_terminal() {
-    // It fails only for a process that leads a group already, which then has been separated before.
+/// Starts a new session, so that this process survives the terminal that started it.
+pub(crate) fn detach_from_terminal() {
+    // setsid fails only for a process group leader, which has already been detached.
     let _ = setsid();
 }
 
-/// Sends a signal; false if the process has ended. The process id cannot be another's: it is released by whoever
-/// learns of the end first, and that is the same [`Child`].
-pub(crate) fn send(child: &mut Child, signal: Signal) -> bool {
+/// Sends a signal to the child. Returns false if it has exited. The PID cannot have been reused, because only
+/// this [`Child`] reaps the process.
+pub(crate) fn send_signal(child: &mut Child, signal: Signal) -> bool {
     matches!(child.try_wait(), Ok(None)) && kill_process(Pid::from_child(child), signal).is_ok()
 }
 
-/// The program that this process runs, also after its file was replaced by a newer build.
-pub(crate) fn own_program() -> io::Result<PathBuf> {
+/// Returns a path to the running binary that works even after a newer build has replaced the file.
+pub(crate) fn current_binary() -> io::Result<PathBuf> {
     let path = std::env::current_exe()?;
     Ok(if path.exists() { path } else { PathBuf::from("/proc/self/exe") })
 }

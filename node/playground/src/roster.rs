@@ -1,4 +1,5 @@
-//! Which instances a cluster has: as many as its manifest counts, until some are added or removed while it runs.
+//! The list of a cluster's instances. It comes from the manifest until instances are added or removed at run
+//! time.
 
 use std::net::SocketAddr;
 
@@ -6,35 +7,37 @@ use crds::names::Component;
 use crds::validate::ValidatedCluster;
 use serde::{Deserialize, Serialize};
 
-use crate::member::Member;
+use crate::managed_process::NodeProcess;
 
-/// Instances that a cluster can have.
+/// Maximum number of instances in a cluster.
 pub(crate) const INSTANCES_MAX: u16 = 16;
 
-/// An instance of that name.
+/// The identity and promotion tier of one instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Named {
-    /// No other instance of the cluster has it at the same time: its address and its zone follow from it.
+pub(crate) struct RosterEntry {
+    /// Unique among the cluster's current instances. It determines the instance's address and zone.
     pub(crate) number: u16,
     pub(crate) name: String,
     /// Promotion tier.
     pub(crate) tier: u8,
 }
 
-impl Named {
-    /// Its process, which does not run yet. Clients find it at `public`, and others at `address`.
-    pub(crate) fn member(self, address: SocketAddr, public: SocketAddr, http: u16) -> Member {
-        let member = Member::new(Component::Instance, self.number, self.name, address, http);
-        Member { public, tier: self.tier, ..member }
+impl RosterEntry {
+    /// Creates the state for the instance's process, not yet started. It listens on `address`, and clients
+    /// connect to `public`.
+    pub(crate) fn into_process(self, address: SocketAddr, public: SocketAddr, http: u16) -> NodeProcess {
+        let member = NodeProcess::new(Component::Instance, self.number, self.name, address, http);
+        NodeProcess { client_address: public, tier: self.tier, ..member }
     }
 
-    pub(crate) fn of(member: &Member) -> Named {
-        Named { number: member.number, name: member.name.clone(), tier: member.tier }
+    pub(crate) fn from_process(member: &NodeProcess) -> RosterEntry {
+        RosterEntry { number: member.number, name: member.name.clone(), tier: member.tier }
     }
 }
 
-/// Those that the manifest counts.
-pub(crate) fn counted(cluster: &ValidatedCluster) -> Vec<Named> {
-    let named = |number| Named { number, name: cluster.name.instance(number), tier: cluster.tier(number) };
-    (0..cluster.instances).map(named).collect()
+/// Returns the instances that the manifest specifies.
+pub(crate) fn from_manifest(cluster: &ValidatedCluster) -> Vec<RosterEntry> {
+    let entry =
+        |number| RosterEntry { number, name: cluster.name.instance(number), tier: cluster.tier(number) };
+    (0..cluster.instances).map(entry).collect()
 }

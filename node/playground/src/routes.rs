@@ -1,92 +1,100 @@
-//! Where the endpoints lead: pure choice, which touches no connection.
+//! Computes where the endpoints route. The functions are pure and touch no connection.
 //!
 //! Invariants:
-//! - The cluster endpoint leads to the instance that claims the highest epoch ever seen, or nowhere. An instance
-//!   whose claim is older than one seen before gets no connection, even if it is the only one that answers.
-//! - Where somebody wants endpoints as slow as names are, the cluster endpoint goes on leading to the writer before, by its
-//!   name, until the new one says that it has waited long enough.
-//! - The reader endpoint leads to replicas that serve, least used first; to the writer if there are none.
+//! - The cluster endpoint routes to the writer with the highest epoch ever observed, or to no instance. A
+//!   writer with an older epoch gets no connections, even if it is the only one that responds.
+//! - When stale DNS is simulated, the cluster endpoint keeps routing to the previous writer, by name, until
+//!   the new writer reports that the delay has passed.
+//! - The reader endpoint routes to the least loaded ready replica, or to the writer if there is none.
 
 use std::sync::Arc;
 
 use crds::node_api::{InstanceState, InstanceStatus, Role};
-use node_mysql::Usher;
+use node_mysql::HandoffSender;
 
-/// An instance as an endpoint sees it.
+/// An instance that an endpoint can route to.
 #[derive(Clone, Debug)]
-pub(crate) struct Backend {
+pub(crate) struct RouteTarget {
     pub(crate) name: String,
-    /// Passes connections to it.
-    pub(crate) usher: Arc<Usher>,
+    /// Hands client sockets to the instance.
+    pub(crate) handoff: Arc<HandoffSender>,
 }
 
-impl PartialEq for Backend {
-    /// Each run of an instance's process has a side door of its own, which tells it from the others.
-    fn eq(&self, other: &Backend) -> bool {
-        Arc::ptr_eq(&self.usher, &other.usher)
+impl PartialEq for RouteTarget {
+    /// Compares by socket handoff, which is unique to each incarnation of an instance.
+    fn eq(&self, other: &RouteTarget) -> bool {
+        Arc::ptr_eq(&self.handoff, &other.handoff)
     }
 }
 
-impl Eq for Backend {}
+impl Eq for RouteTarget {}
 
-/// Where connections go at the moment.
+/// The current targets of the endpoints.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Routes {
     /// The writer, if one is known.
-    pub(crate) writer: Option<Backend>,
-    /// The instance that the cluster endpoint leads to instead, whether it is there or not.
-    pub(crate) former: Option<String>,
-    /// The replicas that serve.
-    pub(crate) replicas: Vec<Backend>,
-    /// Whoever takes connections, also if it cannot answer all statements.
-    pub(crate) instances: Vec<Backend>,
+    pub(crate) writer: Option<RouteTarget>,
+    /// The previous writer, while the cluster endpoint is stale and still routes to it, whether or not it is
+    /// running.
+    pub(crate) stale_writer: Option<String>,
+    /// The ready replicas.
+    pub(crate) replicas: Vec<RouteTarget>,
+    /// All instances that accept connections, including those that cannot run every statement.
+    pub(crate) instances: Vec<RouteTarget>,
 }
 
-/// What is known about an instance.
+/// The observed state of a running instance.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen<'a> {
-    pub(crate) backend: Backend,
-    /// Its process was paused by command.
+pub(crate) struct ObservedInstance<'a> {
+    pub(crate) backend: RouteTarget,
+    /// Whether a command has paused the process.
     pub(crate) paused: bool,
-    /// What it last said of itself in this run.
+    /// The last status reported by the current incarnation.
     pub(crate) status: Option<&'a InstanceStatus>,
 }
 
-/// Chooses the routes, given the instances whose processes run and the highest epoch seen so far.
-pub(crate) fn choose(seen: &[Seen<'_>], highest_epoch: u64) -> Routes {
-    let writer = seen.iter().find(|one| {
+/// Computes the routes from the running instances and the highest epoch observed so far.
+pub(crate) fn compute_routes(observed: &[ObservedInstance<'_>], highest_epoch: u64) -> Routes {
+    let writer = observed.iter().find(|one| {
         one.status
             .is_some_and(|s| s.ready && s.role == Role::Writer && s.epoch > 0 && s.epoch >= highest_epoch)
     });
-    let replicas = seen
+    let replicas = observed
         .iter()
         .filter(|one| !one.paused && one.status.is_some_and(|s| s.ready && s.role == Role::Reader))
         .map(|one| one.backend.clone())
         .collect();
     let listens = |status: &InstanceStatus| status.ready || status.state == InstanceState::Isolated;
-    let instances = seen.iter().filter(|one| one.status.is_some_and(listens));
+    let instances = observed.iter().filter(|one| one.status.is_some_and(listens));
     let instances = instances.map(|one| one.backend.clone()).collect();
-    Routes { writer: writer.map(|one| one.backend.clone()), former: None, replicas, instances }
+    Routes { writer: writer.map(|one| one.backend.clone()), stale_writer: None, replicas, instances }
 }
 
-/// Where the cluster endpoint leads instead of to the writer, given where it has led until now.
-pub(crate) fn former(seen: &[Seen<'_>], writer: Option<&Backend>, until_now: Option<&str>) -> Option<String> {
-    let waits = seen.iter().any(|one| {
-        let concerned = writer.is_none_or(|writer| *writer == one.backend);
-        concerned && one.status.is_some_and(|status| status.endpoint_waits)
+/// Returns the previous writer if the cluster endpoint should still route to it instead of to the current
+/// writer.
+pub(crate) fn stale_writer_name(
+    observed: &[ObservedInstance<'_>],
+    writer: Option<&RouteTarget>,
+    previous_target: Option<&str>,
+) -> Option<String> {
+    let is_stale = observed.iter().any(|one| {
+        let is_relevant = writer.is_none_or(|writer| *writer == one.backend);
+        is_relevant && one.status.is_some_and(|status| status.endpoint_waits)
     });
-    until_now.filter(|name| waits && writer.is_none_or(|writer| writer.name != *name)).map(str::to_owned)
+    previous_target
+        .filter(|name| is_stale && writer.is_none_or(|writer| writer.name != *name))
+        .map(str::to_owned)
 }
 
-/// The highest epoch that anybody claims to write under.
-pub(crate) fn highest_claim(seen: &[Seen<'_>]) -> u64 {
-    let claims = seen.iter().filter_map(|one| one.status).filter(|s| s.role == Role::Writer);
+/// Returns the highest epoch among the instances that report being the writer.
+pub(crate) fn highest_writer_epoch(observed: &[ObservedInstance<'_>]) -> u64 {
+    let claims = observed.iter().filter_map(|one| one.status).filter(|s| s.role == Role::Writer);
     claims.map(|s| s.epoch).max().unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
-    use node_mysql::SideDoor;
+    use node_mysql::HandoffReceiver;
 
     use super::*;
 
@@ -94,59 +102,64 @@ mod tests {
         InstanceStatus { role, epoch, ready: true, ..InstanceStatus::default() }
     }
 
-    fn seen(name: &str, paused: bool, status: Option<&InstanceStatus>) -> Seen<'static> {
+    fn observed(name: &str, paused: bool, status: Option<&InstanceStatus>) -> ObservedInstance<'static> {
         let status = status.map(|s| &*Box::leak(Box::new(s.clone())));
-        let (usher, _) = SideDoor::new().expect("a pair of sockets");
-        Seen { backend: Backend { name: name.into(), usher: Arc::new(usher) }, paused, status }
+        let (handoff, _) = HandoffReceiver::new().expect("a pair of sockets");
+        ObservedInstance {
+            backend: RouteTarget { name: name.into(), handoff: Arc::new(handoff) },
+            paused,
+            status,
+        }
     }
 
-    fn writer_and_replicas(seen: &[Seen<'_>], highest: u64) -> (Option<String>, Vec<String>) {
-        let routes = choose(seen, highest);
+    fn writer_and_replicas(observed: &[ObservedInstance<'_>], highest: u64) -> (Option<String>, Vec<String>) {
+        let routes = compute_routes(observed, highest);
         (routes.writer.map(|b| b.name), routes.replicas.into_iter().map(|b| b.name).collect())
     }
 
     #[test]
     fn writer_gets_the_cluster_endpoint_and_replicas_the_reader_endpoint() {
         let all = [
-            seen("a", false, Some(&status(Role::Writer, 1))),
-            seen("b", false, Some(&status(Role::Reader, 1))),
-            seen("c", false, None),
+            observed("a", false, Some(&status(Role::Writer, 1))),
+            observed("b", false, Some(&status(Role::Reader, 1))),
+            observed("c", false, None),
         ];
-        assert_eq!(highest_claim(&all), 1);
+        assert_eq!(highest_writer_epoch(&all), 1);
         assert_eq!(writer_and_replicas(&all, 1), (Some("a".into()), vec!["b".into()]));
     }
 
     #[test]
-    fn paused_old_writer_loses_the_endpoint_to_a_newer_epoch() {
+    fn paused_writer_loses_the_endpoint_to_a_newer_epoch() {
         let all = [
-            seen("a", true, Some(&status(Role::Writer, 1))),
-            seen("b", false, Some(&status(Role::Writer, 2))),
+            observed("a", true, Some(&status(Role::Writer, 1))),
+            observed("b", false, Some(&status(Role::Writer, 2))),
         ];
-        assert_eq!(writer_and_replicas(&all, highest_claim(&all)), (Some("b".into()), vec![]));
+        assert_eq!(writer_and_replicas(&all, highest_writer_epoch(&all)), (Some("b".into()), vec![]));
     }
 
     #[test]
-    fn old_claim_leads_nowhere_even_if_it_is_the_only_one() {
-        let all = [seen("a", false, Some(&status(Role::Writer, 1)))];
+    fn writer_with_an_old_epoch_is_never_routed_to() {
+        let all = [observed("a", false, Some(&status(Role::Writer, 1)))];
         assert_eq!(writer_and_replicas(&all, 2), (None, vec![]));
     }
 
     #[test]
-    fn a_slow_endpoint_leads_to_the_old_writer_until_the_new_one_has_waited() {
-        let waits = |role, endpoint_waits| InstanceStatus { endpoint_waits, ..status(role, 2) };
+    fn stale_endpoint_routes_to_old_writer_until_the_delay_ends() {
+        let is_stale = |role, endpoint_waits| InstanceStatus { endpoint_waits, ..status(role, 2) };
         let leads = |new: &InstanceStatus| {
-            let all = [seen("a", false, Some(&waits(Role::Reader, true))), seen("b", false, Some(new))];
-            former(&all, choose(&all, 2).writer.as_ref(), Some("a"))
+            let all =
+                [observed("a", false, Some(&is_stale(Role::Reader, true))), observed("b", false, Some(new))];
+            stale_writer_name(&all, compute_routes(&all, 2).writer.as_ref(), Some("a"))
         };
-        assert_eq!(leads(&waits(Role::Reader, true)).as_deref(), Some("a"), "there is no writer yet");
-        assert_eq!(leads(&waits(Role::Writer, true)).as_deref(), Some("a"));
-        assert_eq!(leads(&waits(Role::Writer, false)), None);
-        assert_eq!(former(&[], None, Some("a")), None, "nobody wants it so");
+        assert_eq!(leads(&is_stale(Role::Reader, true)).as_deref(), Some("a"), "there is no writer yet");
+        assert_eq!(leads(&is_stale(Role::Writer, true)).as_deref(), Some("a"));
+        assert_eq!(leads(&is_stale(Role::Writer, false)), None);
+        assert_eq!(stale_writer_name(&[], None, Some("a")), None, "no stale endpoint is configured");
     }
 
     #[test]
     fn paused_replica_gets_no_new_connections() {
-        let all = [seen("b", true, Some(&status(Role::Reader, 1)))];
+        let all = [observed("b", true, Some(&status(Role::Reader, 1)))];
         assert_eq!(writer_and_replicas(&all, 1), (None, vec![]));
     }
 }

@@ -1,4 +1,4 @@
-//! What a playground consists of, where all of it listens, and how its processes are run.
+//! A playground's configuration: its processes, their addresses and their command lines.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,152 +12,158 @@ use crds::cluster::Mode;
 use crds::names::Component;
 use crds::tls::BetweenNodes;
 use crds::validate::ValidatedCluster;
-use node_mysql::{SideDoor, Usher};
+use node_mysql::{HandoffReceiver, HandoffSender};
 use tokio::sync::watch;
 
 use crate::args::UpArgs;
-use crate::customs::Customs;
-use crate::endpoints::Endpoint;
-use crate::layout::Layout;
-use crate::links::Network;
-use crate::member::Member;
-use crate::ports::{self, Block, PortsError, loopback};
+use crate::custom_endpoints::CustomEndpoints;
+use crate::data_dir::DataDir;
+use crate::endpoints::EndpointKind;
+use crate::fault_proxy::ProxyNetwork;
+use crate::managed_process::NodeProcess;
+use crate::ports::{self, PortBlock, PortsError, loopback};
 use crate::process;
-use crate::roster::{INSTANCES_MAX, Named};
+use crate::roster::{INSTANCES_MAX, RosterEntry};
 use crate::routes::Routes;
-use crate::screen::Place;
 use crate::status::Credentials;
+use crate::web_console::ConsoleListener;
 
-/// Access keys of AWS whose tokens instances take.
-const IAM_KEYS: &str = "BOREALIS_IAM_KEYS";
+/// Environment variable with the AWS access keys whose IAM tokens the instances accept.
+const IAM_KEYS_VARIABLE: &str = "BOREALIS_IAM_KEYS";
 
-/// What the supervisor is started with.
-pub(crate) struct Setup {
+/// The configuration and resources that the supervisor starts with.
+pub(crate) struct ClusterSetup {
     pub(crate) args: UpArgs,
-    pub(crate) layout: Layout,
+    pub(crate) layout: DataDir,
     pub(crate) cluster: ValidatedCluster,
-    /// The same as a text.
+    /// The cluster's manifest, serialized.
     pub(crate) manifest: String,
     pub(crate) credentials: Credentials,
-    /// The program that every process runs.
-    pub(crate) program: PathBuf,
-    /// Where the cluster endpoint and the reader endpoint are; none in multi-master mode.
+    /// The binary that all processes run.
+    pub(crate) binary: PathBuf,
+    /// Addresses of the cluster endpoint and the reader endpoint. Empty in multi-master mode.
     pub(crate) endpoints: Vec<SocketAddr>,
-    /// Where clients find an instance of each number.
-    pub(crate) places: Vec<SocketAddr>,
-    pub(crate) members: Vec<Member>,
-    /// It began from a snapshot.
-    pub(crate) seeded: bool,
-    /// Endpoints that lead to some instances.
-    pub(crate) customs: Customs,
-    /// The ports that are this playground's.
-    pub(crate) block: Block,
-    /// Server variables that running instances keep as they are until they start again.
-    pub(crate) at_restart: BTreeSet<String>,
-    /// Where the archive serves its status, if there is one.
+    /// Client addresses of the instances, by instance number.
+    pub(crate) instance_addresses: Vec<SocketAddr>,
+    pub(crate) processes: Vec<NodeProcess>,
+    /// Whether the cluster was created from a snapshot.
+    pub(crate) from_snapshot: bool,
+    pub(crate) custom_endpoints: CustomEndpoints,
+    /// The ports reserved for this playground.
+    pub(crate) port_block: PortBlock,
+    /// Server variables whose new values apply only when an instance restarts.
+    pub(crate) pending_restart: BTreeSet<String>,
+    /// HTTP port of the archive process, if there is one.
     pub(crate) archive_port: Option<u16>,
-    /// The links between them, if they can be cut.
-    pub(crate) network: Option<Network>,
+    /// The fault proxies between the nodes, with `--cuttable`.
+    pub(crate) network: Option<ProxyNetwork>,
     pub(crate) routes: watch::Sender<Routes>,
-    pub(crate) console: Place,
-    /// How long instances, and then storage nodes, may take to end in order.
-    pub(crate) orderly_end: Duration,
+    pub(crate) console: ConsoleListener,
+    /// Grace period for the instances, and then again for the storage nodes, to shut down.
+    pub(crate) shutdown_grace_period: Duration,
 }
 
-/// Where everything is.
-pub(crate) struct Chosen {
+/// The addresses allocated to the endpoints and processes.
+pub(crate) struct AddressPlan {
     pub(crate) endpoints: Vec<SocketAddr>,
-    /// For clients of an instance, by its number: of those that may come as well, if endpoints have one port.
-    pub(crate) places: Vec<SocketAddr>,
-    pub(crate) members: Vec<Member>,
+    /// Client addresses by instance number. With a shared port, this includes instances that may be added
+    /// later.
+    pub(crate) instance_addresses: Vec<SocketAddr>,
+    pub(crate) processes: Vec<NodeProcess>,
 }
 
-/// Chooses addresses for the endpoints and for the members: MySQL's are as the arguments say (endpoints first, then
-/// instances), the other ports come from the block.
-pub(crate) fn choose(
+/// Allocates addresses for the endpoints and processes. MySQL addresses follow the arguments (endpoints
+/// first, then instances). All other ports come from the block.
+pub(crate) fn allocate_addresses(
     cluster: &ValidatedCluster,
-    instances: Vec<Named>,
+    instances: Vec<RosterEntry>,
     args: &UpArgs,
-    block: &mut Block,
-) -> Result<Chosen, PortsError> {
+    block: &mut PortBlock,
+) -> Result<AddressPlan, PortsError> {
     let endpoints = match cluster.mode {
         Mode::SingleMaster => 2,
         Mode::MultiMaster => 0,
     };
     let needed = instances.iter().map(|instance| instance.number + 1).max().unwrap_or(1);
-    let mut mysql = match args.has_one_port() {
-        true => ports::own_addresses(args.port, endpoints + usize::from(INSTANCES_MAX), block)?,
-        false => ports::mysql_addresses(args.ip(), args.port, endpoints + usize::from(needed), block)?,
+    let mut mysql = match args.uses_shared_port() {
+        true => ports::shared_port_addresses(args.port, endpoints + usize::from(INSTANCES_MAX), block)?,
+        false => ports::mysql_addresses(args.bind_ip(), args.port, endpoints + usize::from(needed), block)?,
     };
-    let places = mysql.split_off(endpoints);
-    let mut members = Vec::new();
-    // Storage first: an instance that finds its volume at once need not try again.
+    let instance_addresses = mysql.split_off(endpoints);
+    let mut processes = Vec::new();
+    // Storage nodes start first, so that instances need not retry to reach the volume.
     for id in 0..cluster.storage_nodes {
         let name = cluster.name.storage_node(id);
-        members.push(Member::new(
+        processes.push(NodeProcess::new(
             Component::Storage,
             id.into(),
             name,
-            loopback(block.next()?),
-            block.next()?,
+            loopback(block.next_port()?),
+            block.next_port()?,
         ));
     }
     for instance in instances {
-        let public = places[usize::from(instance.number)];
-        // What one member says to another stays on this machine.
-        let own = if args.bind.is_some() { loopback(block.next()?) } else { public };
-        members.push(instance.member(own, public, block.next()?));
+        let public = instance_addresses[usize::from(instance.number)];
+        // Internal traffic always stays on loopback.
+        let listen_address = if args.bind.is_some() { loopback(block.next_port()?) } else { public };
+        processes.push(instance.into_process(listen_address, public, block.next_port()?));
     }
-    Ok(Chosen { endpoints: mysql, places, members })
+    Ok(AddressPlan { endpoints: mysql, instance_addresses, processes })
 }
 
-impl Setup {
-    /// What clients reach through this process, and where.
-    pub(crate) fn doors(&self) -> Vec<(SocketAddr, Endpoint)> {
-        let of_cluster =
-            self.endpoints.iter().copied().zip([Endpoint::Cluster, Endpoint::Reader(<_>::default())]);
-        let own = self.members.iter().filter(|member| member.public != member.address);
-        let own = own.map(|member| (member.public, Endpoint::Instance(member.name.clone())));
-        of_cluster.chain(own).collect()
+impl ClusterSetup {
+    /// Returns the endpoints that this process serves, with their addresses.
+    pub(crate) fn endpoint_addresses(&self) -> Vec<(SocketAddr, EndpointKind)> {
+        let cluster_endpoints =
+            self.endpoints.iter().copied().zip([EndpointKind::Cluster, EndpointKind::Reader(<_>::default())]);
+        let instance_endpoints =
+            self.processes.iter().filter(|node_process| node_process.client_address != node_process.address);
+        let instance_endpoints = instance_endpoints.map(|node_process| {
+            (node_process.client_address, EndpointKind::Instance(node_process.name.clone()))
+        });
+        cluster_endpoints.chain(instance_endpoints).collect()
     }
 
-    /// Starts a member's process. An instance gets a side door if there are endpoints that lead to it.
-    pub(crate) fn spawn(&self, member: &Member) -> io::Result<(Child, Option<Arc<Usher>>)> {
-        let log = self.layout.open_log(&member.name).map_err(io::Error::other)?;
-        let led_to = !self.endpoints.is_empty() || member.public != member.address;
-        let through_endpoints = led_to && member.part == Component::Instance;
-        let (usher, side_door) = through_endpoints.then(SideDoor::new).transpose()?.unzip();
-        Ok((process::spawn(self.command(member), side_door, log)?, usher.map(Arc::new)))
+    /// Spawns a node's process. An instance gets a socket handoff if an endpoint routes to it.
+    pub(crate) fn spawn(
+        &self,
+        node_process: &NodeProcess,
+    ) -> io::Result<(Child, Option<Arc<HandoffSender>>)> {
+        let log = self.layout.open_log(&node_process.name).map_err(io::Error::other)?;
+        let has_endpoint = !self.endpoints.is_empty() || node_process.client_address != node_process.address;
+        let through_endpoints = has_endpoint && node_process.component == Component::Instance;
+        let (handoff, handoff_receiver) = through_endpoints.then(HandoffReceiver::new).transpose()?.unzip();
+        Ok((process::spawn(self.command(node_process), handoff_receiver, log)?, handoff.map(Arc::new)))
     }
 
-    fn command(&self, member: &Member) -> Command {
-        let Setup { args, layout, cluster, credentials, .. } = self;
-        let storage = self.storage_as_seen_by(member);
-        let mut command = Command::new(&self.program);
+    fn command(&self, node_process: &NodeProcess) -> Command {
+        let ClusterSetup { args, layout, cluster, credentials, .. } = self;
+        let storage = self.storage_addresses_for(node_process);
+        let mut command = Command::new(&self.binary);
         command
-            .arg(member.part.label())
+            .arg(node_process.component.label())
             .args(["--cluster", cluster.name.as_str(), "--mode", cluster.mode.argument()])
-            .args(["--zone", &member.zone()])
-            .args(["--listen", &member.address.to_string()])
-            .args(["--http", &member.http_listens().to_string()]);
+            .args(["--zone", &node_process.zone()])
+            .args(["--listen", &node_process.address.to_string()])
+            .args(["--http", &node_process.http_listen_address().to_string()]);
         if let Some(mode) = cluster.between_nodes.filter(|mode| *mode != BetweenNodes::Disabled) {
-            command.arg("--peer-certificates").arg(layout.peer_dir(member.part));
+            command.arg("--peer-certificates").arg(layout.peer_dir(node_process.component));
             command.args(["--peer-tls", mode.argument()]);
         }
-        match member.part {
+        match node_process.component {
             Component::Storage => {
                 command
-                    .args(["--id", &member.number.to_string()])
+                    .args(["--id", &node_process.number.to_string()])
                     .args(["--nodes", &cluster.storage_nodes.to_string(), "--peers", &storage])
                     .arg("--data-dir")
-                    .arg(layout.storage_dir(&member.name))
+                    .arg(layout.storage_dir(&node_process.name))
                     .arg("--snapshots")
                     .arg(layout.snapshots_dir());
             }
             Component::Instance => {
                 command
-                    .args(["--name", &member.name, "--ordinal", &member.number.to_string()])
-                    .args(["--storage", &storage, "--tier", &member.tier.to_string()])
+                    .args(["--name", &node_process.name, "--ordinal", &node_process.number.to_string()])
+                    .args(["--storage", &storage, "--tier", &node_process.tier.to_string()])
                     .args(["--user", &credentials.user, "--database", &credentials.database])
                     .arg("--password-file")
                     .arg(layout.password_file())
@@ -166,11 +172,11 @@ impl Setup {
                 if let Some(bytes) = args.cache_bytes {
                     command.args(["--cache-bytes", &bytes.to_string()]);
                 }
-                if args.iam && std::env::var_os(IAM_KEYS).is_none() {
-                    command.env(IAM_KEYS, "test:test");
+                if args.iam && std::env::var_os(IAM_KEYS_VARIABLE).is_none() {
+                    command.env(IAM_KEYS_VARIABLE, "test:test");
                 }
-                if member.public != member.address {
-                    command.args(["--advertised-port", &member.public.port().to_string()]);
+                if node_process.client_address != node_process.address {
+                    command.args(["--advertised-port", &node_process.client_address.port().to_string()]);
                 }
                 for (name, value) in &cluster.parameters {
                     command.args(["--parameter", &format!("{name}={value}")]);
@@ -180,13 +186,15 @@ impl Setup {
         command
     }
 
-    /// The storage nodes' addresses as a member is to use them: through its links where the network can be cut.
-    fn storage_as_seen_by(&self, member: &Member) -> String {
-        let address = |node: &Member| {
-            let link = self.network.as_ref().and_then(|network| network.address(&member.name, &node.name));
+    /// Returns the storage node addresses for a node's command line. With `--cuttable` these are the
+    /// addresses of its fault proxies.
+    fn storage_addresses_for(&self, node_process: &NodeProcess) -> String {
+        let address = |node: &NodeProcess| {
+            let link =
+                self.network.as_ref().and_then(|network| network.address(&node_process.name, &node.name));
             link.unwrap_or(node.address).to_string()
         };
-        let storage = self.members.iter().filter(|node| node.part == Component::Storage);
+        let storage = self.processes.iter().filter(|node| node.component == Component::Storage);
         storage.map(address).collect::<Vec<_>>().join(",")
     }
 }

@@ -1,10 +1,10 @@
-//! The snapshots of a playground: where they are, what they are called, and what is done with them.
+//! A playground's snapshot directory: naming, listing, creating and removing snapshots.
 //!
 //! ```text
 //! DATA_DIR/snapshots/NAME/       a snapshot (`node_base_backup`)
-//! DATA_DIR/snapshots/.NAME/      one in the making, or for a moment
+//! DATA_DIR/snapshots/.NAME/      an incomplete or temporary snapshot
 //! ```
-//! They share files with the disks from which they were made and with those that begin from them, and outlive both.
+//! A snapshot shares files with its source disk and with the disks restored from it, and outlives both.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, BufWriter};
@@ -13,66 +13,66 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crds::snapshots::is_name;
-use node_base_backup::{About, Seed, SeedError};
+use node_base_backup::{BackupManifest, BaseBackup, BaseBackupError};
 
-use crate::layout::{Layout, LayoutError, hint, sync_dir};
-use crate::status::table;
+use crate::data_dir::{DataDir, LayoutError, command_hint, sync_dir};
+use crate::status::format_columns;
 
-/// What the names of the snapshots begin with that undo a restore.
+/// Name prefix of the snapshots that are taken automatically to undo a restore.
 const UNDO_PREFIX: &str = "before-restore-";
-/// How many of them are kept.
-pub(crate) const UNDO_KEPT: usize = 10;
-/// An empty file that marks such a snapshot. Those that users or earlier releases made lack it and are never removed.
-const UNDO_MARK: &str = "automatic";
-/// How many names an error lists.
-const NAMES_LISTED: usize = 20;
+/// Number of undo snapshots to keep.
+pub(crate) const MAX_UNDO_SNAPSHOTS: usize = 10;
+/// An empty file that marks an undo snapshot. Snapshots created by users or by earlier releases lack it and
+/// are never removed automatically.
+const UNDO_MARKER_FILE: &str = "automatic";
+const MAX_NAMES_IN_ERROR: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     #[error(
-        "{0:?} cannot be a snapshot's name: use up to 63 letters, digits, dots, hyphens and underscores, beginning with a \
+        "{0:?} is not a valid snapshot name: use up to 63 letters, digits, dots, hyphens and underscores, starting with a \
          letter or a digit"
     )]
-    Name(String),
+    InvalidName(String),
     #[error(
-        "there is a snapshot {name} already: choose another name, or remove it with {}",
-        hint(data_dir, &format!("snapshots {name} --delete"))
+        "snapshot {name} already exists: choose another name, or delete it with {}",
+        command_hint(data_dir, &format!("snapshots {name} --delete"))
     )]
-    Taken { name: String, data_dir: PathBuf },
-    #[error("there is no snapshot {name}: {}", listed(others))]
-    Unknown { name: String, others: Vec<String> },
-    #[error("{0:?} is there already: name a new file")]
-    FileTaken(PathBuf),
+    AlreadyExists { name: String, data_dir: PathBuf },
+    #[error("snapshot {name} not found. {}", describe_available(others))]
+    NotFound { name: String, others: Vec<String> },
+    #[error("{0:?} already exists: choose another file name")]
+    FileExists(PathBuf),
     #[error(transparent)]
-    Seed(#[from] SeedError),
+    BaseBackup(#[from] BaseBackupError),
     #[error(transparent)]
     Layout(#[from] LayoutError),
 }
 
-/// The newest of these names, which are sorted by age.
-fn listed(names: &[String]) -> String {
-    match names.len().saturating_sub(NAMES_LISTED) {
-        _ if names.is_empty() => "there is none at all".to_owned(),
-        0 => format!("the names are {}", names.join(", ")),
-        older => format!("the newest of {} are {}", names.len(), names[older..].join(", ")),
+/// Lists the newest snapshot names for an error message. `names` is sorted oldest first.
+fn describe_available(names: &[String]) -> String {
+    match names.len().saturating_sub(MAX_NAMES_IN_ERROR) {
+        _ if names.is_empty() => "There are no snapshots".to_owned(),
+        0 => format!("Available snapshots: {}", names.join(", ")),
+        older => format!("Newest of {} snapshots: {}", names.len(), names[older..].join(", ")),
     }
 }
 
-/// Where a playground keeps its snapshots.
+/// The directory that holds a playground's snapshots.
 #[derive(Clone, Debug)]
-pub(crate) struct Shelf {
+pub(crate) struct SnapshotDir {
     dir: PathBuf,
     data_dir: PathBuf,
 }
 
-impl Shelf {
-    pub(crate) fn of(layout: &Layout) -> Shelf {
-        Shelf { dir: layout.snapshots_dir(), data_dir: layout.root().to_owned() }
+impl SnapshotDir {
+    pub(crate) fn new(layout: &DataDir) -> SnapshotDir {
+        SnapshotDir { dir: layout.snapshots_dir(), data_dir: layout.root().to_owned() }
     }
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
-    /// The names of all, damaged ones as well.
+    /// Returns the names of all snapshots, including corrupt ones.
     pub(crate) fn names(&self) -> Result<Vec<String>, SnapshotError> {
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -81,139 +81,151 @@ impl Shelf {
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         Ok(names.filter(|name| is_name(name)).collect())
     }
-    /// All of them, the oldest first. What is damaged is named as well, without what it says.
-    pub(crate) fn all(&self) -> Result<Vec<(String, Option<Seed>)>, SnapshotError> {
-        let opened = |name: String| (name.clone(), Seed::open(&self.dir.join(name)).ok());
+    /// Returns all snapshots, oldest first. A corrupt snapshot is listed with `None`.
+    pub(crate) fn list(&self) -> Result<Vec<(String, Option<BaseBackup>)>, SnapshotError> {
+        let opened = |name: String| (name.clone(), BaseBackup::open(&self.dir.join(name)).ok());
         let mut all: Vec<_> = self.names()?.into_iter().map(opened).collect();
-        all.sort_by_key(|(name, seed)| (seed.as_ref().map(|seed| seed.about().made), name.clone()));
+        all.sort_by_key(|(name, backup)| {
+            (backup.as_ref().map(|backup| backup.manifest().created_at_ms), name.clone())
+        });
         Ok(all)
     }
-    /// One of them.
-    pub(crate) fn find(&self, name: &str) -> Result<Seed, SnapshotError> {
+    /// Opens the named snapshot.
+    pub(crate) fn find(&self, name: &str) -> Result<BaseBackup, SnapshotError> {
         if !is_name(name) || !self.dir.join(name).exists() {
-            let others = self.all()?.into_iter().map(|(name, _)| name).collect();
-            return Err(SnapshotError::Unknown { name: name.to_owned(), others });
+            let others = self.list()?.into_iter().map(|(name, _)| name).collect();
+            return Err(SnapshotError::NotFound { name: name.to_owned(), others });
         }
-        Ok(Seed::open(&self.dir.join(name))?)
+        Ok(BaseBackup::open(&self.dir.join(name))?)
     }
-    /// Takes a name for a new one: the given one, or else the next number behind a word. Gives it back with that of an empty
-    /// directory in which the snapshot can be made.
-    pub(crate) fn begin(
+    /// Reserves a name for a new snapshot: the requested one, or else `default_prefix` with the next free
+    /// number. Returns that name and the name of an empty staging directory.
+    pub(crate) fn reserve_name(
         &self,
-        given: Option<&str>,
-        otherwise: &str,
+        requested: Option<&str>,
+        default_prefix: &str,
     ) -> Result<(String, String), SnapshotError> {
-        if let Some(name) = given.filter(|name| !is_name(name)) {
-            return Err(SnapshotError::Name(name.to_owned()));
+        if let Some(name) = requested.filter(|name| !is_name(name)) {
+            return Err(SnapshotError::InvalidName(name.to_owned()));
         }
         fs::create_dir_all(&self.dir).map_err(LayoutError::io("create", &self.dir))?;
         for number in 1_u64.. {
-            let name = given.map_or_else(|| format!("{otherwise}-{number}"), str::to_owned);
-            let hidden = format!(".{name}");
-            let place = self.dir.join(&hidden);
-            // Of two who want the same name one is first.
-            match fs::create_dir(&place) {
-                Ok(()) if !self.dir.join(&name).exists() => return Ok((name, hidden)),
-                Ok(()) => self.forget(&hidden)?,
+            let name = requested.map_or_else(|| format!("{default_prefix}-{number}"), str::to_owned);
+            let staging_name = format!(".{name}");
+            let snapshot_path = self.dir.join(&staging_name);
+            // Creating the directory is atomic, so only one of two concurrent callers gets the name.
+            match fs::create_dir(&snapshot_path) {
+                Ok(()) if !self.dir.join(&name).exists() => return Ok((name, staging_name)),
+                Ok(()) => self.remove(&staging_name)?,
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                Err(error) => return Err(LayoutError::io("create", &place)(error).into()),
+                Err(error) => return Err(LayoutError::io("create", &snapshot_path)(error).into()),
             }
-            if given.is_some() {
-                return Err(self.taken(&name));
+            if requested.is_some() {
+                return Err(self.already_exists_error(&name));
             }
         }
-        unreachable!("there are more numbers than names")
+        unreachable!("an unbounded range contains an unused number")
     }
-    /// Removes what has become of one in the making.
-    pub(crate) fn empty(&self, hidden: &str) -> Result<(), SnapshotError> {
-        self.forget(hidden)?;
-        let place = self.dir.join(hidden);
-        Ok(fs::create_dir(&place).map_err(LayoutError::io("create", &place))?)
+    /// Empties a staging directory after a failed attempt.
+    pub(crate) fn clear_staging(&self, staging_name: &str) -> Result<(), SnapshotError> {
+        self.remove(staging_name)?;
+        let snapshot_path = self.dir.join(staging_name);
+        Ok(fs::create_dir(&snapshot_path).map_err(LayoutError::io("create", &snapshot_path))?)
     }
-    /// What has been made is a snapshot of that name now, unless somebody was quicker.
-    pub(crate) fn keep(&self, hidden: &str, name: &str) -> Result<(), SnapshotError> {
-        let place = self.dir.join(name);
-        if place.exists() {
-            return Err(self.taken(name));
+    /// Renames a staging directory to its final name. Fails if that name has been taken in the meantime.
+    pub(crate) fn commit(&self, staging_name: &str, name: &str) -> Result<(), SnapshotError> {
+        let snapshot_path = self.dir.join(name);
+        if snapshot_path.exists() {
+            return Err(self.already_exists_error(name));
         }
-        fs::rename(self.dir.join(hidden), &place).map_err(LayoutError::io("create", &place))?;
+        fs::rename(self.dir.join(staging_name), &snapshot_path)
+            .map_err(LayoutError::io("create", &snapshot_path))?;
         Ok(sync_dir(&self.dir)?)
     }
-    fn taken(&self, name: &str) -> SnapshotError {
-        SnapshotError::Taken { name: name.to_owned(), data_dir: self.data_dir.clone() }
+    fn already_exists_error(&self, name: &str) -> SnapshotError {
+        SnapshotError::AlreadyExists { name: name.to_owned(), data_dir: self.data_dir.clone() }
     }
-    /// The numbers and names of the snapshots that are named like those that undo a restore, in ascending order.
+    /// Returns the numbers and names of the snapshots that are named like undo snapshots, in ascending order.
     fn undo_names(&self) -> Result<Vec<(u32, String)>, SnapshotError> {
         let numbered = |name: String| Some((name.strip_prefix(UNDO_PREFIX)?.parse().ok()?, name));
         let mut all: Vec<(u32, String)> = self.names()?.into_iter().filter_map(numbered).collect();
         all.sort();
         Ok(all)
     }
-    /// The name for the state before the next restore. The numbers of rotated snapshots are not reused.
+    /// Returns the name for the next undo snapshot. The numbers of rotated snapshots are not reused.
     pub(crate) fn next_undo_name(&self) -> Result<String, SnapshotError> {
         let last = self.undo_names()?.last().map_or(0, |(number, _)| u64::from(*number));
         Ok(format!("{UNDO_PREFIX}{}", last + 1))
     }
     /// Marks `newest` as automatic and removes the oldest automatic snapshots, except `in_use`. Returns the removed names.
     pub(crate) fn rotate_undo(&self, newest: &str, in_use: &str) -> Result<Vec<String>, SnapshotError> {
-        let mark = |name: &str| self.dir.join(name).join(UNDO_MARK);
-        fs::write(mark(newest), "").map_err(LayoutError::io("write", &mark(newest)))?;
+        let marker = |name: &str| self.dir.join(name).join(UNDO_MARKER_FILE);
+        fs::write(marker(newest), "").map_err(LayoutError::io("write", &marker(newest)))?;
         let names = self.undo_names()?.into_iter().map(|(_, name)| name);
-        let mut old: Vec<String> = names.filter(|name| mark(name).exists()).collect();
-        old.truncate(old.len().saturating_sub(UNDO_KEPT));
+        let mut old: Vec<String> = names.filter(|name| marker(name).exists()).collect();
+        old.truncate(old.len().saturating_sub(MAX_UNDO_SNAPSHOTS));
         old.retain(|name| name != in_use);
-        old.iter().try_for_each(|name| self.forget(name))?;
+        old.iter().try_for_each(|name| self.remove(name))?;
         Ok(old)
     }
-    /// Removes one, or what is left of one.
-    pub(crate) fn forget(&self, name: &str) -> Result<(), SnapshotError> {
-        let place = self.dir.join(name);
-        match fs::remove_dir_all(&place) {
+    /// Removes a snapshot or staging directory, if it exists.
+    pub(crate) fn remove(&self, name: &str) -> Result<(), SnapshotError> {
+        let snapshot_path = self.dir.join(name);
+        match fs::remove_dir_all(&snapshot_path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => Ok(removed.map_err(LayoutError::io("remove", &place))?),
+            removed => Ok(removed.map_err(LayoutError::io("remove", &snapshot_path))?),
         }
     }
-    /// Removes what was in the making when somebody died.
-    pub(crate) fn tidy(&self) {
+    /// Removes the staging directories left by a process that died.
+    pub(crate) fn remove_incomplete(&self) {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
-        let hidden = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        for name in hidden.filter(|name| name.starts_with('.')) {
-            // It is only in the way: the next start tries again.
-            let _ = self.forget(&name);
+        let staging_name = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        for name in staging_name.filter(|name| name.starts_with('.')) {
+            // A leftover is harmless, and the next start retries.
+            let _ = self.remove(&name);
         }
-        // Fails unless it is empty.
+        // This succeeds only if the directory is empty.
         let _ = fs::remove_dir(&self.dir);
     }
-    /// The list for people.
-    pub(crate) fn table(&self) -> Result<String, SnapshotError> {
+    /// Formats the snapshots as a table for the user.
+    pub(crate) fn format_table(&self) -> Result<String, SnapshotError> {
         let mut rows = vec![["NAME", "AGE", "CLUSTER", "SIZE", "FREED BY --delete"].map(str::to_owned)];
-        for (name, seed) in self.all()? {
-            rows.push(match seed {
-                Some(seed) => {
-                    let About { cluster, made, .. } = seed.about();
-                    [name, age(*made), cluster.clone(), size(seed.about().bytes()), size(seed.own_bytes())]
+        for (name, backup) in self.list()? {
+            rows.push(match backup {
+                Some(backup) => {
+                    let BackupManifest { cluster, created_at_ms: created_ms, .. } = backup.manifest();
+                    [
+                        name,
+                        format_age(*created_ms),
+                        cluster.clone(),
+                        format_size(backup.manifest().total_bytes()),
+                        format_size(backup.exclusive_bytes()),
+                    ]
                 }
                 None => [name, "damaged".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned()],
             });
         }
         Ok(match rows.len() {
-            1 => format!("There are no snapshots: make one with {}.", hint(&self.data_dir, "snapshot")),
-            _ => table(&rows).trim_end().to_owned(),
+            1 => format!(
+                "There are no snapshots. To create one, run {}.",
+                command_hint(&self.data_dir, "snapshot")
+            ),
+            _ => format_columns(&rows).trim_end().to_owned(),
         })
     }
 }
 
-/// Writes a snapshot as one file, which must be a new one.
-pub(crate) fn pack(seed: &Seed, path: &Path) -> Result<(), SnapshotError> {
+/// Writes a snapshot to a single file, which must not exist yet.
+pub(crate) fn write_snapshot_file(backup: &BaseBackup, path: &Path) -> Result<(), SnapshotError> {
     if path.exists() {
-        return Err(SnapshotError::FileTaken(path.to_owned()));
+        return Err(SnapshotError::FileExists(path.to_owned()));
     }
     let part = path.with_added_extension("part");
-    // It has the hashes of passwords.
+    // Restrict the permissions, because the file contains password hashes.
     let created = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&part);
     let created = created.map_err(LayoutError::io("create", &part)).map_err(SnapshotError::from);
     let packed = created.and_then(|file| {
-        seed.pack(path, &mut BufWriter::new(&file))?;
+        backup.pack(path, &mut BufWriter::new(&file))?;
         Ok(file.sync_all().map_err(LayoutError::io("write", path))?)
     });
     match packed {
@@ -225,17 +237,17 @@ pub(crate) fn pack(seed: &Seed, path: &Path) -> Result<(), SnapshotError> {
     }
 }
 
-/// What a snapshot says of itself that is a file, or a directory.
-pub(crate) fn look(path: &Path) -> Result<About, SnapshotError> {
+/// Reads the metadata of a snapshot file or directory.
+pub(crate) fn read_backup_manifest(path: &Path) -> Result<BackupManifest, SnapshotError> {
     Ok(match path.is_dir() {
-        true => Seed::open(path)?.about().clone(),
-        false => Seed::look(path)?,
+        true => BaseBackup::open(path)?.manifest().clone(),
+        false => BaseBackup::read_packed_manifest(path)?,
     })
 }
 
-/// How long ago, in the largest unit of which there are two.
-fn age(made: u64) -> String {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_millis(made));
+/// Formats the time since `created_ms` in the largest unit that gives at least 2.
+fn format_age(created_ms: u64) -> String {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_millis(created_ms));
     let seconds = since.unwrap_or_default().as_secs();
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -245,7 +257,7 @@ fn age(made: u64) -> String {
     }
 }
 
-pub(crate) fn size(bytes: u64) -> String {
+pub(crate) fn format_size(bytes: u64) -> String {
     match bytes >> 20 {
         0 => format!("{} KiB", bytes >> 10),
         mebibytes @ 1..10_240 => format!("{mebibytes} MiB"),
@@ -257,77 +269,86 @@ pub(crate) fn size(bytes: u64) -> String {
 mod tests {
     use super::*;
 
-    fn shelf() -> (tempfile::TempDir, Shelf) {
+    fn test_snapshot_dir() -> (tempfile::TempDir, SnapshotDir) {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let layout = Layout::of(Some(&dir.path().join("play"))).expect("a path");
-        (dir, Shelf::of(&layout))
+        let layout = DataDir::resolve(Some(&dir.path().join("play"))).expect("a path");
+        (dir, SnapshotDir::new(&layout))
     }
 
     #[test]
-    fn names_are_free_once_and_stay_within_the_directory() {
-        let (_dir, shelf) = shelf();
+    fn names_are_unique_and_cannot_escape_the_directory() {
+        let (_dir, snapshots) = test_snapshot_dir();
         for name in ["", "..", ".hidden", "a/b", "-f", "ä", &"x".repeat(64)] {
-            assert!(matches!(shelf.begin(Some(name), "x"), Err(SnapshotError::Name(_))), "{name}");
-            assert!(matches!(shelf.find(name), Err(SnapshotError::Unknown { .. })), "{name}");
+            assert!(
+                matches!(snapshots.reserve_name(Some(name), "x"), Err(SnapshotError::InvalidName(_))),
+                "{name}"
+            );
+            assert!(matches!(snapshots.find(name), Err(SnapshotError::NotFound { .. })), "{name}");
         }
-        let (name, hidden) = shelf.begin(Some("monday.1"), "x").expect("free");
-        assert!(shelf.all().expect("read").is_empty(), "it is in the making");
-        let taken = || matches!(shelf.begin(Some("monday.1"), "x"), Err(SnapshotError::Taken { .. }));
-        assert!(taken());
-        shelf.keep(&hidden, &name).expect("kept");
-        assert!(taken() && taken());
-        let text = shelf.find("tuesday").expect_err("unknown").to_string();
-        assert_eq!(text, "there is no snapshot tuesday: the names are monday.1");
+        let (name, staging_name) = snapshots.reserve_name(Some("monday.1"), "x").expect("free");
+        assert!(snapshots.list().expect("read").is_empty(), "it is in the making");
+        let already_exists_error = || {
+            matches!(snapshots.reserve_name(Some("monday.1"), "x"), Err(SnapshotError::AlreadyExists { .. }))
+        };
+        assert!(already_exists_error());
+        snapshots.commit(&staging_name, &name).expect("kept");
+        assert!(already_exists_error() && already_exists_error());
+        let text = snapshots.find("tuesday").expect_err("unknown").to_string();
+        assert_eq!(text, "snapshot tuesday not found. Available snapshots: monday.1");
     }
 
     #[test]
-    fn a_number_is_found_for_who_gives_no_name() {
-        let (_dir, shelf) = shelf();
-        let names = [(); 2].map(|()| shelf.begin(None, "snapshot").expect("free"));
+    fn unnamed_snapshots_are_numbered() {
+        let (_dir, snapshots) = test_snapshot_dir();
+        let names = [(); 2].map(|()| snapshots.reserve_name(None, "snapshot").expect("free"));
         assert_eq!([&names[0].0, &names[1].0], ["snapshot-1", "snapshot-2"]);
-        shelf.keep(&names[0].1, &names[0].0).expect("kept");
-        assert_eq!(shelf.begin(None, "snapshot").expect("free").0, "snapshot-3");
+        snapshots.commit(&names[0].1, &names[0].0).expect("kept");
+        assert_eq!(snapshots.reserve_name(None, "snapshot").expect("free").0, "snapshot-3");
     }
 
     #[test]
-    fn what_was_in_the_making_is_tidied_away_and_an_empty_directory_with_it() {
-        let (_dir, shelf) = shelf();
-        shelf.begin(Some("half"), "x").expect("made");
-        shelf.tidy();
-        assert!(!shelf.dir().exists());
+    fn cleanup_removes_incomplete_snapshots_and_an_empty_directory() {
+        let (_dir, snapshots) = test_snapshot_dir();
+        snapshots.reserve_name(Some("half"), "x").expect("made");
+        snapshots.remove_incomplete();
+        assert!(!snapshots.dir().exists());
     }
 
     #[test]
     fn only_the_oldest_automatic_snapshots_are_rotated() {
-        let (_dir, shelf) = shelf();
+        let (_dir, snapshots) = test_snapshot_dir();
         let make = || {
-            let (name, hidden) = shelf.begin(Some(&shelf.next_undo_name().expect("read")), "").expect("free");
-            shelf.keep(&hidden, &name).expect("kept");
+            let (name, staging_name) =
+                snapshots.reserve_name(Some(&snapshots.next_undo_name().expect("read")), "").expect("free");
+            snapshots.commit(&staging_name, &name).expect("kept");
             name
         };
         assert_eq!(make(), "before-restore-1", "a user or an earlier release has made it");
-        for _ in 0..UNDO_KEPT {
-            assert!(shelf.rotate_undo(&make(), "ready").expect("rotated").is_empty());
+        for _ in 0..MAX_UNDO_SNAPSHOTS {
+            assert!(snapshots.rotate_undo(&make(), "ready").expect("rotated").is_empty());
         }
-        assert!(shelf.rotate_undo(&make(), "before-restore-2").expect("rotated").is_empty(), "it is in use");
+        assert!(
+            snapshots.rotate_undo(&make(), "before-restore-2").expect("rotated").is_empty(),
+            "it is in use"
+        );
         assert_eq!(
-            shelf.rotate_undo(&make(), "ready").expect("rotated"),
+            snapshots.rotate_undo(&make(), "ready").expect("rotated"),
             ["before-restore-2", "before-restore-3"]
         );
-        assert_eq!(shelf.names().expect("read").len(), UNDO_KEPT + 1);
+        assert_eq!(snapshots.names().expect("read").len(), MAX_UNDO_SNAPSHOTS + 1);
         assert_eq!(make(), "before-restore-14");
     }
 
     #[test]
     fn an_error_lists_only_the_newest_names() {
         let names: Vec<String> = (1..=200).map(|number| format!("s{number}")).collect();
-        assert!(listed(&names).starts_with("the newest of 200 are s181, s182"));
+        assert!(describe_available(&names).starts_with("Newest of 200 snapshots: s181, s182"));
     }
 
     #[test]
-    fn ages_are_short() {
+    fn ages_are_formatted_compactly() {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis() as u64;
-        let ago = |seconds: u64| age(now - seconds * 1000);
+        let ago = |seconds: u64| format_age(now - seconds * 1000);
         assert_eq!([ago(5), ago(600), ago(8_000), ago(400_000)], ["5s", "10m", "2h", "4d"]);
     }
 }

@@ -1,4 +1,4 @@
-//! From a manifest to a running cluster: what `up` and a container have in common.
+//! The startup steps from a manifest to a running cluster, shared by `up` and the container.
 
 use std::net::{IpAddr, SocketAddr};
 use std::thread::JoinHandle;
@@ -8,206 +8,246 @@ use crds::names::Component;
 use crds::tls::BetweenNodes;
 use tokio::sync::watch;
 
-use crate::Error;
+use crate::PlaygroundError;
 use crate::args::UpArgs;
-use crate::clusters;
-use crate::commands::{USER, system};
-use crate::customs::Customs;
-use crate::endpoints::{self, Endpoint};
-use crate::layout::{self, Held, Layout, LayoutError, Record};
-use crate::links::Network;
-use crate::manifest::{self, Wanted};
-use crate::ports::{self, Block, PortsError};
+use crate::backup_commands;
+use crate::commands::{DEFAULT_USER, system_error};
+use crate::custom_endpoints::CustomEndpoints;
+use crate::data_dir::{self, DataDir, DataDirLock, LayoutError, PlaygroundRecord};
+use crate::endpoints::{self, EndpointKind};
+use crate::fault_proxy::ProxyNetwork;
+use crate::manifest::{self, AcceptedManifest};
+use crate::object_store;
+use crate::ports::{self, PortBlock, PortsError};
 use crate::process;
-use crate::roster::{self, Named};
+use crate::roster::{self, RosterEntry};
 use crate::routes::Routes;
-use crate::screen::Place;
-use crate::setup::{self, Chosen, Setup};
-use crate::snapshots::Shelf;
+use crate::setup::{self, AddressPlan, ClusterSetup};
+use crate::snapshots::SnapshotDir;
 use crate::status::Credentials;
-use crate::store;
 use crate::supervisor;
+use crate::web_console::ConsoleListener;
 
-/// How long processes have to end in order before they are killed.
-const ORDERLY_END: Duration = Duration::from_secs(15);
+/// Time that processes get to shut down gracefully before they are killed.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(15);
 
-/// What a cluster takes before anything of it runs: refusals come from here.
-pub(crate) struct Taken {
-    wanted: Wanted,
-    last: Option<Record>,
-    held: Held,
-    block: Block,
-    chosen: Chosen,
+/// The directory lock and ports of a cluster that has not started yet. Validation errors arise while these
+/// are reserved.
+pub(crate) struct ReservedCluster {
+    accepted: AcceptedManifest,
+    previous_record: Option<PlaygroundRecord>,
+    dir_lock: DataDirLock,
+    block: PortBlock,
+    address_plan: AddressPlan,
     console: std::net::TcpListener,
-    /// It begins, or has begun, from a snapshot.
-    seeded: bool,
+    /// Whether the cluster is, or was originally, created from a snapshot.
+    from_snapshot: bool,
     archive_port: Option<u16>,
 }
 
 /// A cluster whose processes can be started.
-pub(crate) struct Ready {
-    setup: Setup,
+pub(crate) struct PreparedCluster {
+    setup: ClusterSetup,
     routes: watch::Receiver<Routes>,
     threads: Vec<JoinHandle<()>>,
-    /// The directory is this process's until the end.
-    _held: Held,
+    /// Keeps the data directory locked until the cluster stops.
+    _dir_lock: DataDirLock,
 }
 
-impl Taken {
-    pub(crate) fn take(args: &UpArgs, layout: &Layout, mut wanted: Wanted) -> Result<Taken, Error> {
-        let held = layout.prepare()?;
-        let last = layout.record()?;
-        if let Some(last) = &last {
-            manifest::check_change(&wanted, layout, last)?;
+impl ReservedCluster {
+    pub(crate) fn reserve(
+        args: &UpArgs,
+        layout: &DataDir,
+        mut accepted: AcceptedManifest,
+    ) -> Result<ReservedCluster, PlaygroundError> {
+        let dir_lock = layout.create_and_lock()?;
+        let previous_record = layout.record()?;
+        if let Some(previous_record) = &previous_record {
+            manifest::check_compatible_with_data(&accepted, layout, previous_record)?;
         }
-        let begins = args.seed.is_some() || args.store.from_store;
-        let seeded = last.as_ref().map_or(begins, |last| last.seeded);
-        if seeded {
-            // What the cluster before it does at its times is not to be done twice.
-            let parameters = &mut wanted.cluster.parameters;
+        let bootstraps = args.seed.is_some() || args.store.from_store;
+        let from_snapshot =
+            previous_record.as_ref().map_or(bootstraps, |previous_record| previous_record.from_snapshot);
+        if from_snapshot {
+            // Do not run the source cluster's scheduled events a second time.
+            let parameters = &mut accepted.cluster.parameters;
             parameters.entry("event_scheduler".to_owned()).or_insert_with(|| "OFF".to_owned());
         }
-        // Without randomness the search simply starts at the beginning.
+        // Without a random number the search starts at the first block.
         let random = getrandom::u32().unwrap_or(0);
-        let mut block = Block::take(last.as_ref().and_then(|last| last.block), random)?;
-        let changed = last.as_ref().filter(|_| args.file.is_none()).and_then(|last| last.roster.clone());
+        let mut block = PortBlock::reserve(
+            previous_record.as_ref().and_then(|previous_record| previous_record.port_block),
+            random,
+        )?;
+        let changed = previous_record
+            .as_ref()
+            .filter(|_| args.file.is_none())
+            .and_then(|previous_record| previous_record.roster.clone());
         let instances = match changed {
             Some(instances) => instances,
             None if args.no_instances => Vec::new(),
-            None => roster::counted(&wanted.cluster),
+            None => roster::from_manifest(&accepted.cluster),
         };
-        let chosen = setup::choose(&wanted.cluster, instances, args, &mut block)?;
-        let console = SocketAddr::new(args.ip(), args.console.map_or_else(|| block.next(), Ok)?);
+        let address_plan = setup::allocate_addresses(&accepted.cluster, instances, args, &mut block)?;
+        let console = SocketAddr::new(args.bind_ip(), args.console.map_or_else(|| block.next_port(), Ok)?);
         let console = ports::listen(console)?;
-        let archive_port = wanted.cluster.window().is_some().then(|| block.next()).transpose()?;
-        if begins && !args.supervise {
-            if last.is_some() {
-                return Err(LayoutError::Used { path: layout.root().to_path_buf() }.into());
+        let archive_port = accepted.cluster.window().is_some().then(|| block.next_port()).transpose()?;
+        if bootstraps && !args.supervise {
+            if previous_record.is_some() {
+                return Err(LayoutError::ClusterExists { path: layout.root().to_path_buf() }.into());
             }
             match &args.seed {
-                Some(seed) => clusters::begin_from(seed, args.trusted, layout, &wanted.cluster)?,
-                None => store::begin(&args.store, layout, &wanted.cluster)?,
+                Some(snapshot_path) => backup_commands::bootstrap_from_snapshot(
+                    snapshot_path,
+                    args.trusted,
+                    layout,
+                    &accepted.cluster,
+                )?,
+                None => object_store::bootstrap_from_object_store(&args.store, layout, &accepted.cluster)?,
             }
-        } else if !begins && last.is_none() && !layout.has_volume()? {
-            layout.discard_seeds()?;
+        } else if !bootstraps && previous_record.is_none() && !layout.has_volume()? {
+            layout.discard_staged_backups()?;
         }
-        Ok(Taken { wanted, last, held, block, chosen, console, seeded, archive_port })
+        Ok(ReservedCluster {
+            accepted,
+            previous_record,
+            dir_lock,
+            block,
+            address_plan,
+            console,
+            from_snapshot,
+            archive_port,
+        })
     }
 
-    /// Writes down what the processes read, and what the next run is to know.
-    pub(crate) fn make_ready(self, args: UpArgs, layout: Layout, user: &str) -> Result<Ready, Error> {
-        let Taken {
-            wanted: Wanted { manifest, cluster, .. },
-            last,
-            held,
+    /// Writes the password and certificates that the processes read, and the record for the next run.
+    pub(crate) fn prepare(
+        self,
+        args: UpArgs,
+        layout: DataDir,
+        user: &str,
+    ) -> Result<PreparedCluster, PlaygroundError> {
+        let ReservedCluster {
+            accepted: AcceptedManifest { manifest, cluster, .. },
+            previous_record,
+            dir_lock,
             block,
-            chosen: Chosen { endpoints, places, members },
+            address_plan: AddressPlan { endpoints, instance_addresses, processes: members },
             console,
-            seeded,
+            from_snapshot,
             archive_port,
         } = self;
         let (user, password, database) = (user.to_owned(), layout.password()?, cluster.database.clone());
         let domain = args.domain.as_ref().map(|domain| domain.as_str().to_owned());
         let mut names =
-            args.domain.as_ref().map(|domain| domain.certified(&cluster.name)).unwrap_or_default();
+            args.domain.as_ref().map(|domain| domain.certificate_names(&cluster.name)).unwrap_or_default();
         names.extend(
             args.bind.filter(|ip| !ip.is_unspecified() && !ip.is_loopback()).as_ref().map(IpAddr::to_string),
         );
-        let instances = members.iter().filter(|member| member.part == Component::Instance);
-        let changed = args.file.is_none() && last.as_ref().is_some_and(|last| last.roster.is_some());
-        let same_names = last.is_some_and(|last| last.domain == domain && last.bind == args.bind);
-        layout.certificates(cluster.name.as_str(), names, same_names)?;
+        let instances = members.iter().filter(|member| member.component == Component::Instance);
+        let changed = args.file.is_none()
+            && previous_record.as_ref().is_some_and(|previous_record| previous_record.roster.is_some());
+        let same_names = previous_record.is_some_and(|previous_record| {
+            previous_record.domain == domain && previous_record.bind == args.bind
+        });
+        layout.ensure_server_certificates(cluster.name.as_str(), names, same_names)?;
         if cluster.between_nodes.is_some_and(|mode| mode != BetweenNodes::Disabled) {
-            layout.peer_certificates(cluster.name.as_str())?;
+            layout.issue_peer_certificates(cluster.name.as_str())?;
         }
-        Shelf::of(&layout).tidy();
+        SnapshotDir::new(&layout).remove_incomplete();
         let text = serde_json::to_string(&manifest).expect("plain data becomes JSON");
-        layout.write_record(&Record {
+        layout.write_record(&PlaygroundRecord {
             cluster: manifest.metadata.name,
             spec: manifest.spec,
             domain,
-            roster: (changed || args.no_instances).then(|| instances.map(Named::of).collect()),
-            user: Some(user.clone()).filter(|user| user != USER),
+            roster: (changed || args.no_instances)
+                .then(|| instances.map(RosterEntry::from_process).collect()),
+            user: Some(user.clone()).filter(|user| user != DEFAULT_USER),
             bind: args.bind,
-            seeded,
-            block: Some(block.first()),
+            from_snapshot,
+            port_block: Some(block.first()),
             control: layout.control_socket(),
         })?;
         let mut threads = Vec::new();
         let mut network = None;
         if args.cuttable {
-            let (links, thread) = Network::start(&members).map_err(system("listen between the members"))?;
+            let (links, thread) = ProxyNetwork::start(&members)
+                .map_err(system_error("start the network proxies for --cuttable"))?;
             network = Some(links);
             threads.push(thread);
         }
         let (sender, routes) = watch::channel(Routes::default());
-        let setup = Setup {
-            at_restart: <_>::default(),
-            console: Place { listener: console, key: layout::random_password()?, read_only: args.read_only },
+        let setup = ClusterSetup {
+            pending_restart: <_>::default(),
+            console: ConsoleListener {
+                listener: console,
+                key: data_dir::random_password()?,
+                read_only: args.read_only,
+            },
             args,
             layout,
             cluster,
             manifest: text,
             credentials: Credentials { user, password, database },
-            program: process::own_program().map_err(system("find the program that runs"))?,
+            binary: process::current_binary().map_err(system_error("locate the borealis-node binary"))?,
             endpoints,
-            places,
-            members,
-            seeded,
-            customs: Customs::default(),
-            block,
+            instance_addresses,
+            processes: members,
+            from_snapshot,
+            custom_endpoints: CustomEndpoints::default(),
+            port_block: block,
             archive_port,
             network,
             routes: sender,
-            orderly_end: ORDERLY_END,
+            shutdown_grace_period: SHUTDOWN_GRACE_PERIOD,
         };
-        Ok(Ready { setup, routes, threads, _held: held })
+        Ok(PreparedCluster { setup, routes, threads, _dir_lock: dir_lock })
     }
 }
 
-/// Where clients will be served: nobody listens there yet.
-pub(crate) struct Doors {
-    doors: Vec<(SocketAddr, Endpoint)>,
+/// Endpoints that have addresses but are not listening yet.
+pub(crate) struct PendingEndpoints {
+    addresses: Vec<(SocketAddr, EndpointKind)>,
     routes: watch::Receiver<Routes>,
 }
 
-impl Doors {
-    /// Whether the cluster has ended.
-    pub(crate) fn closed(&self) -> bool {
+impl PendingEndpoints {
+    /// Returns whether the supervisor has exited.
+    pub(crate) fn is_cluster_stopped(&self) -> bool {
         self.routes.has_changed().is_err()
     }
 
-    pub(crate) fn open(self) -> Result<JoinHandle<()>, Error> {
+    pub(crate) fn open(self) -> Result<JoinHandle<()>, PlaygroundError> {
         let listen = |(address, endpoint)| Ok((ports::listen(address)?, endpoint));
-        let listeners = self.doors.into_iter().map(listen).collect::<Result<_, PortsError>>()?;
-        endpoints::start(listeners, &self.routes).map_err(system("start the endpoints"))
+        let listeners = self.addresses.into_iter().map(listen).collect::<Result<_, PortsError>>()?;
+        endpoints::start(listeners, &self.routes).map_err(system_error("start the endpoints"))
     }
 }
 
-impl Ready {
-    pub(crate) fn doors(&self) -> Doors {
-        Doors { doors: self.setup.doors(), routes: self.routes.clone() }
+impl PreparedCluster {
+    pub(crate) fn pending_endpoints(&self) -> PendingEndpoints {
+        PendingEndpoints { addresses: self.setup.endpoint_addresses(), routes: self.routes.clone() }
     }
 
-    /// The instances, and where this machine reaches each without an endpoint.
+    /// Returns each instance's name and its direct local address, which bypasses the endpoints.
     pub(crate) fn instances(&self) -> Vec<(String, SocketAddr)> {
-        let instances = self.setup.members.iter().filter(|member| member.part == Component::Instance);
+        let instances = self.setup.processes.iter().filter(|member| member.component == Component::Instance);
         instances.map(|member| (member.name.clone(), member.address)).collect()
     }
 
-    /// The same, whose processes are killed if they take longer than this to end: instances, and then storage nodes.
-    pub(crate) fn that_ends_within(mut self, limit: Duration) -> Ready {
-        self.setup.orderly_end = limit;
+    /// Sets how long the instances, and then the storage nodes, may take to shut down before they are killed.
+    pub(crate) fn with_grace_period(mut self, limit: Duration) -> PreparedCluster {
+        self.setup.shutdown_grace_period = limit;
         self
     }
 
-    /// Runs the cluster until it is told to end. Must be called on the process's main thread.
-    pub(crate) fn run(self) -> Result<(), Error> {
-        let Ready { setup, routes, threads, _held } = self;
+    /// Runs the cluster until it is shut down. Must be called on the main thread.
+    pub(crate) fn run(self) -> Result<(), PlaygroundError> {
+        let PreparedCluster { setup, routes, threads, _dir_lock } = self;
         drop(routes);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(system("start the runtime"))?.block_on(supervisor::run(setup))?;
-        // The network is gone with the supervisor, which ends the links.
+        runtime.map_err(system_error("start the runtime"))?.block_on(supervisor::run(setup))?;
+        // The proxy thread exits because the supervisor has dropped the network.
         for thread in threads {
             let _ = thread.join();
         }

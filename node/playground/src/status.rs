@@ -1,39 +1,41 @@
-//! What `status` shows: the JSON that programs rely on, and tables for people.
+//! The output of `status`: stable JSON for scripts and tables for users.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-pub(crate) use console::view::State as ProcessState;
+pub(crate) use console::view::NodeState as ProcessState;
 use crds::cluster::Mode;
 use crds::node_api::{Role, StoreStatus};
 use serde::{Deserialize, Serialize};
 
-use crate::links::CutKind;
+use crate::fault_proxy::PartitionKind;
 
-/// A playground at one moment. The shape is relied on by others: fields are only ever added.
+/// The status of a playground. Scripts rely on its JSON format, so fields may only be added.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct StatusReport {
     pub(crate) mode: Mode,
     /// Cluster endpoint; none in multi-master mode.
-    pub(crate) cluster: Option<Address>,
+    pub(crate) cluster: Option<EndpointAddress>,
     /// Reader endpoint; none in multi-master mode.
-    pub(crate) reader: Option<Address>,
+    pub(crate) reader: Option<EndpointAddress>,
     pub(crate) credentials: Credentials,
     pub(crate) instances: Vec<InstanceReport>,
     pub(crate) storage: Vec<StorageReport>,
-    /// Where the console is, with the key that opens it.
+    /// URL of the console, including its access key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) console: Option<String>,
-    /// Directions of the network that are cut; none if it cannot be cut (`up` without `--cuttable`).
+    /// The blocked directions of the network. `None` without `up --cuttable`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cuts: Option<Vec<CutReport>>,
-    /// What the hosts file is to say; with `up --domain`.
+    #[serde(rename = "cuts")]
+    pub(crate) partitions: Option<Vec<PartitionReport>>,
+    /// Entries for the hosts file, with `up --domain`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) hosts: Vec<Host>,
-    /// Endpoints that lead to some instances, by their own names.
+    pub(crate) hosts: Vec<HostEntry>,
+    /// Custom endpoints, with their names and addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) customs: Vec<Host>,
-    /// What records its history, if the manifest asks for that.
+    #[serde(rename = "customs")]
+    pub(crate) custom_endpoints: Vec<HostEntry>,
+    /// Status of the archive process, if the manifest enables it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) archive: Option<ArchiveReport>,
     /// Parameters and container options that have no effect, each with a warning.
@@ -41,35 +43,36 @@ pub(crate) struct Report {
     pub(crate) ineffective_parameters: BTreeMap<String, String>,
 }
 
-/// All times are in milliseconds since 1970.
+/// Status of the archive process. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ArchiveReport {
     pub(crate) name: String,
     pub(crate) state: ProcessState,
     pub(crate) http: u16,
     pub(crate) pid: Option<u32>,
-    /// The first moment to which the cluster can go back, and the last one.
+    /// The start of the restorable time range.
     pub(crate) earliest_restorable_time: Option<u64>,
     pub(crate) latest_restorable_time: Option<u64>,
-    /// From when to when every moment can be reached: more than one where something is missing in between.
+    /// The restorable time ranges. There is more than one if the archive has gaps.
     #[serde(default)]
     pub(crate) restorable: Vec<(u64, u64)>,
-    /// What is not as it should be, in a sentence.
-    pub(crate) trouble: Option<String>,
-    /// How the copy in a store is doing, if the manifest asks for one.
+    /// A description of the current problem, if any.
+    #[serde(rename = "trouble")]
+    pub(crate) last_error: Option<String>,
+    /// Status of the backup in the object store, if the manifest configures one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) store: Option<StoreStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Address {
+pub(crate) struct EndpointAddress {
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
-/// The name of an address.
+/// An IP address and its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Host {
+pub(crate) struct HostEntry {
     pub(crate) address: String,
     pub(crate) name: String,
 }
@@ -88,7 +91,7 @@ pub(crate) struct InstanceReport {
     pub(crate) state: ProcessState,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// Port of its HTTP interface, on the same host.
+    /// The instance's HTTP port, on the same host.
     pub(crate) http: u16,
     pub(crate) pid: Option<u32>,
     #[serde(default)]
@@ -106,126 +109,149 @@ pub(crate) struct StorageReport {
     pub(crate) pid: Option<u32>,
 }
 
-/// A direction that is cut: what one member sends does not reach the other.
+/// One direction of a network partition: traffic from `from` does not reach `to`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CutReport {
+pub(crate) struct PartitionReport {
     pub(crate) from: String,
     pub(crate) to: String,
-    pub(crate) kind: CutKind,
+    pub(crate) kind: PartitionKind,
 }
 
-impl Report {
+impl StatusReport {
     pub(crate) fn is_ready(&self) -> bool {
         let writes = |instance: &InstanceReport| instance.role == Role::Writer;
         let writer =
             self.mode == Mode::MultiMaster || self.instances.is_empty() || self.instances.iter().any(writes);
-        writer && self.unready().is_empty()
+        writer && self.unready_processes().is_empty()
     }
 
-    pub(crate) fn unready(&self) -> Vec<(String, ProcessState)> {
+    pub(crate) fn unready_processes(&self) -> Vec<(String, ProcessState)> {
         let storage = self.storage.iter().map(|node| (node.name.clone(), node.state));
         let instances = self.instances.iter().map(|instance| (instance.name.clone(), instance.state));
         storage.chain(instances).filter(|(_, state)| *state != ProcessState::Ready).collect()
     }
 
-    /// The endpoints, each with a line to paste into a shell, followed by the warnings about parameters.
-    pub(crate) fn endpoints(&self) -> String {
+    /// Formats the endpoints, each with a `mysql` command to paste, followed by the parameter warnings.
+    pub(crate) fn format_endpoints(&self) -> String {
         let mut rows = vec![["ENDPOINT", "ADDRESS", "CONNECT"].map(str::to_owned)];
         let mut add = |name: String, host: &str, port: u16| {
-            rows.push([name, format!("{host}:{port}"), self.mysql_line(host, port)]);
+            rows.push([name, format!("{host}:{port}"), self.mysql_command(host, port)]);
         };
-        if let Some(Address { host, port }) = &self.cluster {
+        if let Some(EndpointAddress { host, port }) = &self.cluster {
             add("cluster (writer)".into(), host, *port);
         }
-        if let Some(Address { host, port }) = &self.reader {
+        if let Some(EndpointAddress { host, port }) = &self.reader {
             add("reader (replicas)".into(), host, *port);
         }
         for instance in &self.instances {
-            add(format!("{} ({})", instance.name, word(&instance.role)), &instance.host, instance.port);
+            add(
+                format!("{} ({})", instance.name, serialized_name(&instance.role)),
+                &instance.host,
+                instance.port,
+            );
         }
         let warnings: String =
             self.ineffective_parameters.values().map(|warning| format!("Warning: {warning}.\n")).collect();
-        format!("{}{}{warnings}", table(&rows), if warnings.is_empty() { "" } else { "\n" })
+        format!("{}{}{warnings}", format_columns(&rows), if warnings.is_empty() { "" } else { "\n" })
     }
 
-    pub(crate) fn table(&self) -> String {
+    pub(crate) fn format_table(&self) -> String {
         let mut rows = vec![["NAME", "ROLE", "STATE", "PID", "HTTP"].map(str::to_owned)];
         let pid_text = |pid: Option<u32>| pid.map_or_else(|| "-".to_owned(), |pid| pid.to_string());
         for one in &self.instances {
             let http = format!("http://{}:{}", one.host, one.http);
-            rows.push([one.name.clone(), word(&one.role), word(&one.state), pid_text(one.pid), http]);
+            rows.push([
+                one.name.clone(),
+                serialized_name(&one.role),
+                serialized_name(&one.state),
+                pid_text(one.pid),
+                http,
+            ]);
         }
         for one in &self.storage {
             let role = format!("storage, {}", one.zone);
-            rows.push([one.name.clone(), role, word(&one.state), pid_text(one.pid), "-".into()]);
+            rows.push([one.name.clone(), role, serialized_name(&one.state), pid_text(one.pid), "-".into()]);
         }
         let mut trouble = String::new();
         if let Some(one) = &self.archive {
             let http = format!("http://127.0.0.1:{}", one.http);
-            rows.push([one.name.clone(), "archive".into(), word(&one.state), pid_text(one.pid), http]);
+            rows.push([
+                one.name.clone(),
+                "archive".into(),
+                serialized_name(&one.state),
+                pid_text(one.pid),
+                http,
+            ]);
             let store = one.store.as_ref().and_then(|store| store.trouble.as_ref());
-            trouble = one.trouble.iter().chain(store).map(|text| format!("{}: {text}\n", one.name)).collect();
+            trouble =
+                one.last_error.iter().chain(store).map(|text| format!("{}: {text}\n", one.name)).collect();
         }
-        format!("{}\n{}{}{}", self.endpoints(), table(&rows), trouble, self.cut_table())
+        format!(
+            "{}\n{}{}{}",
+            self.format_endpoints(),
+            format_columns(&rows),
+            trouble,
+            self.format_partitions()
+        )
     }
 
-    fn cut_table(&self) -> String {
-        let cuts = self.cuts.as_deref().unwrap_or_default();
+    fn format_partitions(&self) -> String {
+        let cuts = self.partitions.as_deref().unwrap_or_default();
         if cuts.is_empty() {
             return String::new();
         }
-        let mut rows = vec![["LOST ON THE WAY FROM", "TO", "KIND"].map(str::to_owned)];
-        rows.extend(cuts.iter().map(|cut| [cut.from.clone(), cut.to.clone(), word(&cut.kind)]));
-        format!("\n{}", table(&rows))
+        let mut rows = vec![["TRAFFIC BLOCKED FROM", "TO", "KIND"].map(str::to_owned)];
+        rows.extend(cuts.iter().map(|cut| [cut.from.clone(), cut.to.clone(), serialized_name(&cut.kind)]));
+        format!("\n{}", format_columns(&rows))
     }
 
-    /// With `up --domain`: the lines for the hosts file, and what AWS's drivers are to be told.
-    pub(crate) fn names(&self) -> Option<String> {
+    /// With `up --domain`, formats the lines for the hosts file and the URL for the AWS JDBC driver.
+    pub(crate) fn format_dns_instructions(&self) -> Option<String> {
         let instance = self.instances.first()?;
-        let pattern = self.name_of(&instance.host)?.replacen(&instance.name, "?", 1);
-        let mut text = String::from("For /etc/hosts, so that the names are known:\n\n");
-        for Host { address, name } in &self.hosts {
+        let pattern = self.dns_name_for(&instance.host)?.replacen(&instance.name, "?", 1);
+        let mut text = String::from("Add these lines to /etc/hosts:\n\n");
+        for HostEntry { address, name } in &self.hosts {
             writeln!(text, "{address}  {name}").expect("writing to a string cannot fail");
         }
-        if let Some(Address { host, port }) = &self.cluster {
-            let (name, database) = (self.name_of(host)?, &self.credentials.database);
+        if let Some(EndpointAddress { host, port }) = &self.cluster {
+            let (name, database) = (self.dns_name_for(host)?, &self.credentials.database);
             let url = format!("jdbc:aws-wrapper:mysql://{name}:{port}/{database}");
             let pattern = format!("clusterInstanceHostPattern={pattern}:{port}");
-            write!(text, "\nFor AWS's drivers: {url}?wrapperDialect=aurora-mysql&{pattern}\n")
+            write!(text, "\nURL for the AWS JDBC driver: {url}?wrapperDialect=aurora-mysql&{pattern}\n")
                 .expect("writing to a string cannot fail");
         }
         Some(text)
     }
 
-    fn name_of(&self, address: &str) -> Option<&str> {
+    fn dns_name_for(&self, address: &str) -> Option<&str> {
         self.hosts.iter().find(|host| host.address == address).map(|host| host.name.as_str())
     }
 
-    fn mysql_line(&self, host: &str, port: u16) -> String {
-        let host = self.name_of(host).unwrap_or(host);
+    fn mysql_command(&self, host: &str, port: u16) -> String {
+        let host = self.dns_name_for(host).unwrap_or(host);
         let Credentials { user, password, database } = &self.credentials;
-        let [user, password] = [user, password].map(|word| for_shell(word));
+        let [user, password] = [user, password].map(|text| shell_quote(text));
         format!("MYSQL_PWD={password} mysql -h {host} -P {port} -u {user} {database}")
     }
 }
 
-/// A word that a shell takes as it is.
-pub(crate) fn for_shell(word: &str) -> String {
+/// Quotes a string for a POSIX shell, if necessary.
+pub(crate) fn shell_quote(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:+@%/=".contains(&byte);
-    match !word.is_empty() && word.bytes().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    match !text.is_empty() && text.bytes().all(plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 
-/// A state, a role or a kind as the JSON has it.
-fn word(of: &impl Serialize) -> String {
-    let json = serde_json::to_value(of).expect("a plain enum serialises");
-    json.as_str().expect("to a word").to_owned()
+/// Returns the name of an enum variant as it appears in the JSON output.
+fn serialized_name(value: &impl Serialize) -> String {
+    let json = serde_json::to_value(value).expect("a plain enum serialises");
+    json.as_str().expect("a unit variant serializes to a string").to_owned()
 }
 
-/// Columns as wide as their widest cell; the last one is not padded.
-pub(crate) fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
+/// Aligns rows in columns as wide as their widest cell. The last column is not padded.
+pub(crate) fn format_columns<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..COLUMNS).map(width).collect();
     let mut text = String::new();
@@ -244,9 +270,9 @@ pub(crate) fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String 
 mod tests {
     use super::*;
 
-    fn report() -> Report {
-        let address = |port| Some(Address { host: "127.0.0.1".into(), port });
-        Report {
+    fn report() -> StatusReport {
+        let address = |port| Some(EndpointAddress { host: "127.0.0.1".into(), port });
+        StatusReport {
             mode: Mode::SingleMaster,
             cluster: address(3306),
             reader: address(3307),
@@ -269,16 +295,16 @@ mod tests {
                 pid: None,
             }],
             console: None,
-            cuts: None,
+            partitions: None,
             hosts: Vec::new(),
-            customs: Vec::new(),
+            custom_endpoints: Vec::new(),
             archive: None,
             ineffective_parameters: BTreeMap::new(),
         }
     }
 
     #[test]
-    fn json_is_the_shape_that_programs_rely_on() {
+    fn json_format_is_stable() {
         let json = serde_json::to_string(&report()).expect("it serialises");
         assert_eq!(
             json,
@@ -287,46 +313,58 @@ mod tests {
     }
 
     #[test]
-    fn cuts_are_shown_where_the_network_can_be_cut() {
-        let cut = CutReport { from: "shop-0".into(), to: "shop-storage-0".into(), kind: CutKind::Silent };
-        let report = Report { cuts: Some(vec![cut]), ..report() };
+    fn partitions_are_shown_in_a_cuttable_playground() {
+        let cut = PartitionReport {
+            from: "shop-0".into(),
+            to: "shop-storage-0".into(),
+            kind: PartitionKind::Silent,
+        };
+        let report = StatusReport { partitions: Some(vec![cut]), ..report() };
         let json = serde_json::to_string(&report).expect("it serialises");
         assert!(
             json.ends_with(r#","cuts":[{"from":"shop-0","to":"shop-storage-0","kind":"silent"}]}"#),
             "{json}"
         );
-        assert!(report.table().contains("LOST ON THE WAY FROM  TO              KIND"), "{}", report.table());
+        assert!(
+            report.format_table().contains("TRAFFIC BLOCKED FROM  TO              KIND"),
+            "{}",
+            report.format_table()
+        );
     }
 
     #[test]
-    fn every_endpoint_has_a_line_to_paste() {
-        let text = report().endpoints();
+    fn every_endpoint_has_a_mysql_command() {
+        let text = report().format_endpoints();
         assert!(text.contains("MYSQL_PWD=x mysql -h 127.0.0.1 -P 3306 -u admin app"), "{text}");
         assert_eq!(text.lines().count(), 4);
         let mut report = report();
         report.credentials.password = "a$b'c".into();
-        let text = report.endpoints();
+        let text = report.format_endpoints();
         assert!(text.contains(r"MYSQL_PWD='a$b'\''c' mysql"), "{text}");
     }
 
     #[test]
-    fn names_are_shown_with_their_addresses_and_used_to_connect() {
-        let host = |address: &str, name: &str| Host { address: address.into(), name: name.into() };
+    fn dns_names_are_listed_and_used_in_mysql_commands() {
+        let host = |address: &str, name: &str| HostEntry { address: address.into(), name: name.into() };
         let mut report = report();
-        report.cluster = Some(Address { host: "127.1.0.1".into(), port: 3306 });
+        report.cluster = Some(EndpointAddress { host: "127.1.0.1".into(), port: 3306 });
         report.instances[0].host = "127.1.0.3".into();
-        assert_eq!(report.names(), None);
+        assert_eq!(report.format_dns_instructions(), None);
         report.hosts = vec![host("127.1.0.1", "shop.cluster-a.test"), host("127.1.0.3", "shop-0.a.test")];
-        let text = report.names().expect("names");
+        let text = report.format_dns_instructions().expect("names");
         assert!(text.contains("127.1.0.3  shop-0.a.test\n"), "{text}");
         let url = "mysql://shop.cluster-a.test:3306/app?wrapperDialect=aurora-mysql&clusterInstanceHostPattern=?.a.test:3306";
         assert!(text.contains(url), "{text}");
-        assert!(report.endpoints().contains("mysql -h shop-0.a.test -P 3308"), "{}", report.endpoints());
+        assert!(
+            report.format_endpoints().contains("mysql -h shop-0.a.test -P 3308"),
+            "{}",
+            report.format_endpoints()
+        );
     }
 
     #[test]
-    fn one_dead_storage_node_means_not_ready_and_is_named() {
+    fn dead_storage_node_is_reported_as_unready() {
         assert!(!report().is_ready());
-        assert_eq!(report().unready(), [("shop-storage-0".to_owned(), ProcessState::Dead)]);
+        assert_eq!(report().unready_processes(), [("shop-storage-0".to_owned(), ProcessState::Dead)]);
     }
 }

@@ -1,23 +1,24 @@
-//! The process that runs a cluster: it starts the others, follows what they say, takes orders and ends them.
+//! The supervisor runs a cluster: it spawns the processes, watches their status, handles control requests and
+//! shuts them down.
 //!
-//! Everything happens on one thread, one event at a time. That is also what ties the children's lives to this
-//! process: they are all started by its main thread (see [`crate::process`]).
+//! All events are handled one at a time on the main thread. That thread also spawns every child, which ties
+//! the children's lifetime to this process (see [`crate::process`]).
 
 mod archive;
-mod directory;
+mod data_dir_identity;
 mod http;
-mod orders;
+mod publish;
 mod realism;
-mod reshape;
+mod reconfigure;
+mod requests;
 mod restore;
 mod schedule;
-mod telling;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use console::Login;
-use console::view::Cluster;
+use console::ConsoleLogin;
+use console::view::ClusterView;
 use crds::names::Component;
 use crds::node_api::NodeStatus;
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,145 +27,147 @@ use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 use tracing::{error, info, warn};
 
-use archive::Recording;
-use orders::changes;
+use archive::ArchiverProcess;
+use requests::is_mutating;
 
-use crate::Error;
-use crate::control::{self, Answer, Asker, Order};
-use crate::follow::follow;
-use crate::layout::LayoutError;
-use crate::member::{Ending, Member, Running, State};
-use crate::screen;
-use crate::setup::Setup;
-use crate::status::Report;
+use crate::PlaygroundError;
+use crate::control::{self, ControlRequest, ControlResponse, ReplyTo};
+use crate::data_dir::LayoutError;
+use crate::managed_process::{LifecycleState, NodeProcess, RunningProcess, StopReason};
+use crate::setup::ClusterSetup;
+use crate::status::StatusReport;
+use crate::status_watch::watch_node_status;
+use crate::web_console;
 
-/// How long killed processes have to be gone.
-const FORCED_END: Duration = Duration::from_secs(3);
-/// How long the last answers may take to be written.
-const LAST_ANSWERS: Duration = Duration::from_secs(1);
-/// How long an instance may take to say whether it hands over.
-const HAND_OVER: Duration = Duration::from_secs(2);
-/// Lines of a log that are repeated when its process falls by itself.
-const LAST_WORDS_LINES: usize = 3;
+/// How long to wait for killed processes to exit.
+const KILL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait at shutdown for the last responses to be written.
+const RESPONSE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for an instance to respond to a switchover or settings request.
+const INSTANCE_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Number of log lines to quote when a process crashes.
+const CRASH_LOG_LINES: usize = 3;
 
-enum Event {
-    Ended,
-    Said {
+enum SupervisorEvent {
+    ChildExited,
+    StatusReported {
         run: u64,
         status: Option<Box<NodeStatus>>,
     },
     RestartDue {
         run: u64,
     },
-    Asked {
-        order: Order,
-        asker: Asker,
+    Request {
+        request: ControlRequest,
+        reply_to: ReplyTo,
     },
-    /// Wanted on the way back to a snapshot, when nobody else may change anything.
-    Needed {
-        order: Order,
-        asker: Asker,
+    /// A request from a running restore, which is allowed while other changes are rejected.
+    InternalRequest {
+        request: ControlRequest,
+        reply_to: ReplyTo,
     },
-    Restored,
-    Archive(archive::News),
-    /// It is time to look whether a snapshot is due.
+    RestoreFinished,
+    Archive(archive::ArchiverEvent),
+    /// Timer for checking whether a scheduled snapshot is due.
     ScheduleDue,
-    /// It is time to read the password file.
+    /// Timer for reading the password file.
     PasswordDue,
-    Impatient,
+    StartupTimedOut,
     Interrupted(&'static str),
 }
 
 struct Supervisor {
-    setup: Setup,
-    /// What the console shows.
-    shown: watch::Sender<Arc<Cluster>>,
+    setup: ClusterSetup,
+    /// The cluster view that the console shows.
+    console_view: watch::Sender<Arc<ClusterView>>,
     /// The credentials that the console accepts and uses.
-    login: watch::Sender<Login>,
-    /// The identity of the data directory at the start.
-    directory: Option<(u64, u64)>,
-    events: mpsc::UnboundedSender<Event>,
+    login: watch::Sender<ConsoleLogin>,
+    /// Device and inode of the data directory at startup.
+    data_dir_identity: Option<(u64, u64)>,
+    events: mpsc::UnboundedSender<SupervisorEvent>,
     tasks: JoinSet<()>,
-    answers: JoinSet<()>,
-    /// Starts of processes so far.
-    runs: u64,
-    waiting_for_ready: Vec<Asker>,
-    /// With what each knows.
-    waiting_for_change: Vec<(Report, Asker)>,
-    waiting_for_the_end: Vec<Asker>,
-    /// The playground was told to end.
-    ending: bool,
-    /// The cluster is on its way back to a snapshot.
+    response_tasks: JoinSet<()>,
+    /// Number of process starts so far.
+    incarnation_counter: u64,
+    waiting_for_ready: Vec<ReplyTo>,
+    /// Requests waiting for a status change, each with the last report it has seen.
+    waiting_for_change: Vec<(StatusReport, ReplyTo)>,
+    waiting_for_shutdown: Vec<ReplyTo>,
+    /// Whether shutdown has been requested.
+    shutting_down: bool,
+    /// Whether a restore is in progress.
     restoring: bool,
-    /// What records the history, if the manifest asks for that.
-    recording: Option<Recording>,
+    /// The archive process, if the manifest enables it.
+    archiver: Option<ArchiverProcess>,
     highest_epoch: u64,
-    /// The instance that the cluster endpoint has last led to.
-    led_to: Option<String>,
+    /// The instance that the cluster endpoint last routed to.
+    last_routed_writer: Option<String>,
     announced: bool,
     started: Instant,
 }
 
-/// Runs the cluster until it is told to end.
-pub(crate) async fn run(setup: Setup) -> Result<(), Error> {
+/// Runs the cluster until shutdown is requested.
+pub(crate) async fn run(setup: ClusterSetup) -> Result<(), PlaygroundError> {
     let (events, mut incoming) = mpsc::unbounded_channel();
-    let patience = Duration::from_secs(setup.args.wait);
-    let orders = events.clone();
-    let order = move |order, asker| {
-        let _ = orders.send(Event::Asked { order, asker });
+    let timeout = Duration::from_secs(setup.args.wait);
+    let requests = events.clone();
+    let send_request = move |send_request, reply_to| {
+        let _ = requests.send(SupervisorEvent::Request { request: send_request, reply_to });
     };
-    let (login, console_login) = watch::channel(screen::login(&setup));
-    let shown = screen::start(&setup, console_login, order);
+    let (login, console_login) = watch::channel(web_console::login(&setup));
+    let console_view = web_console::start(&setup, console_login, send_request);
     let mut supervisor = Supervisor {
-        shown: shown.map_err(|source| Error::System { action: "start the console", source })?,
+        console_view: console_view
+            .map_err(|source| PlaygroundError::System { action: "start the console", source })?,
         login,
-        directory: setup.layout.identity(),
+        data_dir_identity: setup.layout.identity(),
         events,
         tasks: JoinSet::new(),
-        answers: JoinSet::new(),
-        runs: 0,
+        response_tasks: JoinSet::new(),
+        incarnation_counter: 0,
         waiting_for_ready: Vec::new(),
         waiting_for_change: Vec::new(),
-        waiting_for_the_end: Vec::new(),
-        ending: false,
+        waiting_for_shutdown: Vec::new(),
+        shutting_down: false,
         restoring: false,
-        recording: Recording::of(&setup),
+        archiver: ArchiverProcess::from_setup(&setup),
         highest_epoch: 0,
-        led_to: None,
+        last_routed_writer: None,
         announced: false,
         started: Instant::now(),
         setup,
     };
-    supervisor.listen_for_orders()?;
+    supervisor.listen_for_requests()?;
     supervisor.listen_for_signals()?;
-    supervisor.later(patience, Event::Impatient);
-    for index in 0..supervisor.setup.members.len() {
-        supervisor.start(index);
+    supervisor.schedule_event(timeout, SupervisorEvent::StartupTimedOut);
+    for index in 0..supervisor.setup.processes.len() {
+        supervisor.start_process(index);
     }
-    supervisor.start_recording();
-    supervisor.keep_schedule();
-    supervisor.follow_password();
-    while !supervisor.ending {
+    supervisor.start_archiver();
+    supervisor.run_snapshot_schedule();
+    supervisor.poll_password_file();
+    while !supervisor.shutting_down {
         let event = incoming.recv().await.expect("the supervisor has a sender");
-        supervisor.handle(event);
+        supervisor.handle_event(event);
     }
-    supervisor.end_everything(&mut incoming).await;
-    for asker in std::mem::take(&mut supervisor.waiting_for_the_end) {
-        supervisor.answer(asker, Answer::Done("all processes have ended".into()));
+    supervisor.shut_down(&mut incoming).await;
+    for reply_to in std::mem::take(&mut supervisor.waiting_for_shutdown) {
+        supervisor.respond(reply_to, ControlResponse::Success("all processes have stopped".into()));
     }
-    let answers = async { while supervisor.answers.join_next().await.is_some() {} };
-    // Whoever does not read its answer by then is not waiting for it.
-    let _ = time::timeout(LAST_ANSWERS, answers).await;
-    if !supervisor.is_moved() {
+    let response_tasks = async { while supervisor.response_tasks.join_next().await.is_some() {} };
+    // A client that has not read its response by then is not waiting for it.
+    let _ = time::timeout(RESPONSE_FLUSH_TIMEOUT, response_tasks).await;
+    if !supervisor.is_data_dir_moved() {
         let _ = std::fs::remove_file(supervisor.setup.layout.control_socket());
     }
     Ok(())
 }
 
 impl Supervisor {
-    fn listen_for_orders(&mut self) -> Result<(), Error> {
+    fn listen_for_requests(&mut self) -> Result<(), PlaygroundError> {
         let path = self.setup.layout.control_socket();
-        let listener = control::listen(&path).map_err(LayoutError::io("listen for orders on", &path))?;
+        let listener =
+            control::listen(&path).map_err(LayoutError::io("listen for control requests on", &path))?;
         let events = self.events.clone();
         self.tasks.spawn(async move {
             let mut readers = JoinSet::new();
@@ -172,15 +175,15 @@ impl Supervisor {
                 tokio::select! {
                     accepted = listener.accept() => {
                         let Ok((mut stream, _)) = accepted else {
-                            // Out of descriptors, most likely: it would fail again at once.
+                            // Most likely out of file descriptors, so an immediate retry would fail too.
                             time::sleep(Duration::from_millis(50)).await;
                             continue;
                         };
                         let events = events.clone();
                         readers.spawn(async move {
-                            // Whoever sends no order that can be read gets no answer.
-                            if let Ok(order) = control::read_order(&mut stream).await {
-                                let _ = events.send(Event::Asked { order, asker: Asker::Command(stream) });
+                            // A malformed request gets no response.
+                            if let Ok(request) = control::read_request(&mut stream).await {
+                                let _ = events.send(SupervisorEvent::Request { request, reply_to: ReplyTo::Socket(stream) });
                             }
                         });
                     }
@@ -191,16 +194,16 @@ impl Supervisor {
         Ok(())
     }
 
-    fn listen_for_signals(&mut self) -> Result<(), Error> {
-        let kinds: [(SignalKind, fn() -> Event); 4] = [
-            (SignalKind::child(), || Event::Ended),
-            (SignalKind::interrupt(), || Event::Interrupted("SIGINT")),
-            (SignalKind::terminate(), || Event::Interrupted("SIGTERM")),
-            (SignalKind::hangup(), || Event::Interrupted("SIGHUP")),
+    fn listen_for_signals(&mut self) -> Result<(), PlaygroundError> {
+        let kinds: [(SignalKind, fn() -> SupervisorEvent); 4] = [
+            (SignalKind::child(), || SupervisorEvent::ChildExited),
+            (SignalKind::interrupt(), || SupervisorEvent::Interrupted("SIGINT")),
+            (SignalKind::terminate(), || SupervisorEvent::Interrupted("SIGTERM")),
+            (SignalKind::hangup(), || SupervisorEvent::Interrupted("SIGHUP")),
         ];
         for (kind, event) in kinds {
-            let mut stream =
-                signal(kind).map_err(|source| Error::System { action: "listen for signals", source })?;
+            let mut stream = signal(kind)
+                .map_err(|source| PlaygroundError::System { action: "listen for signals", source })?;
             let events = self.events.clone();
             self.tasks.spawn(async move {
                 while stream.recv().await.is_some() {
@@ -211,7 +214,7 @@ impl Supervisor {
         Ok(())
     }
 
-    fn later(&mut self, pause: Duration, event: Event) {
+    fn schedule_event(&mut self, pause: Duration, event: SupervisorEvent) {
         let events = self.events.clone();
         self.tasks.spawn(async move {
             time::sleep(pause).await;
@@ -219,172 +222,193 @@ impl Supervisor {
         });
     }
 
-    fn handle(&mut self, event: Event) {
+    fn handle_event(&mut self, event: SupervisorEvent) {
         match event {
-            Event::Ended => self.look_who_ended(),
-            Event::Said { run, status } => {
-                let member = self.setup.members.iter_mut().find(|member| member.run == run);
-                if member.is_some_and(|member| member.hear(status.map(|status| *status))) {
-                    self.changed();
+            SupervisorEvent::ChildExited => self.reap_children(),
+            SupervisorEvent::StatusReported { run, status } => {
+                let node_process =
+                    self.setup.processes.iter_mut().find(|node_process| node_process.incarnation == run);
+                if node_process
+                    .is_some_and(|node_process| node_process.update_status(status.map(|status| *status)))
+                {
+                    self.publish_state();
                 }
             }
-            Event::RestartDue { run } => {
-                let due = |member: &Member| member.run == run && matches!(member.state, State::Crashed);
-                if let Some(index) = self.setup.members.iter().position(due) {
-                    self.start(index);
+            SupervisorEvent::RestartDue { run } => {
+                let due = |node_process: &NodeProcess| {
+                    node_process.incarnation == run && matches!(node_process.state, LifecycleState::Crashed)
+                };
+                if let Some(index) = self.setup.processes.iter().position(due) {
+                    self.start_process(index);
                 }
             }
-            Event::Asked { order, asker } if changes(&order) && self.is_moved() => {
-                let text = self.moved_message();
-                self.answer(asker, Answer::Refused(text));
+            SupervisorEvent::Request { request, reply_to }
+                if is_mutating(&request) && self.is_data_dir_moved() =>
+            {
+                let text = self.data_dir_moved_message();
+                self.respond(reply_to, ControlResponse::Rejected(text));
             }
-            Event::Asked { order, asker } if self.restoring && changes(&order) => {
-                let text = "the cluster is on its way back to a snapshot: wait a moment";
-                self.answer(asker, Answer::Refused(text.into()));
+            SupervisorEvent::Request { request, reply_to } if self.restoring && is_mutating(&request) => {
+                let text = "a restore is in progress: try again when it has finished";
+                self.respond(reply_to, ControlResponse::Rejected(text.into()));
             }
-            Event::Asked { order, asker } | Event::Needed { order, asker } => self.obey(order, asker),
-            Event::Restored => self.restoring = false,
-            Event::Archive(news) => self.hear_archive(news),
-            Event::ScheduleDue => self.keep_schedule(),
-            Event::PasswordDue => self.follow_password(),
-            Event::Impatient => self.complain(),
-            Event::Interrupted(by) => {
-                info!(signal = by, "ending");
-                self.ending = true;
+            SupervisorEvent::Request { request, reply_to }
+            | SupervisorEvent::InternalRequest { request, reply_to } => {
+                self.handle_request(request, reply_to)
+            }
+            SupervisorEvent::RestoreFinished => self.restoring = false,
+            SupervisorEvent::Archive(archive_event) => self.handle_archiver_event(archive_event),
+            SupervisorEvent::ScheduleDue => self.run_snapshot_schedule(),
+            SupervisorEvent::PasswordDue => self.poll_password_file(),
+            SupervisorEvent::StartupTimedOut => self.log_unready_processes(),
+            SupervisorEvent::Interrupted(by) => {
+                info!(signal = by, "shutting down");
+                self.shutting_down = true;
             }
         }
     }
 
-    /// Starts a process; false if the system refuses, which is tried again like a crash.
-    fn start(&mut self, index: usize) -> bool {
-        let started = match self.is_moved() {
-            true => Err(std::io::Error::other(self.moved_message())),
-            false => self.setup.spawn(&self.setup.members[index]),
+    /// Starts a process. Returns false if spawning fails, which is retried like a crash.
+    fn start_process(&mut self, index: usize) -> bool {
+        let started = match self.is_data_dir_moved() {
+            true => Err(std::io::Error::other(self.data_dir_moved_message())),
+            false => self.setup.spawn(&self.setup.processes[index]),
         };
-        self.runs += 1;
-        let run = self.runs;
-        let goes_by = self.setup.cluster.parameters.clone();
-        let member = &mut self.setup.members[index];
-        member.run = run;
-        let (child, usher) = match started {
+        self.incarnation_counter += 1;
+        let run = self.incarnation_counter;
+        let applied_parameters = self.setup.cluster.parameters.clone();
+        let node_process = &mut self.setup.processes[index];
+        node_process.incarnation = run;
+        let (child, handoff) = match started {
             Ok(started) => started,
             Err(error) => {
-                error!(process = member.name, %error, "cannot start");
-                member.state = State::Crashed;
-                self.later(Duration::from_secs(1), Event::RestartDue { run });
+                error!(process = node_process.name, %error, "failed to start process");
+                node_process.state = LifecycleState::Crashed;
+                self.schedule_event(Duration::from_secs(1), SupervisorEvent::RestartDue { run });
                 return false;
             }
         };
-        let _ = std::fs::write(self.setup.layout.pid_file(&member.name), format!("{}\n", child.id()));
+        let _ = std::fs::write(self.setup.layout.pid_file(&node_process.name), format!("{}\n", child.id()));
         let events = self.events.clone();
-        let follower = self.tasks.spawn(follow(member.http_address(), move |status| {
-            let _ = events.send(Event::Said { run, status: status.map(Box::new) });
+        let status_watch = self.tasks.spawn(watch_node_status(node_process.http_address(), move |status| {
+            let _ = events.send(SupervisorEvent::StatusReported { run, status: status.map(Box::new) });
         }));
-        member.state = State::Running(Running {
+        node_process.state = LifecycleState::Running(RunningProcess {
             child,
             paused: false,
-            goes_by,
-            ending: None,
+            applied_parameters,
+            stop_reason: None,
             status: None,
             was_ready: false,
-            usher,
-            follower,
+            handoff,
+            status_watch,
         });
-        self.changed();
+        self.publish_state();
         true
     }
 
-    /// Processes have ended: one signal may stand for several.
-    fn look_who_ended(&mut self) {
-        self.look_at_archive();
-        for index in 0..self.setup.members.len() {
-            let running = self.setup.members[index].running_mut();
+    /// Reaps all child processes that have exited. One SIGCHLD may cover several of them.
+    fn reap_children(&mut self) {
+        self.reap_archiver();
+        for index in 0..self.setup.processes.len() {
+            let running = self.setup.processes[index].running_mut();
             match running.map(|running| running.child.try_wait()) {
-                Some(Ok(Some(status))) => self.ended(index, &status.to_string()),
-                Some(Err(error)) => self.ended(index, &error.to_string()),
+                Some(Ok(Some(status))) => self.handle_exit(index, &status.to_string()),
+                Some(Err(error)) => self.handle_exit(index, &error.to_string()),
                 Some(Ok(None)) | None => {}
             }
         }
-        self.forget_removed();
+        self.drop_removed_instances();
     }
 
-    fn ended(&mut self, index: usize, how: &str) {
-        if !self.is_moved() {
-            let _ = std::fs::remove_file(self.setup.layout.pid_file(&self.setup.members[index].name));
+    fn handle_exit(&mut self, index: usize, how: &str) {
+        if !self.is_data_dir_moved() {
+            let _ = std::fs::remove_file(self.setup.layout.pid_file(&self.setup.processes[index].name));
         }
-        let member = &mut self.setup.members[index];
-        let restart = member.ended();
-        let emptied = matches!(member.state, State::Ended(Ending::Emptied));
-        let waiting = std::mem::take(&mut member.waiting);
-        let (name, run) = (member.name.clone(), member.run);
+        let node_process = &mut self.setup.processes[index];
+        let restart = node_process.record_exit();
+        let disk_erased = matches!(node_process.state, LifecycleState::Terminated(StopReason::DiskErased));
+        let waiting = std::mem::take(&mut node_process.exit_waiters);
+        let (name, run) = (node_process.name.clone(), node_process.incarnation);
         match restart {
             Some(pause) => {
-                let last_words = self.setup.layout.log_tail(&name, LAST_WORDS_LINES).join(" | ");
-                warn!(process = name, how, last_words, restart_in = ?pause, "ended by itself");
-                self.later(pause, Event::RestartDue { run });
+                let last_words = self.setup.layout.log_tail(&name, CRASH_LOG_LINES).join(" | ");
+                warn!(process = name, how, last_words, restart_in = ?pause, "process exited unexpectedly and will be restarted");
+                self.schedule_event(pause, SupervisorEvent::RestartDue { run });
             }
-            None => info!(process = name, how, "ended"),
+            None => info!(process = name, how, "process exited"),
         }
-        let answer = match emptied {
-            true => self.start_with_an_empty_disk(index),
-            false => Answer::Done(format!("{name} ended ({how})")),
+        let response = match disk_erased {
+            true => self.start_with_empty_disk(index),
+            false => ControlResponse::Success(format!("{name} exited ({how})")),
         };
-        for asker in waiting {
-            self.answer(asker, answer.clone());
+        for reply_to in waiting {
+            self.respond(reply_to, response.clone());
         }
-        self.changed();
+        self.publish_state();
     }
 
-    fn answer(&mut self, asker: Asker, answer: Answer) {
-        self.answers.spawn(asker.answer(answer));
+    fn respond(&mut self, reply_to: ReplyTo, response: ControlResponse) {
+        self.response_tasks.spawn(reply_to.send(response));
     }
 
-    /// Ends the instances, then the storage nodes: in order where they can, by force where they cannot.
-    async fn end_everything(&mut self, incoming: &mut mpsc::UnboundedReceiver<Event>) {
-        for part in [Component::Instance, Component::Storage] {
-            if part == Component::Storage {
-                self.end_archive(incoming).await;
+    /// Stops the instances and then the storage nodes. Processes that do not shut down within the grace
+    /// period are killed.
+    async fn shut_down(&mut self, incoming: &mut mpsc::UnboundedReceiver<SupervisorEvent>) {
+        for component in [Component::Instance, Component::Storage] {
+            if component == Component::Storage {
+                self.stop_archiver(incoming).await;
             }
-            for member in self.setup.members.iter_mut().filter(|member| member.part == part) {
-                match member.running_mut() {
-                    Some(running) => running.end(Ending::Stopped),
-                    None => member.state = State::Ended(Ending::Stopped),
+            for node_process in
+                self.setup.processes.iter_mut().filter(|node_process| node_process.component == component)
+            {
+                match node_process.running_mut() {
+                    Some(running) => running.terminate(StopReason::Stopped),
+                    None => node_process.state = LifecycleState::Terminated(StopReason::Stopped),
                 }
             }
-            let mut deadline = Instant::now() + self.setup.orderly_end;
+            let mut deadline = Instant::now() + self.setup.shutdown_grace_period;
             let mut forced = false;
-            while self.setup.members.iter().any(|member| member.part == part && member.running().is_some()) {
+            while self
+                .setup
+                .processes
+                .iter()
+                .any(|node_process| node_process.component == component && node_process.running().is_some())
+            {
                 match time::timeout_at(deadline, incoming.recv()).await {
-                    Ok(Some(Event::Ended)) => self.look_who_ended(),
-                    Ok(event) => self.hear_while_ending(event),
+                    Ok(Some(SupervisorEvent::ChildExited)) => self.reap_children(),
+                    Ok(event) => self.handle_event_during_shutdown(event),
                     Err(_) if forced => return,
                     Err(_) => {
                         forced = true;
-                        deadline += FORCED_END;
-                        self.kill_the_rest();
+                        deadline += KILL_TIMEOUT;
+                        self.kill_remaining();
                     }
                 }
             }
         }
     }
 
-    /// Only orders matter still.
-    fn hear_while_ending(&mut self, event: Option<Event>) {
+    /// Responds to control requests during shutdown and ignores all other events.
+    fn handle_event_during_shutdown(&mut self, event: Option<SupervisorEvent>) {
         match event {
-            Some(Event::Asked { order: Order::Down, asker }) => self.waiting_for_the_end.push(asker),
-            Some(Event::Asked { asker, .. }) => {
-                self.answer(asker, Answer::Refused("the playground is ending".into()));
+            Some(SupervisorEvent::Request { request: ControlRequest::Down, reply_to }) => {
+                self.waiting_for_shutdown.push(reply_to)
+            }
+            Some(SupervisorEvent::Request { reply_to, .. }) => {
+                self.respond(reply_to, ControlResponse::Rejected("the playground is shutting down".into()));
             }
             _ => {}
         }
     }
 
-    fn kill_the_rest(&mut self) {
-        for member in &mut self.setup.members {
-            let name = member.name.clone();
-            if let Some(running) = member.running_mut().filter(|running| running.ending.is_some()) {
-                warn!(process = name, "did not end in time and is killed");
-                running.end(Ending::Killed);
+    fn kill_remaining(&mut self) {
+        for node_process in &mut self.setup.processes {
+            let name = node_process.name.clone();
+            if let Some(running) = node_process.running_mut().filter(|running| running.stop_reason.is_some())
+            {
+                warn!(process = name, "process did not shut down in time; killing it");
+                running.terminate(StopReason::Killed);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! `verify`: proves that the playground's backups can be restored. The cluster need not run.
+//! The `verify` command, which checks that the playground's backups can be restored. The cluster does not
+//! need to be running.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -6,50 +7,57 @@ use std::process::{Command, Stdio};
 use clap::Args;
 use crds::backup::BackupPart;
 
-use crate::commands::system;
-use crate::layout::Layout;
-use crate::snapshots::{Shelf, SnapshotError};
-use crate::{Error, manifest, process, store};
+use crate::commands::system_error;
+use crate::data_dir::DataDir;
+use crate::snapshots::{SnapshotDir, SnapshotError};
+use crate::{PlaygroundError, manifest, object_store, process};
 
 #[derive(Args, Debug)]
 pub(crate) struct VerifyArgs {
-    /// Verifies only this snapshot: a name, or a file of `snapshot --output`.
+    /// Verify only this snapshot: a name, or a file written by `snapshot --output`.
     #[arg(value_name = "SNAPSHOT", conflicts_with = "only")]
     snapshot: Option<String>,
-    /// Verifies only this: snapshots, archive or store.
+    /// Verify only one kind of backup: snapshots, archive or store.
     #[arg(long, value_name = "PART")]
     only: Option<BackupPart>,
-    /// The manifest that names the store. Without it, that of the cluster in the data directory.
+    /// Manifest that names the object store. Default: the manifest of the cluster in the data directory.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Which volume, where two clusters of one name have used the store.
+    /// Volume to verify, if several clusters of the same name have used the object store.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
-    /// A file with lines for AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without it they are in the environment.
+    /// File that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, one per line. Default: read them from the
+    /// environment.
     #[arg(long, value_name = "FILE", env = "BOREALIS_STORE_KEYS")]
     store_keys: Option<PathBuf>,
 }
 
-pub(crate) fn verify(layout: &Layout, args: &VerifyArgs) -> Result<(), Error> {
+pub(crate) fn verify(layout: &DataDir, args: &VerifyArgs) -> Result<(), PlaygroundError> {
     let (manifest, origin) = manifest::read(args.file.as_deref(), layout.record()?.as_ref())?;
-    let cluster = manifest::accept(manifest, origin)?.cluster;
-    let mut command = Command::new(process::own_program().map_err(system("find the program that runs"))?);
+    let cluster = manifest::validate_for_playground(manifest, origin)?.cluster;
+    let mut command =
+        Command::new(process::current_binary().map_err(system_error("locate the borealis-node binary"))?);
     command.args(["--log", "warn", "verify", "--cluster", cluster.name.as_str()]);
     command.arg("--dir").arg(layout.archive_dir()).arg("--snapshots").arg(layout.snapshots_dir());
     if let Some(snapshot) = &args.snapshot {
-        command.arg("--snapshot").arg(locate(layout, snapshot)?);
+        command.arg("--snapshot").arg(locate_snapshot(layout, snapshot)?);
     }
     command.args(args.only.iter().flat_map(|only| ["--only", only.word()]));
     command.args(args.volume.iter().flat_map(|volume| ["--volume", volume]));
-    command.args(cluster.backup.iter().flat_map(|backup| store::words(backup, args.store_keys.as_deref())));
-    let ended = command
+    command.args(
+        cluster
+            .backup
+            .iter()
+            .flat_map(|backup| object_store::object_store_arguments(backup, args.store_keys.as_deref())),
+    );
+    let output = command
         .stdin(Stdio::null())
         .stdout(Stdio::inherit())
         .output()
-        .map_err(system("verify the backups"))?;
-    match ended.status.success() {
+        .map_err(system_error("verify the backups"))?;
+    match output.status.success() {
         true => Ok(()),
-        false => Err(Error::Refused(String::from_utf8_lossy(&ended.stderr).trim().replacen(
+        false => Err(PlaygroundError::Rejected(String::from_utf8_lossy(&output.stderr).trim().replacen(
             "borealis-node: ",
             "",
             1,
@@ -57,14 +65,14 @@ pub(crate) fn verify(layout: &Layout, args: &VerifyArgs) -> Result<(), Error> {
     }
 }
 
-/// The name of a snapshot in the data directory, or the absolute path of an exported one.
-fn locate(layout: &Layout, snapshot: &str) -> Result<PathBuf, Error> {
-    match Shelf::of(layout).find(snapshot) {
-        Err(SnapshotError::Unknown { .. }) if Path::new(snapshot).exists() => {
-            std::path::absolute(snapshot).map_err(system("find the snapshot"))
+/// Returns the name of a snapshot in the data directory, or the absolute path of an exported file.
+fn locate_snapshot(layout: &DataDir, snapshot: &str) -> Result<PathBuf, PlaygroundError> {
+    match SnapshotDir::new(layout).find(snapshot) {
+        Err(SnapshotError::NotFound { .. }) if Path::new(snapshot).exists() => {
+            std::path::absolute(snapshot).map_err(system_error("find the snapshot"))
         }
-        Err(error @ SnapshotError::Unknown { .. }) => Err(error.into()),
-        // A damaged one is reported by the verification.
+        Err(error @ SnapshotError::NotFound { .. }) => Err(error.into()),
+        // Verification itself reports a corrupt snapshot.
         Ok(_) | Err(_) => Ok(snapshot.into()),
     }
 }

@@ -1,319 +1,346 @@
-//! An archive of a world's decided history (`docs/rfcs/0013-archive.md`): the machines of `node-archive` that ship, in a shell
-//! over files that a death cuts off anywhere.
+//! Simulates the archiver (`docs/rfcs/0013-archive.md`). It runs the production state machines of
+//! `node-archive` over in-memory files, which a crash may truncate at any point.
 //!
-//! It follows one storage node after the other, in the middle of all that happens. At the end somebody goes back to a random
-//! moment: the oracle compares the rows with its own versions, and another world can begin from them.
+//! The archiver follows the feed of one storage node at a time, while all other faults are injected. At the
+//! end, the archive is restored to a random point in time. The oracle checks the restored rows, and another
+//! simulation can bootstrap from them.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use node_archive::{Base, Chunk, Content, Entry, Known, Mark, Moment, Recorder};
-use node_core::feed::Subscriber;
-use node_core::ids::{RecordId, Vector};
+use node_archive::{
+    ArchiveIndex, BaseBackupInfo, ChunkContents, ChunkEncoder, ChunkEntry, Recorder, RestorePoint,
+    TimeIndexEntry,
+};
+use node_core::feed::FeedSubscriber;
+use node_core::ids::{BulkPayloadId, VersionVector};
 use node_core::wire::{FeedItem, Reply};
 
 use crate::Random;
-use crate::context::Context;
-use crate::cuts::Cut;
-use crate::faults::Plant;
+use crate::bulk_payloads::SimPayloadStore;
+use crate::checkpoints::VolumeCheckpoint;
+use crate::context::SimContext;
+use crate::faults::SimBug;
 use crate::net::{MS, Micros};
-use crate::records::Records;
-use crate::rows::RowStore;
-use crate::storage::Node;
-use crate::world::World;
+use crate::rows::SimRowStore;
+use crate::storage::SimStorageNode;
+use crate::world::Simulation;
 
-/// Messages that are taken in one turn.
-const TURN: usize = 8;
-const MARK_EVERY: Micros = 60 * MS;
-/// An answer that does not come is not waited for.
-const PATIENCE: Micros = 1_000 * MS;
+/// Maximum number of feed messages processed per step.
+const MESSAGES_PER_BATCH: usize = 8;
+const TIME_INDEX_INTERVAL: Micros = 60 * MS;
+/// A checkpoint request is abandoned after this time.
+const CHECKPOINT_TIMEOUT: Micros = 1_000 * MS;
 
-/// Whom the archive follows.
-struct Followed {
+/// The storage node whose feed the archiver follows.
+struct FeedSource {
     node: usize,
     run: u64,
-    subscriber: Subscriber,
-    /// The question for a mark that is open: its number, when it was asked, and what clients had been told then.
-    asked: Option<(u64, Micros, Vector)>,
+    subscriber: FeedSubscriber,
+    /// The outstanding request for a time index entry: its number, its start time, and what had been
+    /// acknowledged to clients by then.
+    pending_checkpoint: Option<(u64, Micros, VersionVector)>,
 }
 
-pub(crate) struct Archiver {
+pub(crate) struct SimArchiver {
     random: Random,
     recorder: Recorder,
-    followed: Option<Followed>,
-    /// The store cannot be reached.
-    away_until: Micros,
-    marked_at: Micros,
-    /// The last one is in the making while there is `chunk`.
+    source: Option<FeedSource>,
+    /// The archive's storage is unreachable until this time.
+    unavailable_until: Micros,
+    last_indexed_at: Micros,
+    /// Chunk files by number. The last one is still being written while `chunk` is set.
     files: BTreeMap<u64, Vec<u8>>,
-    chunk: Option<Chunk>,
-    known: Known,
-    records: Records,
-    /// By the first moment that they serve, and one that waits for it.
-    seeds: BTreeMap<Moment, Cut>,
-    new_seed: Option<Cut>,
+    chunk: Option<ChunkEncoder>,
+    index: ArchiveIndex,
+    records: SimPayloadStore,
+    /// Base backups, keyed by the earliest time to which they can be restored.
+    base_backups: BTreeMap<RestorePoint, VolumeCheckpoint>,
+    pending_base_backup: Option<VolumeCheckpoint>,
     window_ms: u64,
-    /// What clients had been told at each moment.
-    told: BTreeMap<Moment, Vector>,
+    /// What had been acknowledged to clients at the time of each time index entry.
+    acknowledged: BTreeMap<RestorePoint, VersionVector>,
 }
 
-impl Archiver {
-    pub(crate) fn new(seed: u64) -> Archiver {
+impl SimArchiver {
+    pub(crate) fn new(seed: u64) -> SimArchiver {
         let mut random = Random::new(seed ^ 0xa0c4);
         let window_ms = random.between(500, 6_000);
-        Archiver {
+        SimArchiver {
             random,
             recorder: Recorder::default(),
-            followed: None,
-            away_until: 0,
-            marked_at: 0,
+            source: None,
+            unavailable_until: 0,
+            last_indexed_at: 0,
             files: BTreeMap::new(),
             chunk: None,
-            known: Known::default(),
-            records: Records::default(),
-            seeds: BTreeMap::new(),
-            new_seed: None,
+            index: ArchiveIndex::default(),
+            records: SimPayloadStore::default(),
+            base_backups: BTreeMap::new(),
+            pending_base_backup: None,
             window_ms,
-            told: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
         }
     }
 
-    fn write(&mut self, from: &Vector, entry: &Entry) {
+    fn write(&mut self, from: &VersionVector, entry: &ChunkEntry) {
         if self.chunk.is_none() {
-            let number = self.known.chunks.last().map_or(1, |(number, _)| number + 1);
-            let (chunk, bytes) = Chunk::begin(from.clone());
+            let number = self.index.chunks.last().map_or(1, |(number, _)| number + 1);
+            let (chunk, bytes) = ChunkEncoder::start(from.clone());
             self.files.insert(number, bytes.to_vec());
-            self.known.chunks.push((number, chunk.summary().clone()));
+            self.index.chunks.push((number, chunk.summary().clone()));
             self.chunk = Some(chunk);
         }
         let (chunk, (number, summary)) =
-            (self.chunk.as_mut().expect("begun"), self.known.chunks.last_mut().expect("begun"));
-        self.files.get_mut(number).expect("begun").extend_from_slice(&chunk.put(entry));
+            (self.chunk.as_mut().expect("begun"), self.index.chunks.last_mut().expect("begun"));
+        self.files.get_mut(number).expect("begun").extend_from_slice(&chunk.append(entry));
         *summary = chunk.summary().clone();
         if self.random.chance(4) {
-            self.complete();
+            self.finish_chunk();
         }
     }
-    fn complete(&mut self) {
-        let (Some(chunk), Some((number, _))) = (self.chunk.take(), self.known.chunks.last()) else { return };
-        self.files.get_mut(number).expect("begun").extend_from_slice(&chunk.end());
+    fn finish_chunk(&mut self) {
+        let (Some(chunk), Some((number, _))) = (self.chunk.take(), self.index.chunks.last()) else { return };
+        self.files.get_mut(number).expect("begun").extend_from_slice(&chunk.finish());
     }
-    /// It dies, and finds what has come to its store.
-    fn die(&mut self) {
-        if let (Some(_), Some((number, _))) = (self.chunk.take(), self.known.chunks.last()) {
+    /// Crashes the archiver, and recovers from whatever reached its storage.
+    fn crash_and_recover(&mut self) {
+        if let (Some(_), Some((number, _))) = (self.chunk.take(), self.index.chunks.last()) {
             let file = self.files.get_mut(number).expect("begun");
             let lost = self.random.below(file.len().min(300) as u64 + 1) as usize;
             file.truncate(file.len() - lost);
-            let found = Content::read(Bytes::copy_from_slice(file)).ok();
+            let found = ChunkContents::read(Bytes::copy_from_slice(file)).ok();
             match found {
-                Some(Content { chunk, .. }) => {
+                Some(ChunkContents { chunk, .. }) => {
                     file.truncate(chunk.summary().bytes as usize);
-                    self.known.chunks.last_mut().expect("begun").1 = chunk.summary().clone();
+                    self.index.chunks.last_mut().expect("begun").1 = chunk.summary().clone();
                     self.chunk = Some(chunk);
                 }
-                None => drop(self.known.chunks.pop()),
+                None => drop(self.index.chunks.pop()),
             }
         }
-        let at = self.known.chunks.last().map_or_else(Vector::new, |(_, chunk)| chunk.to.clone());
-        let last = self.known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        let newest = last.as_ref().map_or(Moment::default(), |mark| mark.asked);
-        (self.recorder, self.followed, self.new_seed) = (Recorder::new(at, last), None, None);
-        self.seeds.retain(|since, _| *since <= newest);
-        self.known.seeds.retain(|seed| seed.since <= newest);
+        let at = self.index.chunks.last().map_or_else(VersionVector::new, |(_, chunk)| chunk.to.clone());
+        let last = self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
+        let newest = last.as_ref().map_or(RestorePoint::default(), |mark| mark.requested_at);
+        (self.recorder, self.source, self.pending_base_backup) = (Recorder::new(at, last), None, None);
+        self.base_backups.retain(|since, _| *since <= newest);
+        self.index.backups.retain(|seed| seed.since <= newest);
     }
-    fn skip_to(&mut self, at: Vector, unnoticed: bool) {
+    fn skip_to(&mut self, at: VersionVector, unnoticed: bool) {
         if unnoticed {
-            // As if everything between had come.
-            let seats: Vec<_> = at.iter().map(|(seat, to)| FeedItem::Advance { seat, to }).collect();
-            return self.take(seats);
+            // Pretend that everything in the gap was recorded.
+            let writer_slots: Vec<_> =
+                at.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
+            return self.record_items(writer_slots);
         }
-        self.complete();
-        let last = self.known.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
-        (self.recorder, self.new_seed) = (Recorder::new(at, last), None);
+        self.finish_chunk();
+        let last = self.index.chunks.iter().rev().find_map(|(_, chunk)| chunk.last.clone());
+        (self.recorder, self.pending_base_backup) = (Recorder::new(at, last), None);
     }
-    fn take(&mut self, items: Vec<FeedItem>) {
+    fn record_items(&mut self, items: Vec<FeedItem>) {
         let from = self.recorder.at().clone();
-        let items = self.recorder.take(items);
+        let items = self.recorder.accept_items(items);
         if !items.is_empty() {
-            self.write(&from, &Entry::Items(items));
+            self.write(&from, &ChunkEntry::Items(items));
         }
     }
-    fn write_marks(&mut self) {
-        for mark in self.recorder.due() {
+    fn write_time_index_entries(&mut self) {
+        for mark in self.recorder.take_ready_entries() {
             let at = self.recorder.at().clone();
-            self.write(&at, &Entry::Mark(mark.clone()));
-            if let Some(seed) = self.new_seed.take_if(|seed| mark.at.covers(&seed.at)) {
-                self.known.seeds.push(Base { since: mark.asked, at: seed.at.clone() });
-                self.seeds.insert(mark.asked, seed);
+            self.write(&at, &ChunkEntry::TimeIndexEntry(mark.clone()));
+            if let Some(seed) = self.pending_base_backup.take_if(|seed| mark.at.covers(&seed.at)) {
+                self.index.backups.push(BaseBackupInfo { since: mark.requested_at, at: seed.at.clone() });
+                self.base_backups.insert(mark.requested_at, seed);
             }
         }
     }
-    /// What nobody needs goes; every moment of the window that could be reached still can.
-    fn prune(&mut self, now: Moment) {
-        let start = Moment(now.0.saturating_sub(self.window_ms));
-        let within = |spans: Vec<(Moment, Moment)>| -> Vec<_> {
+    /// Deletes unneeded chunks and base backups, and asserts that every restorable time in the window is
+    /// still restorable.
+    fn prune(&mut self, now: RestorePoint) {
+        let start = RestorePoint(now.0.saturating_sub(self.window_ms));
+        let within = |spans: Vec<(RestorePoint, RestorePoint)>| -> Vec<_> {
             let spans = spans.into_iter().filter(|(_, end)| *end >= start);
             spans.map(|(begin, end)| (begin.max(start), end)).collect()
         };
-        let before = within(self.known.spans());
-        let unneeded = self.known.unneeded(start);
-        for seed in self.known.seeds.drain(..unneeded.seeds) {
-            self.seeds.remove(&seed.since);
+        let before = within(self.index.restorable_ranges());
+        let unneeded = self.index.plan_prune(start);
+        for seed in self.index.backups.drain(..unneeded.backups) {
+            self.base_backups.remove(&seed.since);
         }
-        for (number, chunk) in self.known.chunks.drain(..unneeded.chunks) {
+        for (number, chunk) in self.index.chunks.drain(..unneeded.chunks) {
             self.files.remove(&number);
-            chunk.records.into_iter().for_each(|record| self.records.forget(record));
+            chunk.bulk_payloads.into_iter().for_each(|record| self.records.remove(record));
         }
-        assert_eq!(within(self.known.spans()), before, "moments are gone with what nobody needed");
+        assert_eq!(within(self.index.restorable_ranges()), before, "pruning removed restorable times");
     }
 
-    /// How everything was at one of the moments that can be reached.
-    fn go_back(&mut self) -> Option<(Mark, RowStore)> {
-        let spans = self.known.spans();
+    /// Restores the rows to a random restorable time.
+    fn restore_to_random_time(&mut self) -> Option<(TimeIndexEntry, SimRowStore)> {
+        let spans = self.index.restorable_ranges();
         let (begin, end) = *spans.get(self.random.below(spans.len().max(1) as u64) as usize)?;
-        let wanted = Moment(self.random.between(begin.0, end.0));
-        let begun = |(_, chunk): &(u64, node_archive::Summary)| {
-            chunk.first.as_ref().is_some_and(|mark| mark.asked <= wanted)
+        let target_time = RestorePoint(self.random.between(begin.0, end.0));
+        let begun = |(_, chunk): &(u64, node_archive::ChunkSummary)| {
+            chunk.first.as_ref().is_some_and(|mark| mark.requested_at <= target_time)
         };
-        let chunk =
-            self.known.chunks.iter().rposition(begun).expect("a moment within a span has a mark before it");
+        let chunk = self
+            .index
+            .chunks
+            .iter()
+            .rposition(begun)
+            .expect("a restorable time has a time index entry before it");
         let entries = |number: u64| {
-            Content::read(Bytes::copy_from_slice(&self.files[&number])).expect("it was written").entries
+            ChunkContents::read(Bytes::copy_from_slice(&self.files[&number]))
+                .expect("the chunk was written by this archiver")
+                .entries
         };
-        let marks = entries(self.known.chunks[chunk].0).into_iter().filter_map(|entry| match entry {
-            Entry::Mark(mark) if mark.asked <= wanted => Some(mark),
-            Entry::Mark(_) | Entry::Items(_) => None,
+        let marks = entries(self.index.chunks[chunk].0).into_iter().filter_map(|entry| match entry {
+            ChunkEntry::TimeIndexEntry(mark) if mark.requested_at <= target_time => Some(mark),
+            ChunkEntry::TimeIndexEntry(_) | ChunkEntry::Items(_) => None,
         });
-        let mark = marks.last().expect("the chunk's first is one");
-        let way = self.known.way(mark.asked, chunk).expect("a moment within a span can be reached");
-        let mut rows = RowStore::new(usize::MAX);
-        rows.begin_from(&self.seeds[&self.known.seeds[way.seed].since]);
-        for (number, _) in &self.known.chunks[way.chunks] {
+        let mark = marks.last().expect("the chunk's first time index entry qualifies");
+        let plan =
+            self.index.plan_restore(mark.requested_at, chunk).expect("a time within a span is restorable");
+        let mut rows = SimRowStore::new(usize::MAX);
+        rows.bootstrap_from(&self.base_backups[&self.index.backups[plan.backup].since]);
+        for (number, _) in &self.index.chunks[plan.chunks] {
             for entry in entries(*number) {
-                if let Entry::Items(items) = entry {
-                    let items = self.records.filled(mark.of(items), rows.applied());
+                if let ChunkEntry::Items(items) = entry {
+                    let items = self.records.attach_payloads(mark.filter_items(items), rows.applied());
                     rows.apply(items, &mark.at);
                 }
             }
         }
-        assert!(rows.applied() == &mark.at, "the way to {} ends at {}", mark.at, rows.applied());
+        assert!(rows.applied() == &mark.at, "the restore to {} ended at {}", mark.at, rows.applied());
         Some((mark, rows))
     }
 }
 
-impl World {
-    /// The archive does what there is to do.
-    pub(super) fn archive_works(&mut self) {
+impl Simulation {
+    /// Runs one step of the archiver, with random crashes and outages.
+    pub(super) fn step_archiver(&mut self) {
         let Some(mut archiver) = self.archiver.take() else { return };
         let now = self.context.now;
         if archiver.random.chance(1) {
-            archiver.die();
+            archiver.crash_and_recover();
         }
         if archiver.random.chance(1) {
-            archiver.away_until = now + archiver.random.between(50, 2_000) * MS;
+            archiver.unavailable_until = now + archiver.random.between(50, 2_000) * MS;
         }
-        if archiver.away_until <= now {
-            self.follow(&mut archiver);
-            archiver.prune(Moment(now / MS));
+        if archiver.unavailable_until <= now {
+            self.read_feed(&mut archiver);
+            archiver.prune(RestorePoint(now / MS));
         }
         self.archiver = Some(archiver);
     }
 
-    fn follow(&mut self, archiver: &mut Archiver) {
-        let follows = |followed: &Followed, nodes: &[Node]| {
-            let node = &nodes[followed.node];
-            node.run == followed.run && node.is_member() && node.live.is_some()
+    fn read_feed(&mut self, archiver: &mut SimArchiver) {
+        let is_available = |source: &FeedSource, nodes: &[SimStorageNode]| {
+            let node = &nodes[source.node];
+            node.incarnation == source.run && node.is_member() && node.live.is_some()
         };
-        if archiver.followed.as_ref().is_none_or(|followed| !follows(followed, &self.nodes))
+        if archiver.source.as_ref().is_none_or(|source| !is_available(source, &self.nodes))
             || archiver.random.chance(1)
         {
             let node = archiver.random.below(self.nodes.len() as u64) as usize;
-            let (run, subscriber) = (self.nodes[node].run, Subscriber::new(archiver.recorder.at().clone()));
-            archiver.followed = Some(Followed { node, run, subscriber, asked: None });
+            let (run, subscriber) =
+                (self.nodes[node].incarnation, FeedSubscriber::new(archiver.recorder.at().clone()));
+            archiver.source = Some(FeedSource { node, run, subscriber, pending_checkpoint: None });
         }
-        let Some(mut followed) = archiver.followed.take() else { return };
-        if !follows(&followed, &self.nodes) {
+        let Some(mut source) = archiver.source.take() else { return };
+        if !is_available(&source, &self.nodes) {
             return;
         }
-        let node = &mut self.nodes[followed.node];
-        for _ in 0..TURN {
-            match node.tell(&mut followed.subscriber) {
+        let node = &mut self.nodes[source.node];
+        for _ in 0..MESSAGES_PER_BATCH {
+            match node.next_feed_reply(&mut source.subscriber) {
                 Some(Reply::Feed { items, .. }) => {
-                    if !archiver.records.copy(&items, &node.records) {
-                        return; // Somebody else has it, or there will be a gap.
+                    if !archiver.records.copy_payloads(&items, &node.records) {
+                        return; // Another node has the payload, or the archive will have a gap.
                     }
-                    archiver.take(items);
+                    archiver.record_items(items);
                 }
                 Some(Reply::FeedReset { at }) => {
-                    archiver.skip_to(at, self.context.plant == Plant::GapUnnoticed);
+                    archiver.skip_to(at, self.context.injected_bug == SimBug::GapUnnoticed);
                 }
                 _ => break,
             }
         }
-        mark(archiver, &mut followed, node, &mut self.context);
-        archiver.write_marks();
-        let now = Moment(self.context.now / MS);
-        if archiver.new_seed.is_none() && archiver.known.wants_seed(now, archiver.window_ms) {
+        mark(archiver, &mut source, node, &mut self.context);
+        archiver.write_time_index_entries();
+        let now = RestorePoint(self.context.now / MS);
+        if archiver.pending_base_backup.is_none() && archiver.index.needs_base_backup(now, archiver.window_ms)
+        {
             let at = node.rows.applied().clone();
-            if archiver.known.reaches(&at) {
-                archiver.recorder.seeded(&at);
-                archiver.new_seed = Some(self.context.oracle.as_cut(&node.rows));
+            if archiver.index.is_contiguous_from(&at) {
+                archiver.recorder.note_base_backup(&at);
+                archiver.pending_base_backup = Some(self.context.oracle.make_checkpoint(&node.rows));
             }
         }
-        archiver.followed = Some(followed);
+        archiver.source = Some(source);
     }
 
-    /// Runs to the end, and then goes back to a moment: how it was, compared with what had been decided and acknowledged.
-    pub fn run_to_moment(mut self) -> (crate::Report, Option<Cut>) {
-        self.work(self.setup.milliseconds);
-        let report = self.end();
+    /// Runs the simulation, restores the archive to a random time, and checks the rows against what had been
+    /// decided and acknowledged by then.
+    pub fn run_and_restore(mut self) -> (crate::SimReport, Option<VolumeCheckpoint>) {
+        self.run_for(self.setup.duration_ms);
+        let report = self.heal_and_check();
         let mut archiver = self.archiver.take().expect("the world has an archive");
-        let cut = archiver.go_back().map(|(mark, rows)| {
-            let told = &archiver.told[&mark.asked];
+        let cut = archiver.restore_to_random_time().map(|(mark, rows)| {
+            let acknowledged = &archiver.acknowledged[&mark.requested_at];
             assert!(
-                mark.at.covers(told),
-                "{} lacks something of {told}, which clients had been told",
+                mark.at.covers(acknowledged),
+                "{} does not cover {acknowledged}, which had been acknowledged to clients",
                 mark.at
             );
-            self.context.oracle.cut(&rows);
-            self.context.oracle.last_cut.take().expect("it was just compared")
+            self.context.oracle.check_checkpoint(&rows);
+            self.context.oracle.last_checkpoint.take().expect("the oracle has just checked this checkpoint")
         });
         (report, cut)
     }
 }
 
-/// Asks what is acknowledged, or hears the answer.
-fn mark(archiver: &mut Archiver, followed: &mut Followed, node: &mut Node, context: &mut Context) {
+/// Requests the position for a new time index entry, or records the response.
+fn mark(
+    archiver: &mut SimArchiver,
+    source: &mut FeedSource,
+    node: &mut SimStorageNode,
+    context: &mut SimContext,
+) {
     let now = context.now;
-    if let Some((number, began, told)) = &followed.asked {
-        let given = node.live.as_ref().and_then(|live| live.given.get(number).cloned());
+    if let Some((number, began, acknowledged)) = &source.pending_checkpoint {
+        let given = node.live.as_ref().and_then(|live| live.completed_checkpoints.get(number).cloned());
         if let Some(at) = given {
-            let (asked, answered) = (Moment(began / MS), Moment(now / MS));
-            archiver.recorder.mark(Mark { asked, answered, at });
-            archiver.told.insert(asked, told.clone());
-        } else if began + PATIENCE > now {
+            let (asked, answered) = (RestorePoint(began / MS), RestorePoint(now / MS));
+            archiver.recorder.queue_time_entry(TimeIndexEntry {
+                requested_at: asked,
+                responded_at: answered,
+                at,
+            });
+            archiver.acknowledged.insert(asked, acknowledged.clone());
+        } else if began + CHECKPOINT_TIMEOUT > now {
             return;
         }
-        followed.asked = None;
+        source.pending_checkpoint = None;
     }
-    if archiver.marked_at + MARK_EVERY <= now {
-        archiver.marked_at = now;
-        let told = context.oracle.acknowledged.clone();
-        followed.asked = node.want_cut(context).map(|number| (number, now, told));
+    if archiver.last_indexed_at + TIME_INDEX_INTERVAL <= now {
+        archiver.last_indexed_at = now;
+        let acknowledged = context.oracle.acknowledged.clone();
+        source.pending_checkpoint =
+            node.request_checkpoint(context).map(|number| (number, now, acknowledged));
     }
 }
 
-impl Records {
-    /// Takes what large transactions wrote. False if the storage node does not have it.
-    fn copy(&mut self, items: &[FeedItem], from: &Records) -> bool {
+impl SimPayloadStore {
+    /// Copies the bulk payloads of large transactions. Returns false if the storage node lacks one.
+    fn copy_payloads(&mut self, items: &[FeedItem], from: &SimPayloadStore) -> bool {
         let named = items.iter().filter_map(|item| match item {
             FeedItem::Commit(txn) => txn.bulk.as_ref().map(|bulk| bulk.record),
             FeedItem::Advance { .. } => None,
         });
-        let mut copy = |record: RecordId| {
-            let piece = from.piece(record, 0, usize::MAX);
-            piece.map(|(total, bytes)| self.take(record, total, 0, &bytes)).is_some()
+        let mut copy_payloads = |record: BulkPayloadId| {
+            let piece = from.read_fragment(record, 0, usize::MAX);
+            piece.map(|(total, bytes)| self.append_fragment(record, total, 0, &bytes)).is_some()
         };
-        named.into_iter().all(&mut copy)
+        named.into_iter().all(&mut copy_payloads)
     }
 }

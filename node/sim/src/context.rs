@@ -1,68 +1,70 @@
-//! What everybody in the world shares: the time, chance, the network, and the oracle that sees everything.
+//! State shared by all simulated processes: the clock, the random generator, the network and the oracle.
 
 use std::collections::BTreeMap;
 
 use crate::Random;
-use crate::faults::Plant;
-use node_core::wire::{Reader, WIRE_OLDEST, WIRE_VERSION, Wire};
+use crate::faults::SimBug;
+use node_core::wire::{WIRE_OLDEST, WIRE_VERSION, Wire, WireReader};
 
-use crate::net::{Body, Letter, MS, Micros, Net, Place};
+use crate::net::{Envelope, MS, MessageBody, Micros, ProcessId, SimNetwork};
 use crate::oracle::Oracle;
 
-pub(crate) struct Context {
+pub(crate) struct SimContext {
     pub(crate) now: Micros,
     pub(crate) random: Random,
-    pub(crate) net: Net,
+    pub(crate) net: SimNetwork,
     pub(crate) oracle: Oracle,
-    pub(crate) plant: Plant,
+    pub(crate) injected_bug: SimBug,
     pub(crate) trace: bool,
-    /// Whoever starts runs this release or the one before. By a chance of its own: everything else happens as in a world of
-    /// one release.
-    pub(crate) mixed: Option<Random>,
-    /// Which wire version somebody speaks, where it is not the newest.
-    pub(crate) versions: BTreeMap<Place, u8>,
-    /// A storage node has prepared its disk for purging: nobody starts an earlier release any more.
-    pub(crate) prepared: bool,
+    /// If set, each process starts with either this release or the previous one. The choice has its own
+    /// generator, so that everything else happens as in a single-release run.
+    pub(crate) mixed_versions: Option<Random>,
+    /// The wire version of each process. A process without an entry uses the newest.
+    pub(crate) versions: BTreeMap<ProcessId, u8>,
+    /// A storage node has prepared its disk for purging, so no process may start with an earlier release any
+    /// more.
+    pub(crate) purge_prepared: bool,
 }
 
-/// A large transaction leaves its changes behind when it becomes bytes, and a message that the peer's version does not have
-/// becomes none.
-fn as_it_arrives<M: Wire>(message: &M, version: u8) -> Option<M> {
-    let bytes = message.in_version(version);
-    let read = |bytes| M::get(&mut Reader::of_version(bytes, version)).expect("it was just written");
+/// Encodes and decodes a message. This strips the writes from a large transaction, and drops a message that
+/// the wire version does not support.
+fn round_trip<M: Wire>(message: &M, version: u8) -> Option<M> {
+    let bytes = message.encode_for_version(version);
+    let read =
+        |bytes| M::get(&mut WireReader::with_version(bytes, version)).expect("the message was just encoded");
     (!bytes.is_empty()).then(|| read(bytes))
 }
 
-impl Context {
-    /// Somebody starts.
-    pub(crate) fn starts(&mut self, who: Place) {
-        if let Some(random) = &mut self.mixed {
-            let version = if random.chance(50) && !self.prepared { WIRE_OLDEST } else { WIRE_VERSION };
-            self.note(|| format!("{who:?} speaks wire version {version}"));
-            self.versions.insert(who, version);
+impl SimContext {
+    /// Picks the wire version of a process that is starting.
+    pub(crate) fn choose_wire_version(&mut self, process: ProcessId) {
+        if let Some(random) = &mut self.mixed_versions {
+            let version = if random.chance(50) && !self.purge_prepared { WIRE_OLDEST } else { WIRE_VERSION };
+            self.log(|| format!("{process:?} speaks wire version {version}"));
+            self.versions.insert(process, version);
         }
     }
-    pub(crate) fn version(&self, of: Place) -> u8 {
-        self.versions.get(&of).copied().unwrap_or(WIRE_VERSION)
+    pub(crate) fn version(&self, process: ProcessId) -> u8 {
+        self.versions.get(&process).copied().unwrap_or(WIRE_VERSION)
     }
-    pub(crate) fn send(&mut self, mut letter: Letter) {
-        let version = self.version(letter.from.place).min(self.version(letter.to));
+    pub(crate) fn send(&mut self, mut envelope: Envelope) {
+        let version = self.version(envelope.from.process).min(self.version(envelope.to));
         if self.oracle.workload.bulk_bytes.is_some() || version != WIRE_VERSION {
-            let body = match &letter.body {
-                Body::Request(request) => as_it_arrives(request, version).map(Body::Request),
-                Body::Reply(reply) => as_it_arrives(reply, version).map(Body::Reply),
+            let body = match &envelope.body {
+                MessageBody::Request(request) => round_trip(request, version).map(MessageBody::Request),
+                MessageBody::Reply(reply) => round_trip(reply, version).map(MessageBody::Reply),
             };
             let Some(body) = body else { return };
-            letter.body = body;
+            envelope.body = body;
         }
         if self.trace {
-            let text = format!("{:?} -> {:?} {:?}", letter.from, letter.to, letter.body);
-            self.note(|| format!("  {text}"));
+            let text = format!("{:?} -> {:?} {:?}", envelope.from, envelope.to, envelope.body);
+            self.log(|| format!("  {text}"));
         }
-        self.net.send(letter, self.now, &mut self.random);
+        self.net.send(envelope, self.now, &mut self.random);
     }
-    /// A line of the trace.
-    pub(crate) fn note(&self, text: impl FnOnce() -> String) {
+    /// Prints a trace line if tracing is enabled.
+    pub(crate) fn log(&self, text: impl FnOnce() -> String) {
         if self.trace {
             println!("{:>8}.{:03} {}", self.now / MS, self.now % MS, text());
         }

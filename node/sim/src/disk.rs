@@ -1,10 +1,12 @@
-//! A storage node's disk, as far as the accept log is concerned.
+//! Simulates the disk that holds a storage node's accept log.
 //!
-//! The log's rule: an append is one write, the next begins only afterwards, and a batch has one checksum. So
-//! what was reported written stays, and a crash leaves the one batch under way either whole or torn, which
-//! reads as absent. A flipped bit is found by its checksum at the next start: something durable is lost then,
-//! and the node with it. (A flipped bit in the very last batch cannot be told from a torn write; the log that
-//! ships takes it for one, so the simulation lets no bit rot there.)
+//! Each append is one write with one checksum, and the next append starts only when it has finished. A
+//! completed write is therefore durable. After a crash, the batch in flight is either complete or torn, and a
+//! torn batch reads as absent.
+//!
+//! A flipped bit is detected by the checksum at the next start. Durable data is lost in that case, so the
+//! node counts as lost. A flipped bit in the last batch cannot be distinguished from a torn write, and the
+//! production log treats it as one, so the simulation never corrupts that batch.
 
 use std::collections::VecDeque;
 
@@ -14,39 +16,39 @@ use crate::Random;
 use crate::net::{MS, Micros};
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Opened {
+pub(crate) enum LogContents {
     /// All records, oldest first.
     Records(Vec<Bytes>),
     /// Nothing was ever written.
     Empty,
-    /// Something durable is gone.
+    /// Durable data is corrupted.
     Damaged,
 }
 
-struct Batch {
+struct LogBatch {
     records: Vec<Bytes>,
     damaged: bool,
 }
 
-struct Segment {
+struct LogSegment {
     generation: u64,
-    batches: Vec<Batch>,
+    batches: Vec<LogBatch>,
 }
 
-pub(crate) struct Disk {
-    segments: VecDeque<Segment>,
+pub(crate) struct SimDisk {
+    segments: VecDeque<LogSegment>,
     next_generation: u64,
-    /// The batch under way, and whether it begins a segment.
+    /// The batch being written, and whether it starts a new segment.
     writing: Option<(Vec<Bytes>, bool)>,
     segment_batches: usize,
     pub(crate) slow_until: Micros,
     pub(crate) full_until: Micros,
 }
 
-impl Disk {
-    /// An empty disk whose log begins a new segment after so many batches.
-    pub(crate) fn new(segment_batches: usize) -> Disk {
-        Disk {
+impl SimDisk {
+    /// Creates an empty disk whose log starts a new segment every `segment_batches` batches.
+    pub(crate) fn new(segment_batches: usize) -> SimDisk {
+        SimDisk {
             segments: VecDeque::new(),
             next_generation: 1,
             writing: None,
@@ -59,8 +61,8 @@ impl Disk {
     pub(crate) fn needs_segment(&self) -> bool {
         self.segments.back().is_none_or(|segment| segment.batches.len() >= self.segment_batches)
     }
-    /// Begins to write a batch, at the start of a new segment if `segment`. Returns how long it takes; `None`: the disk
-    /// is full.
+    /// Starts writing a batch, in a new segment if `segment` is set. Returns the write's duration, or `None`
+    /// if the disk is full.
     pub(crate) fn write(
         &mut self,
         records: Vec<Bytes>,
@@ -78,25 +80,25 @@ impl Disk {
             false => 150 + random.below(1_500),
         })
     }
-    /// The write is over. The generation, if it began a segment.
-    pub(crate) fn written(&mut self) -> Option<u64> {
+    /// Completes the write in flight. Returns the segment's generation if the write started a new segment.
+    pub(crate) fn complete_write(&mut self) -> Option<u64> {
         let (records, begins) = self.writing.take()?;
         if begins {
-            self.segments.push_back(Segment { generation: self.next_generation, batches: Vec::new() });
+            self.segments.push_back(LogSegment { generation: self.next_generation, batches: Vec::new() });
             self.next_generation += 1;
         }
         let segment = self.segments.back_mut().expect("a segment is begun before it is appended to");
-        segment.batches.push(Batch { records, damaged: false });
+        segment.batches.push(LogBatch { records, damaged: false });
         begins.then_some(segment.generation)
     }
-    /// The process or the machine stops: the write under way happened, or it did not.
+    /// Simulates a process or host crash. The write in flight either completes or is lost.
     pub(crate) fn crash(&mut self, random: &mut Random) {
         if self.writing.is_some() && random.chance(50) {
-            self.written();
+            self.complete_write();
         }
         self.writing = None;
     }
-    pub(crate) fn newest(&self) -> Option<u64> {
+    pub(crate) fn newest_segment(&self) -> Option<u64> {
         self.segments.back().map(|segment| segment.generation)
     }
     pub(crate) fn drop_before(&mut self, generation: u64) {
@@ -105,19 +107,19 @@ impl Disk {
         }
     }
     /// Reads the log.
-    pub(crate) fn open(&self) -> Opened {
+    pub(crate) fn open(&self) -> LogContents {
         if self.segments.is_empty() {
-            return Opened::Empty;
+            return LogContents::Empty;
         }
         let batches = self.segments.iter().flat_map(|segment| &segment.batches);
         if batches.clone().any(|batch| batch.damaged) {
-            return Opened::Damaged;
+            return LogContents::Damaged;
         }
-        Opened::Records(batches.flat_map(|batch| batch.records.iter().cloned()).collect())
+        LogContents::Records(batches.flat_map(|batch| batch.records.iter().cloned()).collect())
     }
-    /// Flips a bit of a batch that is not the last one. False if there is none.
-    pub(crate) fn rot(&mut self, random: &mut Random) -> bool {
-        let mut batches: Vec<&mut Batch> =
+    /// Flips a bit in a batch other than the last. Returns false if there is no such batch.
+    pub(crate) fn corrupt_random_batch(&mut self, random: &mut Random) -> bool {
+        let mut batches: Vec<&mut LogBatch> =
             self.segments.iter_mut().flat_map(|segment| &mut segment.batches).collect();
         batches.pop();
         if batches.is_empty() {
@@ -128,6 +130,6 @@ impl Disk {
         true
     }
     pub(crate) fn wipe(&mut self) {
-        *self = Disk::new(self.segment_batches);
+        *self = SimDisk::new(self.segment_batches);
     }
 }

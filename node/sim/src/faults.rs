@@ -1,59 +1,60 @@
-//! What goes wrong, and what is planted.
+//! Fault rates of a simulation, and the bugs that can be injected on purpose.
 
-use node_core::mistakes::Mistake;
+use node_core::injected_bugs::InjectedBug;
 
-/// What goes wrong; by default nothing. Per cent are of the occasions; *per mille* are chances in a look every 20 ms.
+/// The probability of each fault, zero by default. Percentages apply per message. Per mille values apply per
+/// fault injection tick, every 20 ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Faults {
-    /// Per cent: a message is lost.
-    pub lost: u64,
-    /// Per cent: a message is delivered twice.
-    pub twice: u64,
-    /// Per cent: a message is late, and overtaken by others.
-    pub late: u64,
+pub struct FaultRates {
+    /// Percent of messages that are lost.
+    pub message_loss: u64,
+    /// Percent of messages that are delivered twice.
+    pub message_duplication: u64,
+    /// Percent of messages that are delayed and overtaken by others.
+    pub message_delay: u64,
     /// Per mille: a storage node crashes, or loses power.
     pub node_crash: u64,
     /// Per mille: all storage nodes lose power at once.
     pub blackout: u64,
-    /// Per mille: an instance crashes and comes back as a new run.
+    /// Per mille: an instance crashes and restarts as a new incarnation.
     pub instance_crash: u64,
-    /// Per mille: an instance leaves in order, and comes back later.
-    pub leave: u64,
-    /// Per mille: a link, or all links of somebody, are cut in one direction or both.
-    pub cut: u64,
+    /// Per mille: an instance steps down or shuts down gracefully, and restarts later.
+    pub instance_shutdown: u64,
+    /// Per mille: one link or all links of some processes are partitioned, in one direction or both.
+    pub partition: u64,
     /// Per mille: a connection breaks.
-    pub reset: u64,
+    pub connection_reset: u64,
     /// Per mille: a disk is slow for a while.
     pub slow_disk: u64,
     /// Per mille: a disk is full for a while.
     pub full_disk: u64,
-    /// Per mille: a bit of a log flips; it is found at the next start.
-    pub rot: u64,
-    /// Per mille: a disk is lost for good.
+    /// Per mille: a bit of an accept log flips, which is detected at the next start.
+    pub bit_rot: u64,
+    /// Per mille: a disk is lost permanently.
     pub lost_disk: u64,
     /// Per mille: an instance's clock jumps forwards.
-    pub jump: u64,
+    pub clock_jump: u64,
     /// Per mille: an instance is not scheduled for a while.
     pub pause: u64,
-    /// Per mille: somebody, or everybody, waits for the processor again and again for a while.
-    pub little_cpu: u64,
-    /// Per mille: the links of somebody carry little for a while.
+    /// Per mille: one process or all processes are starved of CPU for a while.
+    pub cpu_starvation: u64,
+    /// Per mille: the links of one process have low bandwidth for a while.
     pub slow_link: u64,
 }
 
-/// A mistake made on purpose, so that the simulation is known to find it.
+/// A deliberately injected bug, which proves that the simulation can detect it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Plant {
-    /// None: the code as it ships.
+pub enum SimBug {
+    /// No bug: the production behaviour.
     #[default]
-    Nothing,
-    /// In node-core.
-    Core(Mistake),
-    /// In the shell: a node whose disk is empty comes back as if it had promised nothing.
+    None,
+    /// A bug in `node-core`.
+    Core(InjectedBug),
+    /// In the storage node driver: a node with an empty disk rejoins as if it had made no promises.
     PromiseLostWithDisk,
-    /// In the network: heartbeats wait until bulk has passed.
+    /// In the network: heartbeats queue behind bulk data.
     HeartbeatBehindBulk,
-    /// In the archive: what it missed counts as recorded.
+    /// In the archiver: missed history is treated as recorded.
     GapUnnoticed,
     /// In the instance: a schema change skips its barrier while the instance has a read lease.
     BarrierTrustsLease,

@@ -1,7 +1,8 @@
-//! An instance: its machine ([`node_core::instance`]), cache and locks, which ship, in a shell that takes time,
-//! connections and clients from the world.
+//! Simulates an instance. It runs the production state machine ([`node_core::instance`]), cache and lock
+//! table, with simulated time, connections and clients.
 //!
-//! Its clock is its own: it drifts, and jumps forwards. It works in turns; a paused instance has none.
+//! Each instance has its own clock, which drifts and can jump forwards. The instance works in ticks, and gets
+//! none while it is paused.
 
 mod engine;
 mod schema;
@@ -13,141 +14,149 @@ use std::time::Duration;
 
 use node_core::cache::FetchId;
 use node_core::coordinator::Millis;
-use node_core::ids::{Key, Outcome, RecordId, RunId, Seat, StreamId, Vector};
-use node_core::instance::{Action, Answer, Ask, Askers, Config, Event as Happening, Machine};
-use node_core::membership::Generations;
+use node_core::ids::{BulkPayloadId, Incarnation, Key, StreamId, TxnOutcome, VersionVector, WriterSlot};
+use node_core::instance::{
+    InstanceAction, InstanceEvent as Happening, InstanceStateMachine, ReplyHandles, SessionRequest,
+    SessionResponse, StateMachineConfig,
+};
+use node_core::membership::DiskGenerations;
 use node_core::quorum::Quorum;
-use node_core::wire::{FeedItem, Membership, Peer, Reply, Request};
+use node_core::wire::{FeedItem, Membership, PeerIdentity, Reply, Request};
 
-use crate::context::Context;
-use crate::net::{Address, Body, Event, GENERATIONS, Letter, Link, MS, Micros, Place, run_of};
-use crate::storage::id;
+use crate::context::SimContext;
+use crate::net::{
+    CONNECTIONS_PER_INCARNATION, Envelope, IncarnationId, MS, MessageBody, Micros, ProcessId, SimConnection,
+    SimEvent, incarnation_of,
+};
+use crate::storage::storage_id;
 
-use engine::Engine;
-use session::Session;
+use engine::SimEngine;
+use session::SimSession;
 
 pub(crate) use schema::check_indexes;
-pub(crate) use workload::{Workload, list_elements, parent};
+pub(crate) use workload::{Workload, list_elements, parent_key};
 
-/// In so many of a hundred turns the cache is purged.
+/// Percentage of ticks in which the cache is purged.
 const PURGE_PERCENT: u64 = 10;
-const BUSY_TURN: Micros = 5 * MS;
-const IDLE_TURN: Micros = 250 * MS;
-/// How long a commit and a read wait: shorter than what ships, so that a run sees them end.
+const BUSY_TICK_INTERVAL: Micros = 5 * MS;
+const IDLE_TICK_INTERVAL: Micros = 250 * MS;
+/// The commit and read timeouts are shorter than in production, so that they expire within a simulation.
 const COMMIT_TIMEOUT_MS: Millis = 4_000;
 const READ_TIMEOUT_MS: Millis = 3_000;
 
-/// An instance's own clock.
-pub(crate) struct Clock {
-    born: Micros,
-    /// How many of its microseconds pass in a thousand of the world's.
+/// An instance's local clock, which drifts and can jump forwards.
+pub(crate) struct InstanceClock {
+    started_at: Micros,
+    /// Local microseconds per 1,000 simulated microseconds.
     rate: u64,
     pub(crate) jumped: Micros,
 }
 
-impl Clock {
+impl InstanceClock {
     fn time(&self, now: Micros) -> Duration {
-        Duration::from_micros((now - self.born) * self.rate / 1_000 + self.jumped)
+        Duration::from_micros((now - self.started_at) * self.rate / 1_000 + self.jumped)
     }
 }
 
-/// Those who wait for the machine's answers: sessions by number.
-struct Sessions;
+/// Identifies who waits for the state machine's responses. Sessions are identified by number.
+struct SessionRequesters;
 
-impl Askers for Sessions {
+impl ReplyHandles for SessionRequesters {
     type Commit = usize;
-    type Present = usize;
-    type Rows = FetchId;
-    /// Whether it is for good.
-    type HandOver = bool;
+    type ReadIndex = usize;
+    type BlockRead = FetchId;
+    /// Whether the instance steps down permanently.
+    type StepDown = bool;
 }
 
-/// A connection to a storage node, which may not have greeted yet.
-struct Connection {
+/// A connection to a storage node. The handshake may still be in progress.
+struct StorageConnection {
     generation: u64,
     greeted: bool,
-    records: BTreeMap<RecordId, Sent>,
+    records: BTreeMap<BulkPayloadId, PayloadTransfer>,
 }
 
-/// A bulk record on its way.
+/// Progress of sending a bulk payload on one connection.
 #[derive(Default)]
-struct Sent {
-    /// So much the node has said to have.
-    held: u64,
-    /// So much was sent since it was last asked.
-    upto: u64,
+struct PayloadTransfer {
+    /// How many bytes the storage node has confirmed.
+    acknowledged_bytes: u64,
+    /// How far the payload has been sent since the node was last asked for its progress.
+    sent_bytes: u64,
 }
 
-impl Connection {
-    /// The node says something of a bulk record, perhaps.
-    fn hear(&mut self, reply: &Reply) {
+impl StorageConnection {
+    /// Updates the transfer progress if the reply concerns a bulk payload.
+    fn track_reply(&mut self, reply: &Reply) {
         match reply {
-            Reply::Held { record, upto } => self.records.entry(*record).or_default().held = *upto,
+            Reply::Held { record, upto } => {
+                self.records.entry(*record).or_default().acknowledged_bytes = *upto
+            }
             Reply::Unheld { record, .. } | Reply::Lacks(record) => drop(self.records.remove(record)),
             _ => {}
         }
     }
-    /// What can be large travels once: before anything is sent again, the node is asked how much it has.
-    fn check(&mut self, request: &Request) {
+    /// Asserts that payload bytes are only resent after the node was asked how many it has.
+    fn assert_not_resent(&mut self, request: &Request) {
         let Request::Piece { record, from, bytes, .. } = request else { return };
         let sent = self.records.entry(*record).or_default();
         if bytes.is_empty() {
-            return sent.upto = sent.held;
+            return sent.sent_bytes = sent.acknowledged_bytes;
         }
         assert!(
-            *from >= sent.upto,
-            "{record:?} is sent again from {from} on, after {} bytes of it",
-            sent.upto
+            *from >= sent.sent_bytes,
+            "{record:?} is resent from offset {from}, although {} bytes were already sent",
+            sent.sent_bytes
         );
-        sent.upto = from + bytes.len() as u64;
+        sent.sent_bytes = from + bytes.len() as u64;
     }
 }
 
-/// A read of rows, and the sessions that wait for it.
-struct Fetch {
+/// A block read from storage, and the sessions that wait for it.
+struct PendingFetch {
     id: FetchId,
     start: Key,
     waiting: Vec<usize>,
 }
 
-/// One run of one instance.
-pub(crate) struct Instance {
+/// One incarnation of a simulated instance.
+pub(crate) struct SimInstance {
     pub(crate) index: usize,
-    pub(crate) run: u64,
-    pub(crate) clock: Clock,
-    machine: Machine<Sessions>,
-    /// What sessions ask, until the next turn.
-    asked: Vec<Ask<Sessions>>,
-    fetches: Vec<Fetch>,
+    pub(crate) incarnation: u64,
+    pub(crate) clock: InstanceClock,
+    machine: InstanceStateMachine<SessionRequesters>,
+    /// Requests from sessions, queued until the next tick.
+    queued_requests: Vec<SessionRequest<SessionRequesters>>,
+    fetches: Vec<PendingFetch>,
     reads_until: Millis,
-    present_until: Millis,
-    /// What each storage node has told of the disks.
-    told: Vec<Generations>,
-    connections: Vec<Option<Connection>>,
+    linearizable_until: Millis,
+    /// The disk generations that each storage node has reported.
+    reported_generations: Vec<DiskGenerations>,
+    connections: Vec<Option<StorageConnection>>,
     generation: u64,
-    /// It has given up its seat for good.
-    pub(crate) resigned: bool,
-    turn_at: Micros,
+    /// The instance has given up its writer slot permanently.
+    pub(crate) stepped_down: bool,
+    tick_at: Micros,
     pub(crate) paused_until: Micros,
-    pub(crate) engine: Engine,
-    pub(crate) sessions: Vec<Session>,
-    /// How far it has followed the decided history, as the oracle sees it.
-    followed: Vector,
-    /// Sessions begin nothing new.
-    pub(crate) closing: bool,
+    pub(crate) engine: SimEngine,
+    pub(crate) sessions: Vec<SimSession>,
+    /// How far the instance has applied the decided history, as tracked by the oracle.
+    followed: VersionVector,
+    /// Sessions start no new transactions.
+    pub(crate) shutting_down: bool,
 }
 
-fn tier_of(index: usize) -> u8 {
+fn promotion_tier(index: usize) -> u8 {
     (index % 2) as u8
 }
 
-impl Instance {
-    /// A new run, which begins to connect and opens its clients' sessions.
-    pub(crate) fn start(index: usize, run: u64, quorum: Quorum, context: &mut Context) -> Instance {
+impl SimInstance {
+    /// Starts a new incarnation, which connects to the storage nodes and opens its clients' sessions.
+    pub(crate) fn start(index: usize, run: u64, quorum: Quorum, context: &mut SimContext) -> SimInstance {
         let nodes = quorum.nodes();
         let Workload { sessions, cache_bytes, bulk_bytes, .. } = context.oracle.workload;
-        let config = Config {
-            run: RunId(run),
+        let config = StateMachineConfig {
+            incarnation: Incarnation(run),
             name: format!("i-{index}"),
             ordinal: index as u16,
             quorum,
@@ -156,223 +165,256 @@ impl Instance {
         };
         let pieces = bulk_bytes.map_or(1, |(_, pieces)| pieces);
         let rate = context.random.between(990, 1_010);
-        let mut instance = Instance {
+        let mut instance = SimInstance {
             index,
-            run,
-            clock: Clock { born: context.now, rate, jumped: 5_000 * MS },
-            machine: Machine::new(config).with_pieces(pieces),
-            asked: Vec::new(),
+            incarnation: run,
+            clock: InstanceClock { started_at: context.now, rate, jumped: 5_000 * MS },
+            machine: InstanceStateMachine::new(config).with_fragment_bytes(pieces),
+            queued_requests: Vec::new(),
             fetches: Vec::new(),
             reads_until: Millis::MAX,
-            present_until: 0,
-            told: vec![Generations::default(); nodes],
+            linearizable_until: 0,
+            reported_generations: vec![DiskGenerations::default(); nodes],
             connections: (0..nodes).map(|_| None).collect(),
-            generation: run * GENERATIONS,
-            resigned: false,
-            turn_at: Micros::MAX,
+            generation: run * CONNECTIONS_PER_INCARNATION,
+            stepped_down: false,
+            tick_at: Micros::MAX,
             paused_until: 0,
-            engine: Engine::new(quorum.mode(), Seat(index as u16), cache_bytes),
-            sessions: (0..sessions).map(Session::new).collect(),
-            followed: Vector::new(),
-            closing: false,
+            engine: SimEngine::new(quorum.mode(), WriterSlot(index as u16), cache_bytes),
+            sessions: (0..sessions).map(SimSession::new).collect(),
+            followed: VersionVector::new(),
+            shutting_down: false,
         };
         let address = instance.address();
-        context.starts(address.place);
+        context.choose_wire_version(address.process);
         for node in 0..nodes {
             let at = context.now + context.random.below(5 * MS);
-            context.net.schedule(at, Event::Connect { instance: address, node });
+            context.net.schedule(at, SimEvent::Connect { instance: address, node });
         }
-        context.note(|| format!("instance {index} starts as run {run}"));
+        context.log(|| format!("instance {index} starts as incarnation {run}"));
         for session in 0..sessions {
             let at = context.now + context.random.below(200 * MS);
-            context.net.schedule(at, Event::Session { instance: address, session });
+            context.net.schedule(at, SimEvent::Session { instance: address, session });
         }
-        instance.turn_soon(context);
+        instance.schedule_tick_soon(context);
         instance
     }
-    pub(crate) fn address(&self) -> Address {
-        Address { place: Place::Instance(self.index), run: self.run }
+    pub(crate) fn address(&self) -> IncarnationId {
+        IncarnationId { process: ProcessId::Instance(self.index), incarnation: self.incarnation }
     }
-    /// The seat that is held and open for writing.
-    pub(crate) fn seat(&self) -> Option<StreamId> {
-        self.machine.seat()
+    /// Returns the stream of the writer slot that the instance holds and can write to.
+    pub(crate) fn writer_slot(&self) -> Option<StreamId> {
+        self.machine.writer_slot()
     }
-    /// It is not scheduled for a while.
-    pub(crate) fn pause(&mut self, milliseconds: u64, context: &Context) {
+    /// Stops scheduling the instance for a while.
+    pub(crate) fn pause(&mut self, milliseconds: u64, context: &SimContext) {
         self.paused_until = self.paused_until.max(context.now + milliseconds * MS);
-        context.note(|| format!("instance {} is paused for {milliseconds} ms", self.index));
+        context.log(|| format!("instance {} is paused for {milliseconds} ms", self.index));
     }
-    /// The connections, by node. One that is being made breaks like any other: its greeting may have come and not
-    /// been read.
-    pub(crate) fn links(&self) -> Vec<Link> {
+    /// Returns the connections to storage nodes. Those still in the handshake are included, because a
+    /// greeting may have arrived without being read.
+    pub(crate) fn links(&self) -> Vec<SimConnection> {
         let link = |node: usize| {
             let generation = self.connections[node].as_ref()?.generation;
-            Some(Link { instance: self.index, node, generation })
+            Some(SimConnection { instance: self.index, node, generation })
         };
         (0..self.connections.len()).filter_map(link).collect()
     }
-    /// In a healed world, and without clients: nothing is under way here.
-    pub(crate) fn idle(&self) -> bool {
-        !self.machine.busy() && self.asked.is_empty() && self.sessions.iter().all(Session::idle)
+    /// Returns whether no request or transaction is in progress.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.machine.is_busy()
+            && self.queued_requests.is_empty()
+            && self.sessions.iter().all(SimSession::is_idle)
     }
-    /// What is under way, for a person who looks for what hangs.
+    /// Describes the work in progress, for debugging a stalled simulation.
     pub(crate) fn describe(&self) -> String {
         let busy: Vec<String> =
-            self.sessions.iter().filter(|session| !session.idle()).map(Session::describe).collect();
-        format!("instance {} run {} {} sessions {busy:?}", self.index, self.run, self.machine.describe())
+            self.sessions.iter().filter(|session| !session.is_idle()).map(SimSession::describe).collect();
+        format!(
+            "instance {} run {} {} sessions {busy:?}",
+            self.index,
+            self.incarnation,
+            self.machine.describe()
+        )
     }
 
-    /// Takes a turn now, before anything else happens.
-    pub(crate) fn turn_soon(&mut self, context: &mut Context) {
-        self.turn_at(context.now + 20, context);
+    /// Schedules a tick ahead of all other events.
+    pub(crate) fn schedule_tick_soon(&mut self, context: &mut SimContext) {
+        self.tick_at(context.now + 20, context);
     }
-    fn turn_at(&mut self, at: Micros, context: &mut Context) {
-        if self.turn_at > at {
-            self.turn_at = at;
-            context.net.schedule(at, Event::Turn(self.address()));
+    fn tick_at(&mut self, at: Micros, context: &mut SimContext) {
+        if self.tick_at > at {
+            self.tick_at = at;
+            context.net.schedule(at, SimEvent::InstanceTick(self.address()));
         }
     }
-    /// A turn: what sessions have asked, and the time. What storage nodes say has been dealt with as it came.
-    pub(crate) fn turn(&mut self, context: &mut Context) {
-        if context.now < self.turn_at {
-            return; // an earlier one came in between
+    /// Passes the queued session requests and the current time to the state machine. Replies from storage
+    /// nodes are handled on arrival instead.
+    pub(crate) fn tick(&mut self, context: &mut SimContext) {
+        if context.now < self.tick_at {
+            return; // Superseded by an earlier tick.
         }
-        self.turn_at = Micros::MAX;
-        for ask in std::mem::take(&mut self.asked) {
-            self.step(Happening::Asked(ask), context);
+        self.tick_at = Micros::MAX;
+        for ask in std::mem::take(&mut self.queued_requests) {
+            self.step(Happening::Request(ask), context);
         }
-        let low = self.engine.low();
-        // Not in every turn, so that some writers find a tombstone where others find nothing.
+        let low = self.engine.low_water_mark();
+        // Purge only in some ticks, so that some writers find a tombstone where others find no row.
         if self.engine.cache.may_purge(&low) && context.random.chance(PURGE_PERCENT) {
             self.engine.cache.purge(&low);
         }
-        self.step(Happening::Turn { low }, context);
+        self.step(Happening::EndOfBatch { low }, context);
         self.engine.check_locks(&context.oracle.keys);
-        assert_eq!(self.machine.applied(), self.engine.applied(), "the machine knows what it has applied");
-        let pause = if self.machine.busy() { BUSY_TURN } else { IDLE_TURN };
-        self.turn_at(context.now + pause, context);
+        assert_eq!(
+            self.machine.applied(),
+            self.engine.applied(),
+            "the state machine and the engine disagree about the applied position"
+        );
+        let pause = if self.machine.is_busy() { BUSY_TICK_INTERVAL } else { IDLE_TICK_INTERVAL };
+        self.tick_at(context.now + pause, context);
     }
 
     // ---- connections ----
 
-    /// Opens a connection, if there is none.
-    pub(crate) fn connect(&mut self, node: usize, context: &mut Context) {
+    /// Opens a connection to the storage node unless one is established.
+    pub(crate) fn connect(&mut self, node: usize, context: &mut SimContext) {
         if self.connections[node].as_ref().is_some_and(|connection| connection.greeted) {
             return;
         }
         let again = context.now + context.random.between(100, 400) * MS;
-        context.net.schedule(again, Event::Connect { instance: self.address(), node });
-        let (here, there) = (Place::Instance(self.index), Place::Node(node));
-        let cut = |from, to| context.net.cut_until(from, to, context.now).is_some();
+        context.net.schedule(again, SimEvent::Connect { instance: self.address(), node });
+        let (here, there) = (ProcessId::Instance(self.index), ProcessId::Node(node));
+        let cut = |from, to| context.net.partitioned_until(from, to, context.now).is_some();
         if cut(here, there) || cut(there, here) {
-            return; // a handshake needs both directions
+            return; // A handshake needs both directions.
         }
         self.generation += 1;
         let (generation, greeted, records) = (self.generation, false, BTreeMap::new());
-        self.connections[node] = Some(Connection { generation, greeted, records });
-        let peer = Peer::Instance {
+        self.connections[node] = Some(StorageConnection { generation, greeted, records });
+        let peer = PeerIdentity::Instance {
             name: format!("i-{}", self.index),
             ordinal: self.index as u16,
-            tier: tier_of(self.index),
-            run: RunId(self.run),
+            tier: promotion_tier(self.index),
+            incarnation: Incarnation(self.incarnation),
         };
         let request = Request::Hello { peer, cluster: "sim".to_owned() };
-        self.send_at(node, self.generation, request, context);
+        self.send_on_connection(node, self.generation, request, context);
     }
 
-    pub(crate) fn hung_up(&mut self, Link { node, generation, .. }: Link, context: &mut Context) {
+    pub(crate) fn on_disconnect(
+        &mut self,
+        SimConnection { node, generation, .. }: SimConnection,
+        context: &mut SimContext,
+    ) {
         match self.connections[node].as_ref().filter(|connection| connection.generation == generation) {
-            Some(Connection { greeted: true, .. }) => self.step(Happening::Down(id(node)), context),
-            // The next attempt is on its way.
-            Some(Connection { greeted: false, .. }) => self.close(node, context),
+            Some(StorageConnection { greeted: true, .. }) => {
+                self.step(Happening::NodeDown(storage_id(node)), context)
+            }
+            // The next connection attempt is already scheduled.
+            Some(StorageConnection { greeted: false, .. }) => self.close(node, context),
             None => {}
         }
     }
 
-    fn close(&mut self, node: usize, context: &mut Context) {
+    fn close(&mut self, node: usize, context: &mut SimContext) {
         let Some(connection) = self.connections[node].take() else { return };
-        let link = Link { instance: self.index, node, generation: connection.generation };
-        context.net.closed(link, context.now, &mut context.random);
+        let link = SimConnection { instance: self.index, node, generation: connection.generation };
+        context.net.close_from_instance(link, context.now, &mut context.random);
         if connection.greeted {
-            context.net.schedule(context.now + 40 * MS, Event::Connect { instance: self.address(), node });
-            self.turn_soon(context);
+            context.net.schedule(context.now + 40 * MS, SimEvent::Connect { instance: self.address(), node });
+            self.schedule_tick_soon(context);
         }
     }
 
-    pub(crate) fn receive(&mut self, letter: Letter, context: &mut Context) {
-        let Place::Node(node) = letter.from.place else { return };
-        if run_of(letter.generation) != self.run {
+    pub(crate) fn receive(&mut self, envelope: Envelope, context: &mut SimContext) {
+        let ProcessId::Node(node) = envelope.from.process else { return };
+        if incarnation_of(envelope.generation) != self.incarnation {
             return;
         }
-        let bound = crate::net::ordered(&letter.body);
-        let Body::Reply(mut reply) = letter.body else { return };
-        let of = self.connections[node].as_mut().filter(|one| one.generation == letter.generation);
+        let bound = crate::net::ordered(&envelope.body);
+        let MessageBody::Reply(mut reply) = envelope.body else { return };
+        let of = self.connections[node].as_mut().filter(|one| one.generation == envelope.generation);
         if let (Reply::Index { lease, .. }, None) = (&mut reply, &of) {
-            *lease = 0; // on a real connection nothing would come any more
+            *lease = 0; // A real connection would not deliver anything after it was closed.
         }
         if let Reply::Welcome { membership, .. } = &reply {
-            if let (Membership::Member(_), Some(Connection { greeted: greeted @ false, .. })) =
+            if let (Membership::Member(_), Some(StorageConnection { greeted: greeted @ false, .. })) =
                 (membership, of)
             {
                 *greeted = true;
-                self.send(node, Request::About { tier: tier_of(self.index), reads: 1 }, context);
-                self.step(Happening::Up { node: id(node), near: false }, context);
+                self.send(
+                    node,
+                    Request::InstanceAttributes { tier: promotion_tier(self.index), reads: 1 },
+                    context,
+                );
+                self.step(Happening::NodeUp { node: storage_id(node), near: false }, context);
             }
-            return self.turn_soon(context);
+            return self.schedule_tick_soon(context);
         }
         if bound && !of.is_some_and(|connection| connection.greeted) {
             return;
         }
-        self.connections[node].iter_mut().for_each(|connection| connection.hear(&reply));
+        self.connections[node].iter_mut().for_each(|connection| connection.track_reply(&reply));
         let uncounted = matches!(reply, Reply::Block(_) | Reply::ReadRefused { .. } | Reply::Index { .. });
-        if self.told[node].join(&letter.under) != letter.under && !bound && !uncounted {
-            return; // of an older time: on a real connection it had come before
+        if self.reported_generations[node].join(&envelope.disk_generations) != envelope.disk_generations
+            && !bound
+            && !uncounted
+        {
+            return; // Outdated reply, which a real connection would have delivered earlier.
         }
-        if self.told[node].join(&letter.under) != self.told[node] {
-            self.told[node] = letter.under;
-            self.step(Happening::Said(id(node), Reply::Generations(letter.under)), context);
+        if self.reported_generations[node].join(&envelope.disk_generations) != self.reported_generations[node]
+        {
+            self.reported_generations[node] = envelope.disk_generations;
+            self.step(
+                Happening::NodeReply(storage_id(node), Reply::Generations(envelope.disk_generations)),
+                context,
+            );
         }
-        context.oracle.said(&reply);
-        self.step(Happening::Said(id(node), reply), context);
-        self.turn_soon(context);
+        context.oracle.observe_reply(&reply);
+        self.step(Happening::NodeReply(storage_id(node), reply), context);
+        self.schedule_tick_soon(context);
     }
 
-    fn send(&mut self, node: usize, request: Request, context: &mut Context) {
+    fn send(&mut self, node: usize, request: Request, context: &mut SimContext) {
         if let Some(connection) = self.connections[node].as_mut().filter(|connection| connection.greeted) {
-            connection.check(&request);
+            connection.assert_not_resent(&request);
             let generation = connection.generation;
-            self.send_at(node, generation, request, context);
+            self.send_on_connection(node, generation, request, context);
         }
     }
 
-    fn send_at(&self, node: usize, generation: u64, request: Request, context: &mut Context) {
-        let body = Body::Request(request);
-        let (to, under) = (Place::Node(node), Generations::default());
-        context.send(Letter { from: self.address(), to, generation, under, body });
+    fn send_on_connection(&self, node: usize, generation: u64, request: Request, context: &mut SimContext) {
+        let body = MessageBody::Request(request);
+        let (to, under) = (ProcessId::Node(node), DiskGenerations::default());
+        context.send(Envelope { from: self.address(), to, generation, disk_generations: under, body });
     }
 
-    // ---- the machine ----
+    // ---- state machine ----
 
-    /// Asks something in the next turn, which is soon.
-    fn ask(&mut self, ask: Ask<Sessions>, context: &mut Context) {
-        self.asked.push(ask);
-        self.turn_soon(context);
+    /// Queues a request for the state machine and schedules a tick.
+    fn queue_request(&mut self, ask: SessionRequest<SessionRequesters>, context: &mut SimContext) {
+        self.queued_requests.push(ask);
+        self.schedule_tick_soon(context);
     }
-    /// Finishes what is in flight and gives up the seat, for good if it is closing.
-    pub(crate) fn resign(&mut self, context: &mut Context) {
-        self.ask(Ask::HandOver { for_good: self.closing, asker: self.closing }, context);
+    /// Finishes in-flight commits and gives up the writer slot, permanently if the instance is shutting down.
+    pub(crate) fn step_down(&mut self, context: &mut SimContext) {
+        self.queue_request(
+            SessionRequest::StepDown { permanent: self.shutting_down, requester: self.shutting_down },
+            context,
+        );
     }
-    /// Whether reads may be served now.
-    fn lease_valid(&self, context: &Context) -> bool {
+    /// Returns whether the writer's lease allows serving reads now.
+    fn is_lease_valid(&self, context: &SimContext) -> bool {
         self.clock.time(context.now).as_millis() < u128::from(self.reads_until)
     }
 
-    /// Whether what is applied is the present, whatever others write.
-    fn has_present(&self, context: &Context) -> bool {
-        self.clock.time(context.now).as_millis() < u128::from(self.present_until)
+    /// Returns whether a read lease makes reads of the applied state linearizable, regardless of other
+    /// writers.
+    fn has_read_lease(&self, context: &SimContext) -> bool {
+        self.clock.time(context.now).as_millis() < u128::from(self.linearizable_until)
     }
 
-    fn step(&mut self, event: Happening<Sessions>, context: &mut Context) {
+    fn step(&mut self, event: Happening<SessionRequesters>, context: &mut SimContext) {
         let mut actions = Vec::new();
         self.machine.step(event, self.clock.time(context.now), &mut actions);
         for action in actions {
@@ -380,57 +422,59 @@ impl Instance {
         }
     }
 
-    fn perform(&mut self, action: Action<Sessions>, context: &mut Context) {
+    fn perform(&mut self, action: InstanceAction<SessionRequesters>, context: &mut SimContext) {
         match action {
-            Action::Send(node, request) => {
-                context.oracle.asked(&request);
+            InstanceAction::Send(node, request) => {
+                context.oracle.observe_request(&request);
                 self.send(usize::from(node.0), request, context);
             }
-            Action::Broadcast(request) => {
-                context.oracle.asked(&request);
+            InstanceAction::Broadcast(request) => {
+                context.oracle.observe_request(&request);
                 for node in 0..self.connections.len() {
                     self.send(node, request.clone(), context);
                 }
             }
-            Action::Close(node) => self.close(usize::from(node.0), context),
-            Action::Apply(items) => self.apply(&items, context),
-            Action::Reset(at) => {
+            InstanceAction::Close(node) => self.close(usize::from(node.0), context),
+            InstanceAction::Apply(items) => self.apply(&items, context),
+            InstanceAction::Reset(at) => {
                 let wakes = self.engine.reset(&at);
                 self.followed.join(&at);
                 self.wake_all(wakes, context);
             }
-            Action::LowWater(_) => {}
-            Action::Purging => self.engine.cache.begin_purging(),
-            Action::ReadsUntil(until) => self.reads_until = until,
-            Action::PresentUntil(until) => self.present_until = until,
-            Action::Seat(Some(_)) => {
-                context.oracle.counts.seats += 1;
+            InstanceAction::LowWater(_) => {}
+            InstanceAction::Purging => self.engine.cache.begin_purging(),
+            InstanceAction::ReadsUntil(until) => self.reads_until = until,
+            InstanceAction::ReadLeaseUntil(until) => self.linearizable_until = until,
+            InstanceAction::WriterSlot(Some(_)) => {
+                context.oracle.counts.writer_slots_acquired += 1;
                 self.engine.writer = true;
             }
-            Action::Seat(None) => {
+            InstanceAction::WriterSlot(None) => {
                 let wakes = self.engine.fence();
                 self.wake_all(wakes, context);
             }
-            Action::Answer(Answer::Commit(session, result)) => {
+            InstanceAction::Respond(SessionResponse::Commit(session, result)) => {
                 if let Ok(txn) = &result {
-                    context.oracle.decided(*txn, Outcome::Commit);
-                    context.oracle.acknowledged.advance(txn.seat, txn.position());
+                    context.oracle.record_decision(*txn, TxnOutcome::Commit);
+                    context.oracle.acknowledged.advance(txn.writer_slot, txn.position());
                 }
-                self.commit_over(session, result, context);
+                self.on_commit_complete(session, result, context);
             }
-            Action::Answer(Answer::Present(session, result)) => {
-                self.present_reached(session, result.is_ok(), context);
+            InstanceAction::Respond(SessionResponse::ReadIndex(session, result)) => {
+                self.on_read_index(session, result.is_ok(), context);
             }
-            Action::Answer(Answer::Rows(fetch, result)) => self.fetched(fetch, result.ok(), context),
-            Action::Answer(Answer::HandOver(for_good)) => self.resigned |= for_good,
-            Action::Log(_, what, details) => {
-                context.note(|| format!("instance {}: {what}: {details}", self.index));
+            InstanceAction::Respond(SessionResponse::BlockRead(fetch, result)) => {
+                self.on_fetch_complete(fetch, result.ok(), context)
+            }
+            InstanceAction::Respond(SessionResponse::StepDown(permanent)) => self.stepped_down |= permanent,
+            InstanceAction::Log(_, what, details) => {
+                context.log(|| format!("instance {}: {what}: {details}", self.index));
             }
         }
     }
 
-    fn apply(&mut self, items: &[FeedItem], context: &mut Context) {
-        context.oracle.follow(&mut self.followed, items);
+    fn apply(&mut self, items: &[FeedItem], context: &mut SimContext) {
+        context.oracle.check_applied(&mut self.followed, items);
         let wakes = self.engine.apply(items);
         self.wake_all(wakes, context);
     }

@@ -1,18 +1,20 @@
-//! A deterministic world around `node-core`: storage nodes, instances, clients and a bad network, all driven
-//! by one seed.
+//! A deterministic simulation of `node-core`: storage nodes, instances, clients and an unreliable network,
+//! all driven by one seed.
 //!
-//! `docs/rfcs/0003-simulation.md` says what is simulated, what is checked and what is not. In short: the very
-//! code of `node-core` that ships decides; [`storage`] and [`instance`] stand for the shells around it;
-//! [`net`], [`disk`] and [`rows`] fail; [`oracle`] looks at every step, the crate [`history`] at what clients
-//! saw.
+//! `docs/rfcs/0003-simulation.md` describes what is simulated and checked. The production code of `node-core`
+//! makes all decisions, and [`storage`] and [`instance`] replace the I/O layers around it. [`net`], [`disk`]
+//! and [`rows`] inject failures. The [`oracle`] checks every step, and [`consistency_checker`] checks what
+//! the clients saw.
 //!
-//! Beside it stands a [`model`] of the same rules, in which every interleaving of a small world is visited.
+//! The crate also contains a [`model`] of the same protocol, which explores every interleaving of a small
+//! configuration.
 
-#![allow(missing_docs, reason = "comments say what names and types do not")]
+#![allow(missing_docs, reason = "items are documented where names and types are not enough")]
 
 mod archive;
+mod bulk_payloads;
+mod checkpoints;
 mod context;
-mod cuts;
 mod disk;
 mod faults;
 mod instance;
@@ -20,15 +22,14 @@ pub mod model;
 mod net;
 mod oracle;
 mod random;
-mod records;
 mod rows;
 mod storage;
 mod world;
 
-pub use cuts::Cut;
-pub use faults::{Faults, Plant};
-pub use net::Place;
-pub use oracle::Report;
-pub use world::{Setup, World};
+pub use checkpoints::VolumeCheckpoint;
+pub use faults::{FaultRates, SimBug};
+pub use net::ProcessId;
+pub use oracle::SimReport;
+pub use world::{SimConfig, Simulation};
 
 use random::Random;

@@ -1,170 +1,180 @@
-//! Time and the network: what happens next, and which messages arrive, when, how often.
+//! The simulated network and event queue, which decide what happens next and when messages arrive.
 //!
-//! Protocol messages are *loose*: each may be lost, delayed, overtaken and delivered twice, and one of an older
-//! connection may still arrive. A connection that has lost something breaks sooner or later, as on TCP. What the shell
-//! needs a connection for (greeting, heartbeats, topology, the feed, pieces of bulk records) is *ordered*, as on TCP: a
-//! loss there is a delay, a cut holds it back, and a broken connection drops it. Bulk (the feed, pieces) has an order of
-//! its own, and takes time on a slow link. Cuts have a direction: requests may pass while replies do not.
+//! Protocol messages are *unordered*. Each may be lost, delayed, reordered or duplicated, and one from an
+//! older connection may still arrive. A connection that has lost a message eventually breaks, as with TCP.
+//!
+//! Messages that depend on a connection (handshake, heartbeats, topology, the feed and bulk payload
+//! fragments) are *ordered*, as with TCP. A loss delays them, a partition holds them back, and a broken
+//! connection drops them. Bulk data (the feed and fragments) has its own queue, and is slow on a slow link.
+//! Partitions are directional, so requests may pass while replies do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use node_core::ids::ConnectionId;
-use node_core::membership::Generations;
+use node_core::membership::DiskGenerations;
 use node_core::wire::{Reply, Request, WIRE_VERSION, Wire};
 
 use crate::Random;
-use crate::context::Context;
-use crate::faults::Faults;
-use crate::storage::Node;
+use crate::context::SimContext;
+use crate::faults::FaultRates;
+use crate::storage::SimStorageNode;
 
-/// Microseconds of the world's own time.
+/// Simulated time in microseconds.
 pub(crate) type Micros = u64;
 
-/// A millisecond.
+/// One millisecond of simulated time.
 pub(crate) const MS: Micros = 1_000;
 
-/// Somebody with an address.
+/// Identifies a simulated storage node or instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Place {
+pub enum ProcessId {
     /// A storage node.
     Node(usize),
     /// An instance.
     Instance(usize),
 }
 
-/// One run of somebody: it ends with a crash.
+/// Identifies one incarnation of a process, which lasts until the process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Address {
-    pub(crate) place: Place,
-    pub(crate) run: u64,
+pub(crate) struct IncarnationId {
+    pub(crate) process: ProcessId,
+    pub(crate) incarnation: u64,
 }
 
-/// What a message says.
 #[derive(Clone, Debug)]
-pub(crate) enum Body {
+pub(crate) enum MessageBody {
     Request(Request),
     Reply(Reply),
 }
 
-impl Body {
+impl MessageBody {
     fn bytes(&self) -> Micros {
         let bytes = match self {
-            Body::Request(request) => request.in_version(WIRE_VERSION),
-            Body::Reply(reply) => reply.in_version(WIRE_VERSION),
+            MessageBody::Request(request) => request.encode_for_version(WIRE_VERSION),
+            MessageBody::Reply(reply) => reply.encode_for_version(WIRE_VERSION),
         };
         bytes.len() as Micros
     }
 }
 
-/// What may be long.
-fn is_bulk(body: &Body) -> bool {
+/// Returns whether the message can be large.
+fn is_bulk(body: &MessageBody) -> bool {
     match body {
-        Body::Request(request) => matches!(request, Request::Piece { .. }),
-        Body::Reply(reply) => {
+        MessageBody::Request(request) => matches!(request, Request::Piece { .. }),
+        MessageBody::Reply(reply) => {
             matches!(reply, Reply::Subscribed { .. } | Reply::Feed { .. } | Reply::FeedReset { .. })
         }
     }
 }
 
-/// Connections of one run of an instance: a reply to an older run is not taken for one to this.
-pub(crate) const GENERATIONS: u64 = 1 << 20;
+/// Each incarnation of an instance gets this many connection generations, so that a reply to an older
+/// incarnation is never mistaken for a current one.
+pub(crate) const CONNECTIONS_PER_INCARNATION: u64 = 1 << 20;
 
-/// Places that a connection can come from.
-const PLACES: u64 = 64;
+/// Upper bound on the process numbers encoded in a connection ID.
+const PROCESSES_MAX: u64 = 64;
 
-/// A connection as a storage node knows it: the number says where it leads, and grows with its generation.
-pub(crate) fn connection_of(from: Place, generation: u64) -> ConnectionId {
-    let place = match from {
-        Place::Node(index) => 2 * index,
-        Place::Instance(index) => 2 * index + 1,
+/// Returns the ID by which a storage node knows a connection. It encodes the peer and grows with the
+/// connection's generation.
+pub(crate) fn encode_connection_id(from: ProcessId, generation: u64) -> ConnectionId {
+    let process = match from {
+        ProcessId::Node(index) => 2 * index,
+        ProcessId::Instance(index) => 2 * index + 1,
     };
-    ConnectionId(generation * PLACES + place as u64)
+    ConnectionId(generation * PROCESSES_MAX + process as u64)
 }
 
-/// Where a connection leads, and its generation.
-pub(crate) fn end_of(ConnectionId(number): ConnectionId) -> (Place, u64) {
-    let (place, generation) = ((number % PLACES) as usize, number / PLACES);
-    (if place.is_multiple_of(2) { Place::Node(place / 2) } else { Place::Instance(place / 2) }, generation)
+/// Returns the peer and the generation of a connection.
+pub(crate) fn decode_connection_id(ConnectionId(number): ConnectionId) -> (ProcessId, u64) {
+    let (process, generation) = ((number % PROCESSES_MAX) as usize, number / PROCESSES_MAX);
+    (
+        if process.is_multiple_of(2) {
+            ProcessId::Node(process / 2)
+        } else {
+            ProcessId::Instance(process / 2)
+        },
+        generation,
+    )
 }
 
-/// The run of the instance that made a connection.
-pub(crate) fn run_of(generation: u64) -> u64 {
-    generation / GENERATIONS
+/// Returns the incarnation of the instance that opened a connection.
+pub(crate) fn incarnation_of(generation: u64) -> u64 {
+    generation / CONNECTIONS_PER_INCARNATION
 }
 
 /// A connection of an instance to a storage node.
 #[derive(Clone, Copy)]
-pub(crate) struct Link {
+pub(crate) struct SimConnection {
     pub(crate) instance: usize,
     pub(crate) node: usize,
     pub(crate) generation: u64,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Letter {
-    pub(crate) from: Address,
-    pub(crate) to: Place,
-    /// The connection it belongs to.
+pub(crate) struct Envelope {
+    pub(crate) from: IncarnationId,
+    pub(crate) to: ProcessId,
+    /// Generation of the connection that carries the message.
     pub(crate) generation: u64,
-    /// Of a storage node's reply: the disks' generations under which it was given. On a real connection they are
-    /// told once, before the first reply given under them.
-    pub(crate) under: Generations,
-    pub(crate) body: Body,
+    /// For a storage node's reply, the disk generations under which it was given. A real connection sends
+    /// them once, before the first such reply.
+    pub(crate) disk_generations: DiskGenerations,
+    pub(crate) body: MessageBody,
 }
 
-pub(crate) enum Event {
+pub(crate) enum SimEvent {
     /// A message arrives.
-    Deliver(Box<Letter>),
-    /// A storage node does something that it has planned.
-    Node(Address, fn(&mut Node, &mut Context)),
+    Deliver(Box<Envelope>),
+    /// A storage node runs a scheduled task.
+    Node(IncarnationId, fn(&mut SimStorageNode, &mut SimContext)),
     /// A storage node notices that a connection is gone.
-    NodeHungUp { link: Link, ended: bool },
-    /// An instance's turn.
-    Turn(Address),
+    NodeDisconnected { link: SimConnection, ended: bool },
+    /// An instance's periodic tick.
+    InstanceTick(IncarnationId),
     /// An instance connects to a storage node.
-    Connect { instance: Address, node: usize },
+    Connect { instance: IncarnationId, node: usize },
     /// An instance notices that a connection is gone.
-    HungUp(Link),
-    /// A session goes on, unless it did so already.
-    Session { instance: Address, session: usize },
-    /// Something may go wrong.
-    Misfortune,
-    /// A storage node starts again.
+    InstanceDisconnected(SimConnection),
+    /// A session resumes, unless it has already done so.
+    Session { instance: IncarnationId, session: usize },
+    /// Random faults may be injected.
+    InjectFaults,
+    /// A storage node restarts.
     NodeStart(usize),
-    /// A storage node that is too far behind leaves, to come back as a new disk.
-    NodeLeaves(Address),
+    /// A storage node that is too far behind exits, to be readmitted as a new disk.
+    NodeLeaves(IncarnationId),
     /// An instance starts.
     InstanceStart(usize),
-    /// Somebody who was paused, or waited for the processor, runs again.
-    Runs(Place),
+    /// A process that was paused or starved of CPU resumes.
+    Resume(ProcessId),
 }
 
-/// The queue of events, and the links between places.
-pub(crate) struct Net {
-    /// By the time at which they happen, then in the order in which they were planned.
-    queue: BTreeMap<(Micros, u64), Event>,
+/// The event queue and the state of the links between processes.
+pub(crate) struct SimNetwork {
+    /// Events, ordered by time and then by scheduling order.
+    queue: BTreeMap<(Micros, u64), SimEvent>,
     next: u64,
-    /// Directed links that are cut, and until when.
-    cut: BTreeMap<(Place, Place), Micros>,
-    /// When the last ordered message of a direction arrives; bulk apart.
-    ordered: BTreeMap<(Place, Place, bool), Micros>,
-    /// Directed links that carry little: until when, and how long a kilobyte takes.
-    slow: BTreeMap<(Place, Place), (Micros, Micros)>,
-    /// Heartbeats stand behind bulk.
+    /// Partitioned directed links, and when each partition ends.
+    partition: BTreeMap<(ProcessId, ProcessId), Micros>,
+    /// Arrival time of the last ordered message on each directed link, separately for bulk data.
+    ordered: BTreeMap<(ProcessId, ProcessId, bool), Micros>,
+    /// Slow directed links: when the slowdown ends, and the transfer time per kilobyte.
+    slow: BTreeMap<(ProcessId, ProcessId), (Micros, Micros)>,
+    /// Heartbeats queue behind bulk data (an injected bug).
     pub(crate) one_queue: bool,
-    /// Connections that have lost something, and will break for it.
+    /// Connections that have lost a message and will therefore break.
     broken: BTreeSet<u64>,
-    pub(crate) faults: Faults,
-    /// How many messages were not lost.
+    pub(crate) faults: FaultRates,
+    /// Number of messages that were not lost.
     pub(crate) messages: u64,
 }
 
-impl Net {
-    pub(crate) fn new(faults: Faults) -> Net {
-        Net {
+impl SimNetwork {
+    pub(crate) fn new(faults: FaultRates) -> SimNetwork {
+        SimNetwork {
             queue: BTreeMap::new(),
             next: 0,
-            cut: BTreeMap::new(),
+            partition: BTreeMap::new(),
             ordered: BTreeMap::new(),
             slow: BTreeMap::new(),
             one_queue: false,
@@ -173,35 +183,38 @@ impl Net {
             messages: 0,
         }
     }
-    pub(crate) fn schedule(&mut self, at: Micros, event: Event) {
+    pub(crate) fn schedule(&mut self, at: Micros, event: SimEvent) {
         self.next += 1;
         self.queue.insert((at, self.next), event);
     }
-    pub(crate) fn pop(&mut self) -> Option<(Micros, Event)> {
+    pub(crate) fn pop(&mut self) -> Option<(Micros, SimEvent)> {
         self.queue.pop_first().map(|((at, _), event)| (at, event))
     }
-    pub(crate) fn cut(&mut self, from: Place, to: Place, until: Micros) {
-        let end = self.cut.entry((from, to)).or_default();
+    pub(crate) fn partition(&mut self, from: ProcessId, to: ProcessId, until: Micros) {
+        let end = self.partition.entry((from, to)).or_default();
         *end = (*end).max(until);
     }
-    /// Until when the link is cut; `None` if it is not.
-    pub(crate) fn cut_until(&self, from: Place, to: Place, now: Micros) -> Option<Micros> {
-        self.cut.get(&(from, to)).copied().filter(|until| *until > now)
+    /// Returns when the link's partition ends, or `None` if it is not partitioned.
+    pub(crate) fn partitioned_until(&self, from: ProcessId, to: ProcessId, now: Micros) -> Option<Micros> {
+        self.partition.get(&(from, to)).copied().filter(|until| *until > now)
     }
-    /// All cuts and faults of messages end. What was held back arrives soon, in its order.
+    /// Ends all partitions and message faults. Messages that were held back arrive soon, in order.
     pub(crate) fn heal(&mut self, now: Micros) {
-        self.cut.clear();
+        self.partition.clear();
         self.slow.clear();
-        self.faults = Faults::default();
+        self.faults = FaultRates::default();
         let mut soon = now;
         for ((mut at, number), event) in std::mem::take(&mut self.queue) {
             match &event {
-                Event::Deliver(letter) if ordered(&letter.body) => {
+                SimEvent::Deliver(envelope) if ordered(&envelope.body) => {
                     soon += 10;
                     at = soon;
-                    self.ordered.insert((letter.from.place, letter.to, self.apart(&letter.body)), at);
+                    self.ordered.insert(
+                        (envelope.from.process, envelope.to, self.uses_bulk_queue(&envelope.body)),
+                        at,
+                    );
                 }
-                Event::HungUp(_) | Event::NodeHungUp { .. } => {
+                SimEvent::InstanceDisconnected(_) | SimEvent::NodeDisconnected { .. } => {
                     soon += 10;
                     at = soon;
                 }
@@ -210,108 +223,112 @@ impl Net {
             self.queue.insert((at, number), event);
         }
     }
-    pub(crate) fn send(&mut self, letter: Letter, now: Micros, random: &mut Random) {
-        if ordered(&letter.body) {
-            self.send_ordered(letter, now, random);
+    pub(crate) fn send(&mut self, envelope: Envelope, now: Micros, random: &mut Random) {
+        if ordered(&envelope.body) {
+            self.send_ordered(envelope, now, random);
         } else {
-            self.send_loose(letter, now, random);
+            self.send_unordered(envelope, now, random);
         }
     }
 
-    /// A connection breaks. The instance notices first, once the news can reach it, and its end of it is
-    /// closed then: a storage node takes a closed connection for an instance that knows, or is dead.
-    pub(crate) fn hang_up(&mut self, link: Link, at: Micros, random: &mut Random) {
-        let begin = self.cut_until(Place::Node(link.node), Place::Instance(link.instance), at).unwrap_or(at);
-        self.schedule(begin + random.below(4 * MS), Event::HungUp(link));
+    /// Breaks a connection. The instance notices first, once the link allows it, and then closes its end. A
+    /// storage node relies on this: a closed connection means that the instance knows or is dead.
+    pub(crate) fn break_connection(&mut self, link: SimConnection, at: Micros, random: &mut Random) {
+        let begin = self
+            .partitioned_until(ProcessId::Node(link.node), ProcessId::Instance(link.instance), at)
+            .unwrap_or(at);
+        self.schedule(begin + random.below(4 * MS), SimEvent::InstanceDisconnected(link));
     }
-    /// The instance's end of a connection is closed; the storage node notices once the news can reach it, behind
-    /// everything that was said: it would take a greeting that came later for a connection that is there.
-    pub(crate) fn closed(&mut self, link: Link, now: Micros, random: &mut Random) {
-        let (from, to) = (Place::Instance(link.instance), Place::Node(link.node));
-        let begin = self.cut_until(from, to, now).unwrap_or(now);
+    /// Closes the instance's end of a connection. The storage node notices once the link allows it and all
+    /// earlier messages have arrived. Otherwise it would mistake a late handshake for a live connection.
+    pub(crate) fn close_from_instance(&mut self, link: SimConnection, now: Micros, random: &mut Random) {
+        let (from, to) = (ProcessId::Instance(link.instance), ProcessId::Node(link.node));
+        let begin = self.partitioned_until(from, to, now).unwrap_or(now);
         let last = [false, true].map(|bulk| self.ordered.get(&(from, to, bulk)).copied());
-        let said = last.into_iter().flatten().max().map_or(0, |last| last + 1);
-        let at = (begin + random.below(4 * MS)).max(said);
-        self.schedule(at, Event::NodeHungUp { link, ended: true });
+        let after_last_message = last.into_iter().flatten().max().map_or(0, |last| last + 1);
+        let at = (begin + random.below(4 * MS)).max(after_last_message);
+        self.schedule(at, SimEvent::NodeDisconnected { link, ended: true });
     }
 
-    /// The link carries little for a while: a kilobyte of bulk takes so long.
-    pub(crate) fn slow_down(&mut self, from: Place, to: Place, until: Micros, kilobyte: Micros) {
+    /// Slows the link until `until`, so that each kilobyte of bulk data takes `kilobyte` microseconds.
+    pub(crate) fn slow_down(&mut self, from: ProcessId, to: ProcessId, until: Micros, kilobyte: Micros) {
         self.slow.insert((from, to), (until, kilobyte));
     }
-    /// Whether it waits only for bulk, and nothing else for it.
-    fn apart(&self, body: &Body) -> bool {
+    /// Returns whether the message uses the separate queue for bulk data.
+    fn uses_bulk_queue(&self, body: &MessageBody) -> bool {
         is_bulk(body) && !self.one_queue
     }
 
     fn delay(&self, random: &mut Random) -> Micros {
         let usual = 100 + random.below(400);
-        match random.chance(self.faults.late) {
+        match random.chance(self.faults.message_delay) {
             true => usual + random.below(60 * MS),
             false => usual,
         }
     }
 
-    fn send_loose(&mut self, letter: Letter, now: Micros, random: &mut Random) {
-        let lost = self.cut_until(letter.from.place, letter.to, now).is_some();
-        if lost || random.chance(self.faults.lost) {
+    fn send_unordered(&mut self, envelope: Envelope, now: Micros, random: &mut Random) {
+        let lost = self.partitioned_until(envelope.from.process, envelope.to, now).is_some();
+        if lost || random.chance(self.faults.message_loss) {
             let after = random.between(200, 1_500) * MS;
-            let generation = letter.generation;
-            let link = match (letter.from.place, letter.to) {
-                (Place::Instance(instance), Place::Node(node))
-                | (Place::Node(node), Place::Instance(instance)) => Link { instance, node, generation },
-                _ => return, // storage nodes ask each other again and again
+            let generation = envelope.generation;
+            let link = match (envelope.from.process, envelope.to) {
+                (ProcessId::Instance(instance), ProcessId::Node(node))
+                | (ProcessId::Node(node), ProcessId::Instance(instance)) => {
+                    SimConnection { instance, node, generation }
+                }
+                _ => return, // Storage nodes retry their requests to each other.
             };
             if self.broken.insert(generation) {
-                self.hang_up(link, now + after, random);
+                self.break_connection(link, now + after, random);
             }
             return;
         }
-        if random.chance(self.faults.twice) {
+        if random.chance(self.faults.message_duplication) {
             let again = now + self.delay(random) + random.below(30 * MS);
-            self.schedule(again, Event::Deliver(Box::new(letter.clone())));
+            self.schedule(again, SimEvent::Deliver(Box::new(envelope.clone())));
         }
         self.messages += 1;
         let at = now + self.delay(random);
-        self.schedule(at, Event::Deliver(Box::new(letter)));
+        self.schedule(at, SimEvent::Deliver(Box::new(envelope)));
     }
 
-    fn send_ordered(&mut self, letter: Letter, now: Micros, random: &mut Random) {
-        let link = (letter.from.place, letter.to);
-        let begin = self.cut_until(link.0, link.1, now).unwrap_or(now);
+    fn send_ordered(&mut self, envelope: Envelope, now: Micros, random: &mut Random) {
+        let link = (envelope.from.process, envelope.to);
+        let begin = self.partitioned_until(link.0, link.1, now).unwrap_or(now);
         let mut at = begin + self.delay(random);
-        if random.chance(self.faults.lost) {
-            at += random.between(40, 250) * MS; // sent again by the transport
+        if random.chance(self.faults.message_loss) {
+            at += random.between(40, 250) * MS; // Retransmitted by the transport.
         }
-        let apart = self.apart(&letter.body);
-        let last = self.ordered.entry((link.0, link.1, apart)).or_default();
+        let uses_bulk_queue = self.uses_bulk_queue(&envelope.body);
+        let last = self.ordered.entry((link.0, link.1, uses_bulk_queue)).or_default();
         at = at.max(*last + 1);
         if let Some((_, kilobyte)) = self.slow.get(&link).filter(|(until, _)| *until > now)
-            && is_bulk(&letter.body)
+            && is_bulk(&envelope.body)
         {
-            at += letter.body.bytes() * kilobyte / 1_000;
+            at += envelope.body.bytes() * kilobyte / 1_000;
         }
         *last = at;
         self.messages += 1;
-        self.schedule(at, Event::Deliver(Box::new(letter)));
+        self.schedule(at, SimEvent::Deliver(Box::new(envelope)));
     }
 }
 
-/// Whether the shell relies on the order of such messages within a connection.
-pub(crate) fn ordered(body: &Body) -> bool {
+/// Returns whether the node relies on the order of such messages within a connection.
+pub(crate) fn ordered(body: &MessageBody) -> bool {
     match body {
-        Body::Request(request) => {
+        MessageBody::Request(request) => {
             matches!(
                 request,
                 Request::Hello { .. }
-                    | Request::About { .. }
+                    | Request::InstanceAttributes { .. }
                     | Request::Heartbeat { .. }
                     | Request::Subscribe { .. }
                     | Request::Unsubscribe
                     | Request::Piece { .. }
             )
         }
-        Body::Reply(reply) => matches!(
+        MessageBody::Reply(reply) => matches!(
             reply,
             Reply::Welcome { .. }
                 | Reply::Beat { .. }

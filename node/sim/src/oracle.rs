@@ -1,150 +1,155 @@
-//! The oracle: it sees everything, and says at once when something that must always hold does not.
+//! The oracle observes the whole simulation and panics as soon as an invariant is violated.
 //!
-//! | it holds always that | because |
+//! | invariant | checked by |
 //! |---|---|
-//! | a decision never changes | [`Oracle::decided`] |
-//! | no two committed transactions fill one slot | [`Oracle::decided`] |
-//! | a stream has no gaps: what is passed over was aborted, by everybody's account | [`Oracle::follow`] |
-//! | what is applied is causally closed | [`Oracle::follow`] |
+//! | a decision never changes | [`Oracle::record_decision`] |
+//! | no two committed transactions fill the same version slot | [`Oracle::record_decision`] |
+//! | a stream has no gaps: all processes agree that skipped transactions were aborted | [`Oracle::check_applied`] |
+//! | the applied transactions are causally closed | [`Oracle::check_applied`] |
 //! | a snapshot is the same wherever it is read | [`Oracle::check_read`], [`Oracle::check_block`] |
 //! | a write has seen the version that it follows, purged or not | [`Oracle::check_bases`] |
-//! | no lock outlives its transaction | `Engine::check_locks` |
+//! | no lock outlives its transaction | `SimEngine::check_locks` |
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use consistency_checker::lists::{Action, History, Transaction};
+use consistency_checker::lists::{History, ListAction, Transaction};
 use node_core::ids::{
-    Epoch, Height, Key, Outcome, Position, RecordId, Seat, Seq, StreamId, TxnId, Vector, Ver,
+    BulkPayloadId, Epoch, Height, Key, KeyVersion, Seq, StreamId, StreamPosition, TxnId, TxnOutcome,
+    VersionVector, WriterSlot,
 };
 use node_core::purge::is_floor;
-use node_core::quorum::Mode;
+use node_core::quorum::ClusterMode;
 use node_core::storable;
 use node_core::txn::{SharedTxn, Write};
-use node_core::wire::{Block, FeedItem, Reply, Request, RowVersion, Vote};
+use node_core::wire::{FeedItem, Reply, Request, RowBlock, RowVersion, Vote};
 
-use crate::cuts::Cut;
-use crate::instance::{Workload, check_indexes, parent};
+use crate::checkpoints::VolumeCheckpoint;
+use crate::instance::{Workload, check_indexes, parent_key};
 
-/// What a run did.
+/// Statistics of one simulation run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    /// Transactions acknowledged, those that only read among them.
+pub struct SimReport {
+    /// Acknowledged transactions, including read-only ones.
     pub committed: u64,
-    /// Lost to another transaction.
+    /// Transactions that failed because of a conflict.
     pub conflicts: u64,
     pub deadlocks: u64,
-    /// Refused because the instance is not the writer.
+    /// Transactions rejected because the instance was not the writer.
     pub read_only: u64,
-    /// Refused for want of storage, or of patience.
+    /// Transactions that failed because storage was unavailable or a wait timed out.
     pub unavailable: u64,
-    /// Whose client did not learn the outcome.
+    /// Transactions whose client did not learn the outcome.
     pub unknown: u64,
     /// Reads of blocks from storage.
     pub fetches: u64,
-    /// Transactions that changed something and are in the final state.
+    /// Committed transactions that wrote something.
     pub written: u64,
-    pub seats: u64,
+    pub writer_slots_acquired: u64,
     pub faults: u64,
     pub readmitted: u64,
-    /// Ballots begun to recover transactions.
+    /// Ballots started to recover transactions.
     pub ballots: u64,
-    /// Cuts for seeds.
-    pub cuts: u64,
+    /// Checkpoints taken for base backups.
+    pub checkpoints: u64,
     pub indexes_built: u64,
     /// Tombstones that storage nodes removed.
     pub purged: u64,
     pub messages: u64,
-    /// The longest time from the end of all faults until everybody who may write has done so, in milliseconds.
+    /// The longest time from the end of all faults until every writer had committed again.
     pub recovery_ms: u64,
 }
 
 pub(crate) struct Oracle {
-    /// What clients did and saw. An instance's run is a place: what the next one shows is another matter.
+    /// The clients' history. Each incarnation counts as a separate instance, because its successor may show
+    /// an older state.
     pub(crate) history: History,
     pub(crate) workload: Workload,
-    /// Every key there can be.
+    /// Every key that the workload can use.
     pub(crate) keys: Vec<Key>,
-    pub(crate) counts: Report,
-    /// Clients begin nothing new.
-    pub(crate) quiet: bool,
-    /// Since when storage serves whoever asks.
-    pub(crate) serves_since: u64,
-    /// How every transaction ended.
-    pub(crate) decisions: BTreeMap<TxnId, Outcome>,
+    pub(crate) counts: SimReport,
+    /// Clients start no new transactions.
+    pub(crate) clients_stopped: bool,
+    /// Time since which storage has been available to all instances.
+    pub(crate) available_since: u64,
+    /// The outcome of every decided transaction.
+    pub(crate) decisions: BTreeMap<TxnId, TxnOutcome>,
     bodies: HashMap<TxnId, SharedTxn>,
     /// Committed versions by key and height.
     versions: BTreeMap<Key, BTreeMap<Height, (TxnId, Option<Bytes>)>>,
-    /// Where streams end, as somebody has concluded.
+    /// The last sequence number of each closed stream, as concluded by any process.
     ends: BTreeMap<StreamId, Seq>,
-    /// How far each storage node has put it in order.
-    nodes: Vec<Vector>,
-    /// Bulk records, as far as they have been sent to anybody.
-    records: BTreeMap<RecordId, Vec<u8>>,
-    /// Those that a newer version was said to stand in the way of.
+    /// How far each storage node has ordered the decided history.
+    nodes: Vec<VersionVector>,
+    /// The bytes of each bulk payload that have been sent to any node.
+    records: BTreeMap<BulkPayloadId, Vec<u8>>,
+    /// Transactions that received a stale vote.
     stale: BTreeSet<TxnId>,
     pub(crate) elements: u32,
-    /// Of each seat, what clients were told to be committed.
-    pub(crate) acknowledged: Vector,
-    pub(crate) last_cut: Option<Cut>,
-    /// Some storage node has begun to purge, and how far any of them has.
+    /// The latest acknowledged commit of each writer slot.
+    pub(crate) acknowledged: VersionVector,
+    pub(crate) last_checkpoint: Option<VolumeCheckpoint>,
+    /// Whether any storage node has started purging.
     pub(crate) purging: bool,
-    pub(crate) purged: Vector,
+    pub(crate) purged: VersionVector,
 }
 
 impl Oracle {
-    pub(crate) fn new(nodes: usize, mode: Mode, workload: Workload) -> Oracle {
-        // Runs are numbered from 1.
+    pub(crate) fn new(nodes: usize, mode: ClusterMode, workload: Workload) -> Oracle {
+        // Incarnations are numbered from 1.
         let places = vec!["nowhere".to_owned()];
-        let one_order = mode == Mode::SingleMaster;
+        let one_order = mode == ClusterMode::SingleMaster;
         Oracle {
-            history: History { places, one_order, ..History::default() },
+            history: History { instances: places, total_order: one_order, ..History::default() },
             keys: workload.keys(),
             workload,
-            counts: Report::default(),
-            quiet: false,
-            serves_since: u64::MAX,
+            counts: SimReport::default(),
+            clients_stopped: false,
+            available_since: u64::MAX,
             decisions: BTreeMap::new(),
             bodies: HashMap::new(),
             versions: BTreeMap::new(),
             ends: BTreeMap::new(),
-            nodes: vec![Vector::new(); nodes],
+            nodes: vec![VersionVector::new(); nodes],
             records: BTreeMap::new(),
             stale: BTreeSet::new(),
             elements: 0,
-            acknowledged: Vector::new(),
-            last_cut: None,
+            acknowledged: VersionVector::new(),
+            last_checkpoint: None,
             purging: false,
-            purged: Vector::new(),
+            purged: VersionVector::new(),
         }
     }
-    /// Whether anybody has ever written the key.
-    pub(crate) fn knows(&self, key: &Key) -> bool {
+    /// Returns whether any transaction has written the key.
+    pub(crate) fn was_written(&self, key: &Key) -> bool {
         self.versions.contains_key(key)
     }
-    /// A row that was there before this world began.
-    pub(crate) fn has(&mut self, key: &Key, RowVersion { ver, value }: &RowVersion) {
+    /// Registers a row that existed before the simulation started.
+    pub(crate) fn add_initial_row(&mut self, key: &Key, RowVersion { ver, value }: &RowVersion) {
         self.versions.entry(key.clone()).or_default().insert(ver.height, (ver.txn, value.clone()));
     }
     pub(crate) fn next_element(&mut self) -> u32 {
         self.elements += 1;
         self.elements
     }
-    pub(crate) fn node_started(&mut self, node: usize, ordered: &Vector) {
+    pub(crate) fn node_started(&mut self, node: usize, ordered: &VersionVector) {
         self.nodes[node] = ordered.clone();
     }
-    /// An instance asks storage nodes for something.
-    pub(crate) fn asked(&mut self, request: &Request) {
+    /// Observes a request from an instance to the storage nodes.
+    pub(crate) fn observe_request(&mut self, request: &Request) {
         match request {
             Request::Propose(txn) => {
                 let record = txn.bulk.as_ref().and_then(|bulk| self.records.get(&bulk.record));
-                let whole = record.map(|record| {
-                    txn.with_record(Bytes::copy_from_slice(record)).expect("it is what was sent")
+                let with_payload = record.map(|record| {
+                    txn.with_payload(Bytes::copy_from_slice(record))
+                        .expect("the payload is the one that was sent")
                 });
-                self.bodies.entry(txn.id).or_insert_with(|| whole.map_or_else(|| txn.clone(), Arc::new));
+                self.bodies
+                    .entry(txn.id)
+                    .or_insert_with(|| with_payload.map_or_else(|| txn.clone(), Arc::new));
             }
-            Request::Decide { txn, outcome, .. } => self.decided(*txn, *outcome),
+            Request::Decide { txn, outcome, .. } => self.record_decision(*txn, *outcome),
             Request::Prepare { .. } => self.counts.ballots += 1,
             Request::Piece { record, from, bytes, .. } => {
                 let sent = self.records.entry(*record).or_default();
@@ -154,19 +159,20 @@ impl Oracle {
             _ => {}
         }
     }
-    /// A storage node answers an instance.
-    pub(crate) fn said(&mut self, reply: &Reply) {
+    /// Observes a reply from a storage node to an instance.
+    pub(crate) fn observe_reply(&mut self, reply: &Reply) {
         if let Reply::Voted { txn, vote: Vote::Stale } = reply {
             self.stale.insert(*txn);
         }
     }
-    /// Somebody concludes that a transaction is decided.
-    pub(crate) fn decided(&mut self, txn: TxnId, outcome: Outcome) {
+    /// Records a decision that some process has reached, and asserts that it is consistent with all earlier
+    /// ones.
+    pub(crate) fn record_decision(&mut self, txn: TxnId, outcome: TxnOutcome) {
         if let Some(before) = self.decisions.insert(txn, outcome) {
             assert_eq!(before, outcome, "the decision of {txn} changed");
             return;
         }
-        if outcome == Outcome::Abort {
+        if outcome == TxnOutcome::Abort {
             return;
         }
         if let Some(end) = self.ends.get(&txn.stream()) {
@@ -177,142 +183,161 @@ impl Oracle {
             let slots = self.versions.entry(write.key.clone()).or_default();
             let before = slots.insert(write.height(), (txn, write.value.clone()));
             if let Some((other, _)) = before {
-                panic!("{other} and {txn} are committed and fill one slot of {:?}", write.key);
+                panic!("{other} and {txn} both committed the same version slot of {:?}", write.key);
             }
         }
     }
 
-    /// Storage, or the way to it, has failed a client.
-    pub(crate) fn unserved(&self, record: usize, how: &str) {
+    /// Asserts that a transaction which failed for lack of storage began before storage had recovered.
+    pub(crate) fn assert_failure_allowed(&self, record: usize, how: &str) {
         let began = self.history.transactions[record].began;
         assert!(
-            began < self.serves_since,
-            "T{record} began {} ms after storage was there for everybody again, and ended as {how}",
-            (began - self.serves_since) / 1_000
+            began < self.available_since,
+            "T{record} began {} ms after storage had recovered, but ended as {how}",
+            (began - self.available_since) / 1_000
         );
     }
-    /// A client has learnt how its transaction ended.
-    pub(crate) fn told(&mut self, record: usize, outcome: consistency_checker::Outcome, now: u64) {
+    /// Records the outcome that a client saw.
+    pub(crate) fn record_client_outcome(
+        &mut self,
+        record: usize,
+        outcome: consistency_checker::ClientOutcome,
+        now: u64,
+    ) {
         let txn = &mut self.history.transactions[record];
         (txn.outcome, txn.ended) = (outcome, now);
     }
 
     // ---- streams ----
 
-    /// A storage node has put these in order.
-    pub(crate) fn ordered(&mut self, node: usize, items: &[FeedItem]) {
+    /// Checks the feed items that a storage node has put in order.
+    pub(crate) fn record_ordered(&mut self, node: usize, items: &[FeedItem]) {
         let mut at = std::mem::take(&mut self.nodes[node]);
-        self.follow(&mut at, items);
+        self.check_applied(&mut at, items);
         self.nodes[node] = at;
     }
 
-    /// Somebody who has come so far applies these; what was applied before is skipped.
-    pub(crate) fn follow(&mut self, at: &mut Vector, items: &[FeedItem]) {
+    /// Checks the feed items that a process at position `at` applies, and advances `at`. Items that it has
+    /// already applied are skipped.
+    pub(crate) fn check_applied(&mut self, at: &mut VersionVector, items: &[FeedItem]) {
         for item in items {
             match item {
-                FeedItem::Commit(txn) if at.sees(txn.id) => self.decided(txn.id, Outcome::Commit),
+                FeedItem::Commit(txn) if at.sees(txn.id) => self.record_decision(txn.id, TxnOutcome::Commit),
                 FeedItem::Commit(txn) => {
                     self.bodies.entry(txn.id).or_insert_with(|| txn.clone());
-                    self.decided(txn.id, Outcome::Commit);
+                    self.record_decision(txn.id, TxnOutcome::Commit);
                     let to = txn.id.position();
-                    self.passed(txn.id.seat, at.get(txn.id.seat), to, true);
-                    at.advance(txn.id.seat, to);
-                    let missed = txn.deps.iter().find(|(seat, to)| self.missed(*seat, at.get(*seat), *to));
-                    assert!(missed.is_none(), "{} is applied before what it depends on: {missed:?}", txn.id);
+                    self.record_skipped(txn.id.writer_slot, at.get(txn.id.writer_slot), to, true);
+                    at.advance(txn.id.writer_slot, to);
+                    let missed = txn.deps.iter().find(|(writer_slot, to)| {
+                        self.has_commit_between(*writer_slot, at.get(*writer_slot), *to)
+                    });
+                    assert!(missed.is_none(), "{} is applied before its dependency {missed:?}", txn.id);
                 }
-                FeedItem::Advance { seat, to } => {
-                    self.passed(*seat, at.get(*seat), *to, false);
-                    at.advance(*seat, *to);
+                FeedItem::Advance { writer_slot, to } => {
+                    self.record_skipped(*writer_slot, at.get(*writer_slot), *to, false);
+                    at.advance(*writer_slot, *to);
                 }
             }
         }
     }
 
-    /// Whether anything committed lies between the positions: refused numbers are told late by a backlog.
-    fn missed(&self, seat: Seat, from: Position, to: Position) -> bool {
-        let id = |at: Position| TxnId { seat, epoch: at.epoch, seq: at.seq };
+    /// Returns whether any commit lies between the positions. Aborted ones do not count, because a backlog
+    /// reports them late.
+    fn has_commit_between(&self, writer_slot: WriterSlot, from: StreamPosition, to: StreamPosition) -> bool {
+        let id = |at: StreamPosition| TxnId { writer_slot, epoch: at.epoch, seq: at.seq };
         let mut between = self.decisions.range(..=id(to)).rev().take_while(|(txn, _)| **txn > id(from));
-        to > from && between.any(|(_, outcome)| *outcome == Outcome::Commit)
+        to > from && between.any(|(_, outcome)| *outcome == TxnOutcome::Commit)
     }
 
-    /// Everything after `from` up to `to` was passed over, but for `to` itself if it is `applied`.
-    fn passed(&mut self, seat: Seat, from: Position, to: Position, applied: bool) {
+    /// Records the transactions after `from` and up to `to` as aborted, except for `to` itself if `applied`
+    /// is set.
+    fn record_skipped(
+        &mut self,
+        writer_slot: WriterSlot,
+        from: StreamPosition,
+        to: StreamPosition,
+        applied: bool,
+    ) {
         if to <= from {
             return;
         }
         let mut first = from.seq.0 + 1;
         if to.epoch > from.epoch {
-            self.ended(StreamId { seat, epoch: from.epoch }, from.seq);
+            self.record_stream_end(StreamId { writer_slot, epoch: from.epoch }, from.seq);
             for epoch in from.epoch.0 + 1..to.epoch.0 {
-                self.ended(StreamId { seat, epoch: Epoch(epoch) }, Seq(0));
+                self.record_stream_end(StreamId { writer_slot, epoch: Epoch(epoch) }, Seq(0));
             }
             first = 1;
         }
         let holes = first..to.seq.0 + u64::from(!applied);
         for seq in holes {
-            self.decided(TxnId { seat, epoch: to.epoch, seq: Seq(seq) }, Outcome::Abort);
+            self.record_decision(TxnId { writer_slot, epoch: to.epoch, seq: Seq(seq) }, TxnOutcome::Abort);
         }
     }
 
-    fn ended(&mut self, stream: StreamId, at: Seq) {
+    fn record_stream_end(&mut self, stream: StreamId, at: Seq) {
         let end = self.ends.entry(stream).or_insert(at);
         *end = (*end).min(at);
-        let first = TxnId { seat: stream.seat, epoch: stream.epoch, seq: Seq(end.0 + 1) };
-        let last = TxnId { seat: stream.seat, epoch: stream.epoch, seq: Seq(u64::MAX) };
-        let beyond = self.decisions.range(first..=last).find(|(_, outcome)| **outcome == Outcome::Commit);
-        assert!(beyond.is_none(), "{stream:?} ended at {}, but {beyond:?}", at.0);
+        let first = TxnId { writer_slot: stream.writer_slot, epoch: stream.epoch, seq: Seq(end.0 + 1) };
+        let last = TxnId { writer_slot: stream.writer_slot, epoch: stream.epoch, seq: Seq(u64::MAX) };
+        let beyond = self.decisions.range(first..=last).find(|(_, outcome)| **outcome == TxnOutcome::Commit);
+        assert!(
+            beyond.is_none(),
+            "{stream:?} ended at {}, but a later transaction committed: {beyond:?}",
+            at.0
+        );
     }
 
     // ---- snapshots ----
 
-    /// What a snapshot sees of a key, by all that was decided.
-    fn visible(&self, key: &Key, at: &Vector) -> Option<(Ver, &Option<Bytes>)> {
+    /// Returns the version of a key that a snapshot must see, according to all decisions.
+    fn visible_version(&self, key: &Key, at: &VersionVector) -> Option<(KeyVersion, &Option<Bytes>)> {
         let slots = self.versions.get(key)?.iter().rev();
         let (height, (txn, value)) = slots.into_iter().find(|(_, (txn, _))| at.sees(*txn))?;
-        Some((Ver { height: *height, txn: *txn }, value))
+        Some((KeyVersion { height: *height, txn: *txn }, value))
     }
-    /// A read from a snapshot.
-    pub(crate) fn check_read(&self, key: &Key, at: &Vector, read: Option<&RowVersion>) {
-        let truth = self.visible(key, at);
-        let same = is_same(truth, read, self.purging);
-        assert!(same, "the snapshot {at} of {key:?} is {truth:?}, but {read:?} was read");
+    /// Asserts that a snapshot read returned the correct version.
+    pub(crate) fn check_read(&self, key: &Key, at: &VersionVector, read: Option<&RowVersion>) {
+        let expected = self.visible_version(key, at);
+        let same = matches_expected(expected, read, self.purging);
+        assert!(same, "the snapshot {at} of {key:?} is {expected:?}, but {read:?} was read");
     }
-    /// A read of everything from a snapshot.
-    pub(crate) fn check_scan(&self, rows: &[(Key, RowVersion)], at: &Vector) {
+    /// Asserts that a full scan of a snapshot returned the correct versions.
+    pub(crate) fn check_scan(&self, rows: &[(Key, RowVersion)], at: &VersionVector) {
         let rows: BTreeMap<&Key, &RowVersion> = rows.iter().map(|(key, version)| (key, version)).collect();
         for key in self.versions.keys() {
             self.check_read(key, at, rows.get(key).copied());
         }
     }
-    /// A storage node answers with a block.
-    pub(crate) fn check_block(&self, block: &Block, node: usize) {
+    /// Asserts that a block from a storage node contains the correct versions.
+    pub(crate) fn check_block(&self, block: &RowBlock, node: usize) {
         let inside = |key: &Key| *key >= block.start && block.end.as_ref().is_none_or(|end| key < end);
         let mut rows = block.rows.iter().map(|row| (&row.key, &row.versions[0])).peekable();
         for key in self.versions.keys().filter(|key| inside(key)) {
             let row = rows.next_if(|(have, _)| *have == key).map(|(_, version)| version);
-            let truth = self.visible(key, &block.at);
-            let same = is_same(truth, row, block.purged);
-            assert!(same, "{key:?} at {} is {truth:?}, but node {node} has {row:?}", block.at);
+            let expected = self.visible_version(key, &block.at);
+            let same = matches_expected(expected, row, block.purged);
+            assert!(same, "{key:?} at {} is {expected:?}, but node {node} has {row:?}", block.at);
         }
         assert!(rows.next().is_none(), "node {node} has rows that were never written");
     }
 
-    // ---- the end ----
+    // ---- final checks ----
 
-    /// Every committed transaction replaces what it says it does.
+    /// Asserts that every committed write directly follows the base version that it names.
     pub(crate) fn check_bases(&self) {
-        for (txn, _) in self.decisions.iter().filter(|(_, outcome)| **outcome == Outcome::Commit) {
+        for (txn, _) in self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit) {
             let Some(body) = self.bodies.get(txn) else { continue };
             for write in &body.writes {
                 let before = self.versions[&write.key].range(..write.height()).next_back();
-                let right = match write.base.filter(|_| !is_floor(write.base)) {
-                    Some(base) => {
-                        before.is_some_and(|(height, (by, _))| Ver { height: *height, txn: *by } == base)
-                    }
+                let is_valid = match write.base.filter(|_| !is_floor(write.base)) {
+                    Some(base) => before
+                        .is_some_and(|(height, (by, _))| KeyVersion { height: *height, txn: *by } == base),
                     None => before.is_none_or(|(_, (by, value))| value.is_none() && body.deps.sees(*by)),
                 };
                 assert!(
-                    right,
+                    is_valid,
                     "{txn} is based on {:?} of {:?}, but follows {before:?}",
                     write.base, write.key
                 );
@@ -320,14 +345,14 @@ impl Oracle {
         }
     }
     fn committed(&self) -> impl Iterator<Item = &SharedTxn> + Clone {
-        let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == Outcome::Commit);
+        let committed = self.decisions.iter().filter(|(_, outcome)| **outcome == TxnOutcome::Commit);
         committed.filter_map(|(txn, _)| self.bodies.get(txn))
     }
-    /// No schema change has missed a commit.
+    /// Asserts that no schema change has missed a commit.
     pub(crate) fn check_schema_changes(&mut self) {
         self.counts.indexes_built = check_indexes(self.committed());
     }
-    /// Nobody has deleted a row to which somebody refers whom the deletion has not seen.
+    /// Asserts that no row was deleted while a transaction that the deletion had not seen referenced it.
     pub(crate) fn check_orphans(&self, rows: &BTreeMap<Key, RowVersion>) {
         let writes = |txn: &SharedTxn, key: &Key| txn.writes.iter().any(|write| write.key == *key);
         let mut checked: BTreeMap<&Key, Vec<(TxnId, Height)>> = BTreeMap::new();
@@ -345,14 +370,16 @@ impl Oracle {
                 assert!(orphan.is_none(), "{} has deleted {:?} and not seen {orphan:?}", txn.id, write.key);
             }
         }
-        let there = |key: &Key| rows.get(key).is_some_and(|version| version.value.is_some());
-        let orphan = rows.keys().find(|key| there(key) && parent(key).is_some_and(|parent| !there(&parent)));
+        let exists = |key: &Key| rows.get(key).is_some_and(|version| version.value.is_some());
+        let orphan =
+            rows.keys().find(|key| exists(key) && parent_key(key).is_some_and(|parent| !exists(&parent)));
         assert!(orphan.is_none(), "{orphan:?} has no parent");
     }
-    /// Whoever was refused for a newer version was refused for one that exists, or could not have been applied.
+    /// Asserts that every stale vote was justified by a newer version, unless the transaction could not have
+    /// been applied anyway.
     pub(crate) fn check_stale(&self) {
-        // By somebody else: it may have been committed all the same.
-        let replaced = |key: &Key, base: Option<Ver>, body: &SharedTxn| {
+        // Only versions from other transactions count, because this one may have committed despite the vote.
+        let replaced = |key: &Key, base: Option<KeyVersion>, body: &SharedTxn| {
             let mut others =
                 self.versions.get(key).into_iter().flatten().filter(|(_, (by, _))| *by != body.id);
             others.any(|(height, (by, _))| match is_floor(base) {
@@ -361,43 +388,44 @@ impl Oracle {
             })
         };
         let bodies = self.stale.iter().filter_map(|txn| self.bodies.get(txn));
-        for body in bodies.filter(|body| storable::takes_all(&body.writes)) {
+        for body in bodies.filter(|body| storable::are_storable(&body.writes)) {
             let seals = |write: &Write| body.checks.iter().any(|check| check.key == write.key);
             let overtaken = body.writes.iter().any(seals)
                 || body.writes.iter().any(|write| replaced(&write.key, write.base, body))
                 || body.checks.iter().any(|check| replaced(&check.key, check.base, body))
                 || !body.deps.covers(&self.purged);
-            assert!(
-                overtaken,
-                "{} was refused as stale, but nothing is newer than what it replaces",
-                body.id
-            );
+            assert!(overtaken, "{} was rejected as stale, but no version is newer than its bases", body.id);
         }
     }
-    /// Whether a transaction of the run that appended something has been acknowledged since.
-    pub(crate) fn committed_since(&self, run: u64, since: u64) -> bool {
+    /// Returns whether the incarnation has had an append acknowledged that began at `since` or later.
+    pub(crate) fn has_committed_since(&self, run: u64, since: u64) -> bool {
         let acknowledged = |txn: &Transaction| {
             let mut actions = txn.operations.iter().map(|operation| &operation.action);
-            txn.outcome == consistency_checker::Outcome::Committed
-                && actions.any(|action| matches!(action, Action::Append { .. }))
+            txn.outcome == consistency_checker::ClientOutcome::Committed
+                && actions.any(|action| matches!(action, ListAction::Append { .. }))
         };
         let recent = self.history.transactions.iter().rev().take_while(|txn| txn.began >= since);
-        recent.into_iter().any(|txn| txn.place == run as usize && acknowledged(txn))
+        recent.into_iter().any(|txn| txn.instance == run as usize && acknowledged(txn))
     }
-    /// How many committed transactions have changed something.
+    /// Returns the number of committed transactions that wrote something.
     pub(crate) fn written(&self) -> u64 {
-        self.decisions.values().filter(|outcome| **outcome == Outcome::Commit).count() as u64
+        self.decisions.values().filter(|outcome| **outcome == TxnOutcome::Commit).count() as u64
     }
 }
 
-/// Whether a read has found the true version. Where tombstones are purged, nothing is as good as one.
-fn is_same(truth: Option<(Ver, &Option<Bytes>)>, read: Option<&RowVersion>, purging: bool) -> bool {
-    let purged = purging && read.is_none() && truth.is_some_and(|(_, value)| value.is_none());
-    purged || truth == read.map(|read| (read.ver, &read.value))
+/// Returns whether a read found the expected version. With purging, a missing row is equivalent to a
+/// tombstone.
+fn matches_expected(
+    expected: Option<(KeyVersion, &Option<Bytes>)>,
+    read: Option<&RowVersion>,
+    purging: bool,
+) -> bool {
+    let purged = purging && read.is_none() && expected.is_some_and(|(_, value)| value.is_none());
+    purged || expected == read.map(|read| (read.ver, &read.value))
 }
 
-impl std::ops::AddAssign for Report {
-    fn add_assign(&mut self, other: Report) {
+impl std::ops::AddAssign for SimReport {
+    fn add_assign(&mut self, other: SimReport) {
         self.committed += other.committed;
         self.conflicts += other.conflicts;
         self.deadlocks += other.deadlocks;
@@ -406,11 +434,11 @@ impl std::ops::AddAssign for Report {
         self.unknown += other.unknown;
         self.fetches += other.fetches;
         self.written += other.written;
-        self.seats += other.seats;
+        self.writer_slots_acquired += other.writer_slots_acquired;
         self.faults += other.faults;
         self.readmitted += other.readmitted;
         self.ballots += other.ballots;
-        self.cuts += other.cuts;
+        self.checkpoints += other.checkpoints;
         self.indexes_built += other.indexes_built;
         self.purged += other.purged;
         self.messages += other.messages;

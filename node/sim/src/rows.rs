@@ -1,88 +1,88 @@
-//! A storage node's rows: what `node/storage/src/rows.rs` keeps in an LSM store, as maps.
+//! Simulates a storage node's row store with in-memory maps. `node-storage` uses an LSM tree.
 //!
-//! A change is atomic and carries the applied vector. What a crash of the process leaves is everything; what a
-//! loss of power leaves is what was made durable and any prefix of what came after it.
+//! Each change is atomic and includes the applied version vector. A process crash loses nothing. A power loss
+//! keeps the durable state and an arbitrary prefix of the later changes.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use node_core::ids::{Key, Position, Seat, TxnId, Vector, Ver};
-use node_core::instances::is_read;
-use node_core::purge::{Stage, is_purgeable};
+use node_core::connected_instances::is_version_needed;
+use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
+use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
 use node_core::txn::SharedTxn;
-use node_core::wire::{Block, FeedItem, ReadBlock, RowVersion, RowVersions};
+use node_core::wire::{BlockRequest, FeedItem, RowBlock, RowVersion, RowVersions};
 
 use crate::Random;
-use crate::cuts::Cut;
+use crate::checkpoints::VolumeCheckpoint;
 
 #[derive(Clone, Default)]
-struct State {
+struct RowStoreState {
     latest: BTreeMap<Key, RowVersion>,
-    /// Superseded versions, newest first, and by whom.
+    /// Superseded versions, newest first, each with the transaction that superseded it.
     history: BTreeMap<Key, Vec<(TxnId, RowVersion)>>,
     txns: BTreeMap<TxnId, SharedTxn>,
-    applied: Vector,
-    /// Records up to here may have been dropped.
-    dropped: Vector,
-    /// Snapshots from here on find every version they may see.
-    complete_from: Vector,
-    /// Tombstones up to here may be gone.
-    purged: Vector,
+    applied: VersionVector,
+    /// Transaction records up to this vector may have been dropped.
+    dropped: VersionVector,
+    /// Snapshots at or after this vector find every version that they can see.
+    complete_from: VersionVector,
+    /// Tombstones up to this vector may have been purged.
+    purged: VersionVector,
 }
 
-/// A piece of the decided history.
-pub(crate) enum Backlog {
-    /// In order; then the reader is at the vector.
-    Piece(Vec<FeedItem>, Vector),
-    /// Records from there on are gone.
-    Gone,
+/// The result of reading the stored history of decided transactions.
+pub(crate) enum BacklogRead {
+    /// Feed items in order, and the position that the reader reaches with them.
+    Items(Vec<FeedItem>, VersionVector),
+    /// The requested transaction records have been dropped.
+    Dropped,
 }
 
-pub(crate) struct RowStore {
-    state: State,
-    durable: State,
+pub(crate) struct SimRowStore {
+    state: RowStoreState,
+    durable: RowStoreState,
     /// Changes since the durable state.
-    since: Vec<(Vec<FeedItem>, Vector)>,
+    since: Vec<(Vec<FeedItem>, VersionVector)>,
     retained_max: usize,
-    /// Durable at once.
-    pub(crate) stage: Stage,
+    /// The purge stage. Changes to it are durable immediately.
+    pub(crate) stage: PurgeStage,
 }
 
-impl State {
-    fn apply(&mut self, items: &[FeedItem], low: &Vector, retained_max: usize) {
+impl RowStoreState {
+    fn apply(&mut self, items: &[FeedItem], low: &VersionVector, retained_max: usize) {
         for item in items {
             match item {
                 FeedItem::Commit(txn) if self.applied.sees(txn.id) => {}
                 FeedItem::Commit(txn) => {
                     self.apply_txn(txn, low);
-                    self.applied.advance(txn.id.seat, txn.id.position());
+                    self.applied.advance(txn.id.writer_slot, txn.id.position());
                 }
-                FeedItem::Advance { seat, to } => {
-                    self.applied.advance(*seat, *to);
+                FeedItem::Advance { writer_slot, to } => {
+                    self.applied.advance(*writer_slot, *to);
                 }
             }
         }
         for versions in self.history.values_mut() {
-            versions.retain(|(by, _)| is_read(low, *by));
+            versions.retain(|(by, _)| is_version_needed(low, *by));
         }
         self.history.retain(|_, versions| !versions.is_empty());
         self.complete_from.join(low);
         while self.txns.len() > retained_max {
             let Some((txn, _)) = self.txns.pop_first() else { break };
-            self.dropped.advance(txn.seat, txn.position());
+            self.dropped.advance(txn.writer_slot, txn.position());
         }
     }
-    fn apply_txn(&mut self, txn: &SharedTxn, low: &Vector) {
-        // As the LSM store does.
-        assert!(storable::takes_all(&txn.writes), "{} cannot be applied", txn.id);
+    fn apply_txn(&mut self, txn: &SharedTxn, low: &VersionVector) {
+        // The LSM tree would also fail on such writes.
+        assert!(storable::are_storable(&txn.writes), "{} cannot be applied", txn.id);
         for write in &txn.writes {
             let ver = write.version(txn.id);
             if let Some(current) = self.latest.get(&write.key) {
                 if current.ver.height >= ver.height {
                     continue;
                 }
-                if is_read(low, txn.id) {
+                if is_version_needed(low, txn.id) {
                     let older = self.history.entry(write.key.clone()).or_default();
                     older.insert(0, (txn.id, current.clone()));
                 }
@@ -93,45 +93,52 @@ impl State {
     }
 }
 
-impl RowStore {
-    /// Empty rows that keep about so many records for those who are behind.
-    pub(crate) fn new(retained_max: usize) -> RowStore {
-        let (state, durable) = (State::default(), State::default());
-        RowStore { state, durable, since: Vec::new(), retained_max, stage: Stage::Inactive }
+impl SimRowStore {
+    /// Creates an empty row store that retains about `retained_max` transaction records for lagging readers.
+    pub(crate) fn new(retained_max: usize) -> SimRowStore {
+        let (state, durable) = (RowStoreState::default(), RowStoreState::default());
+        SimRowStore { state, durable, since: Vec::new(), retained_max, stage: PurgeStage::Inactive }
     }
-    /// Rows that begin from a seed, durably.
-    pub(crate) fn begin_from(&mut self, cut: &Cut) {
-        let at = || cut.at.clone();
-        let latest = cut.rows.clone();
-        self.state = State { latest, applied: at(), dropped: at(), complete_from: at(), ..State::default() };
-        (self.stage, self.state.purged) = cut.purge.clone();
+    /// Durably replaces the rows with those of a checkpoint.
+    pub(crate) fn bootstrap_from(&mut self, checkpoint: &VolumeCheckpoint) {
+        let at = || checkpoint.at.clone();
+        let latest = checkpoint.rows.clone();
+        self.state = RowStoreState {
+            latest,
+            applied: at(),
+            dropped: at(),
+            complete_from: at(),
+            ..RowStoreState::default()
+        };
+        (self.stage, self.state.purged) = checkpoint.purge.clone();
         self.durable = self.state.clone();
         self.since.clear();
     }
-    pub(crate) fn apply(&mut self, items: Vec<FeedItem>, low: &Vector) {
+    pub(crate) fn apply(&mut self, items: Vec<FeedItem>, low: &VersionVector) {
         self.state.apply(&items, low, self.retained_max);
         self.since.push((items, low.clone()));
     }
-    pub(crate) fn applied(&self) -> &Vector {
+    pub(crate) fn applied(&self) -> &VersionVector {
         &self.state.applied
     }
-    /// What a loss of power leaves.
-    pub(crate) fn durable(&self) -> &Vector {
+    /// Returns the position that survives a power loss.
+    pub(crate) fn durable(&self) -> &VersionVector {
         &self.durable.applied
     }
-    pub(crate) fn latest(&self, key: &Key) -> Option<Ver> {
+    pub(crate) fn latest(&self, key: &Key) -> Option<KeyVersion> {
         self.state.latest.get(key).map(|version| version.ver)
     }
     pub(crate) fn txn(&self, txn: TxnId) -> Option<SharedTxn> {
         self.state.txns.get(&txn).cloned()
     }
-    /// What a snapshot at `known` does not see, if none of its records has been dropped.
-    pub(crate) fn since(&self, known: &Vector) -> Option<Vec<SharedTxn>> {
+    /// Returns the transactions that a snapshot at `known` does not see, or `None` if some of their records
+    /// were dropped.
+    pub(crate) fn since(&self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
         let new = self.state.txns.values().filter(|txn| !known.sees(txn.id));
         known.covers(&self.state.dropped).then(|| new.cloned().collect())
     }
-    /// The newest version of every key.
-    pub(crate) fn all(&self) -> &BTreeMap<Key, RowVersion> {
+    /// Returns the newest version of every key.
+    pub(crate) fn latest_versions(&self) -> &BTreeMap<Key, RowVersion> {
         &self.state.latest
     }
     pub(crate) fn persist(&mut self) {
@@ -140,13 +147,14 @@ impl RowStore {
             self.since.clear();
         }
     }
-    /// Makes the rows durable and removes some of the tombstones that may go, as a compaction does. How many it removed.
-    pub(crate) fn purge(&mut self, low: &Vector, random: &mut Random) -> u64 {
-        if self.stage != Stage::Active {
+    /// Makes the rows durable and removes some of the purgeable tombstones, as a compaction does. Returns how
+    /// many were removed.
+    pub(crate) fn purge(&mut self, low: &VersionVector, random: &mut Random) -> u64 {
+        if self.stage != PurgeStage::Active {
             return 0;
         }
         self.state.apply(&[], low, self.retained_max);
-        let State { latest, history, applied, purged, .. } = &mut self.state;
+        let RowStoreState { latest, history, applied, purged, .. } = &mut self.state;
         purged.join(&low.meet(applied));
         let gone = latest.extract_if(.., |_, version| is_purgeable(version, purged) && random.chance(70));
         let count = gone.map(|(key, _)| history.remove(&key)).count();
@@ -154,15 +162,15 @@ impl RowStore {
         self.since.clear();
         count as u64
     }
-    pub(crate) fn purged(&self) -> &Vector {
+    pub(crate) fn purged(&self) -> &VersionVector {
         &self.state.purged
     }
-    /// What a seed of these rows says about purging.
-    pub(crate) fn purge_state(&self) -> (Stage, Vector) {
+    /// Returns the purge stage and horizon to store in a base backup.
+    pub(crate) fn purge_state(&self) -> (PurgeStage, VersionVector) {
         (self.stage, self.state.purged.clone())
     }
-    /// The rows that exist.
-    pub(crate) fn live(&self) -> impl Iterator<Item = (&Key, &RowVersion)> {
+    /// Returns the rows that are not tombstones.
+    pub(crate) fn live_rows(&self) -> impl Iterator<Item = (&Key, &RowVersion)> {
         self.state.latest.iter().filter(|(_, version)| version.value.is_some())
     }
     pub(crate) fn lose_power(&mut self, random: &mut Random) {
@@ -173,12 +181,13 @@ impl RowStore {
             self.state.apply(items, low, self.retained_max);
         }
     }
-    /// Forgets everything: what follows is a copy of another node's rows, as of `base` and later.
-    pub(crate) fn begin_copy(&mut self, base: &Vector) {
-        self.state = State { applied: base.clone(), dropped: base.clone(), ..State::default() };
+    /// Discards all rows to start a full copy from another node, as of `base` or later.
+    pub(crate) fn begin_copy(&mut self, base: &VersionVector) {
+        self.state =
+            RowStoreState { applied: base.clone(), dropped: base.clone(), ..RowStoreState::default() };
         self.since.clear();
     }
-    /// Takes the newest version of each copied row, unless a newer one is here.
+    /// Stores the newest version of each copied row, unless a newer one is already stored.
     pub(crate) fn copy(&mut self, rows: &[RowVersions]) {
         for row in rows {
             let newest = &row.versions[0];
@@ -188,28 +197,28 @@ impl RowStore {
             }
         }
     }
-    /// Everything is copied up to the vector; makes it durable.
-    pub(crate) fn end_copy(&mut self, reach: &Vector) {
+    /// Completes a full copy up to the vector `reach`, and makes it durable.
+    pub(crate) fn end_copy(&mut self, reach: &VersionVector) {
         self.state.complete_from.join(reach);
-        if self.stage == Stage::Active {
+        if self.stage == PurgeStage::Active {
             self.state.purged.join(reach);
         }
         self.durable = self.state.clone();
         self.since.clear();
     }
     pub(crate) fn wipe(&mut self) {
-        *self = RowStore::new(self.retained_max);
+        *self = SimRowStore::new(self.retained_max);
     }
 
-    pub(crate) fn complete_from(&self) -> &Vector {
+    pub(crate) fn complete_from(&self) -> &VersionVector {
         &self.state.complete_from
     }
-    pub(crate) fn read_block(&self, request: &ReadBlock) -> Block {
-        assert!(!request.reverse, "nobody here reads backwards");
+    pub(crate) fn read_block(&self, request: &BlockRequest) -> RowBlock {
+        assert!(!request.reverse, "the simulation never reads in reverse");
         let (start, at) = (request.start.clone(), self.state.applied.clone());
-        let purged = self.stage == Stage::Active;
+        let purged = self.stage == PurgeStage::Active;
         let mut block =
-            Block { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at, purged };
+            RowBlock { id: request.id, start, end: request.end.clone(), rows: Vec::new(), at, purged };
         let oldest = if request.newest { &self.state.applied } else { &request.from };
         let inside = |key: &Key| request.end.as_ref().is_none_or(|end| key < end);
         let range = self.state.latest.range(request.start.clone()..);
@@ -233,7 +242,7 @@ impl RowStore {
         block
     }
 
-    fn versions(&self, key: &Key, newest: &RowVersion, from: &Vector) -> Vec<RowVersion> {
+    fn versions(&self, key: &Key, newest: &RowVersion, from: &VersionVector) -> Vec<RowVersion> {
         let mut versions = vec![newest.clone()];
         if from.sees(newest.ver.txn) {
             return versions;
@@ -247,28 +256,28 @@ impl RowStore {
         versions
     }
 
-    /// The decided history from a vector on, some of it.
-    pub(crate) fn backlog(&self, from: &Vector, items_max: usize) -> Backlog {
+    /// Returns up to `items_max` items of the decided history after `from`.
+    pub(crate) fn backlog(&self, from: &VersionVector, items_max: usize) -> BacklogRead {
         if !from.covers(&self.state.dropped) {
-            return Backlog::Gone;
+            return BacklogRead::Dropped;
         }
         let mut at = from.clone();
         let mut items = Vec::new();
         loop {
             let before = items.len();
-            for (seat, to) in self.state.applied.iter() {
+            for (writer_slot, to) in self.state.applied.iter() {
                 while items.len() < items_max {
-                    let Some(next) = self.next_of(seat, at.get(seat), to) else {
-                        at.advance(seat, to);
+                    let Some(next) = self.next_commit(writer_slot, at.get(writer_slot), to) else {
+                        at.advance(writer_slot, to);
                         break;
                     };
                     let mut hole = next.id.position();
                     hole.seq.0 -= 1;
-                    at.advance(seat, hole);
+                    at.advance(writer_slot, hole);
                     if !at.covers(&next.deps) {
                         break;
                     }
-                    at.advance(seat, next.id.position());
+                    at.advance(writer_slot, next.id.position());
                     items.push(FeedItem::Commit(next));
                 }
             }
@@ -276,14 +285,21 @@ impl RowStore {
                 break;
             }
         }
-        for (seat, _) in self.state.applied.iter().filter(|(seat, _)| from.get(*seat) < at.get(*seat)) {
-            items.push(FeedItem::Advance { seat, to: at.get(seat) });
+        for (writer_slot, _) in
+            self.state.applied.iter().filter(|(writer_slot, _)| from.get(*writer_slot) < at.get(*writer_slot))
+        {
+            items.push(FeedItem::Advance { writer_slot, to: at.get(writer_slot) });
         }
-        Backlog::Piece(items, at)
+        BacklogRead::Items(items, at)
     }
 
-    fn next_of(&self, seat: Seat, after: Position, to: Position) -> Option<SharedTxn> {
-        let id = |position: Position| TxnId { seat, epoch: position.epoch, seq: position.seq };
+    fn next_commit(
+        &self,
+        writer_slot: WriterSlot,
+        after: StreamPosition,
+        to: StreamPosition,
+    ) -> Option<SharedTxn> {
+        let id = |position: StreamPosition| TxnId { writer_slot, epoch: position.epoch, seq: position.seq };
         let range = (std::ops::Bound::Excluded(id(after)), std::ops::Bound::Included(id(to)));
         (after < to).then(|| self.state.txns.range(range).next().map(|(_, txn)| txn.clone()))?
     }

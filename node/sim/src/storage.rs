@@ -1,7 +1,9 @@
-//! A storage node: the machines of `node-core` that ship, in a shell over a simulated disk and network.
+//! Simulates a storage node. It runs the production state machines of `node-core` over a simulated disk and
+//! network.
 //!
-//! The shell takes everything queued in one turn, has `node_core::keeper` decide, and does what that asks for. A write
-//! to the log takes time; rows follow later. Heartbeats, subscriptions and reads of rows are answered beside it.
+//! The node takes all queued requests as one batch, passes them to the storage state machine, and performs
+//! the resulting actions. A log write takes time, and the rows are updated later. Heartbeats, subscriptions
+//! and row reads are handled outside the batches.
 
 mod actions;
 mod connections;
@@ -9,317 +11,351 @@ mod connections;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use node_core::acceptor::{Acceptor, Action as AcceptorAction, Checkpoint, Record, Rows};
+use node_core::acceptor::{Acceptor, AcceptorAction, AcceptorCheckpoint, LogRecord, RowLookup};
+use node_core::connected_instances::ConnectedInstances;
 use node_core::coordinator::Millis;
-use node_core::feed::{Feed, Subscriber};
-use node_core::ids::{ConnectionId, Key, RecordId, RunId, StorageId, Vector, Ver};
-use node_core::instances::Instances;
-use node_core::join;
-use node_core::keeper::{self, Action, Disk as DiskState, Keeper, Limits, Space, Standing};
-use node_core::membership::{self, Generation, Generations};
+use node_core::feed::{FeedBuffer, FeedSubscriber};
+use node_core::ids::{BulkPayloadId, ConnectionId, Incarnation, Key, KeyVersion, StorageId, VersionVector};
+use node_core::membership::{self, DiskGeneration, DiskGenerations};
 use node_core::quorum::Quorum;
+use node_core::readmission;
+use node_core::state_machine::{
+    self, BatchContext, DiskIdentity as DiskState, DiskSpaceState, StorageAction, StorageLimits,
+    StorageStateMachine,
+};
 use node_core::txn::SharedTxn;
-use node_core::wire::{FeedItem, Membership, ReadBlock, Reader, Reply, Request, Wire};
+use node_core::wire::{BlockRequest, FeedItem, Membership, Reply, Request, Wire, WireReader};
 
-use crate::context::Context;
-use crate::cuts::Seed;
-use crate::disk::{Disk, Opened};
-use crate::faults::Plant;
-use crate::net::{Address, Event, MS, Micros, Place};
-use crate::records::Records;
-use crate::rows::RowStore;
+use crate::bulk_payloads::SimPayloadStore;
+use crate::checkpoints::SimBaseBackup;
+use crate::context::SimContext;
+use crate::disk::{LogContents, SimDisk};
+use crate::faults::SimBug;
+use crate::net::{IncarnationId, MS, Micros, ProcessId, SimEvent};
+use crate::rows::SimRowStore;
 
-/// Smaller than what ships, so that runs meet them; and a copy takes several blocks.
-const LIMITS: Limits = Limits {
+/// The limits are smaller than in production, so that simulations reach them and a full copy takes several
+/// blocks.
+const LIMITS: StorageLimits = StorageLimits {
     undecided_max: 16,
     ahead_max: 16,
     ahead_large_max: 2,
-    notes_bytes_max: 4_000,
+    lazy_bytes_max: 4_000,
     stuck_bytes_max: 16_000,
-    join: join::Limits { answer_ms: 1_000, settle_ms: 5_000, block_bytes: 200 },
+    join: readmission::JoinLimits { response_timeout_ms: 1_000, settle_timeout_ms: 5_000, block_bytes: 200 },
 };
-/// How long an instance that left is still shown: shorter than what ships, so that a run sees it end.
+/// How long a departed instance is still listed. It is shorter than in production, so that it expires within
+/// a simulation.
 const DEPARTED_MS: Millis = 1_500;
-const TICK: Micros = 50 * MS;
-/// In so many of a hundred ticks the rows are purged.
+const TICK_INTERVAL: Micros = 50 * MS;
+/// Percentage of ticks in which the rows are purged.
 const PURGE_PERCENT: u64 = 10;
-const STATUS_EVERY: Micros = 200 * MS;
-/// How often a node looks whether its disk is full.
-const DISK_CHECK: Micros = 500 * MS;
+const STATUS_INTERVAL: Micros = 200 * MS;
+/// How often a node checks whether its disk is full.
+const DISK_CHECK_INTERVAL: Micros = 500 * MS;
 
 /// The rows as the acceptor sees them.
-struct Latest<'a> {
-    rows: &'a RowStore,
-    records: &'a Records,
+struct AcceptorRows<'a> {
+    rows: &'a SimRowStore,
+    records: &'a SimPayloadStore,
 }
 
-impl Rows for Latest<'_> {
-    fn latest(&mut self, key: &Key, known: &Vector) -> Option<Ver> {
+impl RowLookup for AcceptorRows<'_> {
+    fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion> {
         self.rows.latest(key).filter(|ver| !known.sees(ver.txn))
     }
-    fn held(&mut self, record: RecordId) -> u64 {
-        self.records.held(record)
+    fn payload_bytes_stored(&mut self, record: BulkPayloadId) -> u64 {
+        self.records.stored_bytes(record)
     }
-    fn fits(&mut self, record: RecordId) -> bool {
-        self.records.fits(record)
+    fn is_payload_storable(&mut self, record: BulkPayloadId) -> bool {
+        self.records.is_storable(record)
     }
-    fn since(&mut self, known: &Vector) -> Option<Vec<SharedTxn>> {
+    fn applied_since(&mut self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
         self.rows.since(known)
     }
-    fn purged(&mut self) -> Vector {
+    fn purge_horizon(&mut self) -> VersionVector {
         self.rows.purged().clone()
     }
-    fn whole(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
-        self.records.whole(txn)
+    fn load_large_txn(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
+        self.records.with_payload(txn)
     }
 }
 
-/// The node as the machine sees it.
-struct Around<'a> {
-    latest: Latest<'a>,
-    instances: &'a mut Instances,
+/// The parts of the node that the storage state machine can access.
+struct StateMachineHost<'a> {
+    latest: AcceptorRows<'a>,
+    instances: &'a mut ConnectedInstances,
 }
 
-impl keeper::Node for Around<'_> {
-    fn rows(&mut self) -> &mut dyn Rows {
+impl state_machine::StorageNodeAccess for StateMachineHost<'_> {
+    fn rows(&mut self) -> &mut dyn RowLookup {
         &mut self.latest
     }
-    fn instances(&mut self, act: &mut dyn FnMut(&mut Instances)) {
+    fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances)) {
         act(self.instances);
     }
 }
 
-/// Something for the storage thread.
-enum Work {
+/// A task queued for the storage thread.
+enum StorageTask {
     Request { from: ConnectionId, request: Request },
-    PeerReply { peer: usize, under: Generations, reply: Reply },
+    PeerReply { peer: usize, disk_generations: DiskGenerations, reply: Reply },
     PeerDown(usize),
     Hurry,
-    Pulled { record: RecordId, upto: u64 },
-    Cut(u64),
+    Pulled { record: BulkPayloadId, upto: u64 },
+    Checkpoint(u64),
 }
 
 struct WaitingRead {
     from: ConnectionId,
-    request: ReadBlock,
+    request: BlockRequest,
     until: Micros,
 }
 
-/// What a crash takes away.
-pub(crate) struct Live {
-    pub(crate) keeper: Keeper,
-    instances: Instances,
-    actions: Vec<Action>,
-    inbox: VecDeque<Work>,
-    /// A write to the log is under way.
+/// The state of a running storage node, which is lost in a crash.
+pub(crate) struct VolatileState {
+    pub(crate) state_machine: StorageStateMachine,
+    instances: ConnectedInstances,
+    actions: Vec<StorageAction>,
+    inbox: VecDeque<StorageTask>,
+    /// A log write is in progress.
     writing: bool,
-    /// When the next turn is due, if one is planned.
-    wakes: Option<Micros>,
-    /// The disks under which replies are given.
-    under: Generations,
-    /// What each of the other storage nodes has told of the disks.
-    told: Vec<Generations>,
+    /// Time of the next scheduled batch, if any.
+    next_batch_at: Option<Micros>,
+    /// The disk generations under which replies are currently given.
+    disk_generations: DiskGenerations,
+    /// The disk generations that each peer has reported.
+    peer_generations: Vec<DiskGenerations>,
     disk_full: bool,
     disk_checked: Micros,
-    /// A copy of the rows is durable.
+    /// A full copy of the rows has become durable.
     copied: bool,
     rows_queue: VecDeque<FeedItem>,
-    /// What is queued is to be made durable.
+    /// The queued rows must be made durable once they are applied.
     flush: bool,
     apply_scheduled: bool,
-    feed: Feed,
-    subscribers: BTreeMap<ConnectionId, Subscriber>,
+    feed: FeedBuffer,
+    subscribers: BTreeMap<ConnectionId, FeedSubscriber>,
     reads: Vec<WaitingRead>,
-    low: Vector,
+    low: VersionVector,
     status_at: Micros,
-    /// What clients had been told when each cut was asked for.
-    pub(crate) cuts: Vec<Vector>,
-    /// Where those were that it got.
-    pub(crate) given: BTreeMap<u64, Vector>,
+    /// What had been acknowledged to clients when each checkpoint was requested.
+    pub(crate) requested_checkpoints: Vec<VersionVector>,
+    /// The position of each completed checkpoint, by request number.
+    pub(crate) completed_checkpoints: BTreeMap<u64, VersionVector>,
 }
 
-/// One storage node: its disk, and while it runs the rest.
-pub(crate) struct Node {
+/// A simulated storage node: its durable state, and its volatile state while it runs.
+pub(crate) struct SimStorageNode {
     pub(crate) index: usize,
-    pub(crate) run: u64,
+    pub(crate) incarnation: u64,
     quorum: Quorum,
-    pub(crate) disk: Disk,
-    pub(crate) records: Records,
-    pub(crate) rows: RowStore,
+    pub(crate) disk: SimDisk,
+    pub(crate) records: SimPayloadStore,
+    pub(crate) rows: SimRowStore,
     pub(crate) membership: Membership,
-    /// Which disk this is; durable, as the membership.
-    generation: Generation,
-    pub(crate) live: Option<Live>,
-    /// What the disk holds until its volume has formed.
-    pub(crate) seed: Option<Seed>,
+    /// The disk's generation, which is durable like the membership.
+    generation: DiskGeneration,
+    pub(crate) live: Option<VolatileState>,
+    /// The base backup that the disk bootstraps from until its volume has formed.
+    pub(crate) base_backup: Option<SimBaseBackup>,
     feed_bytes: usize,
 }
 
-impl Node {
-    /// An empty disk; not yet started.
-    pub(crate) fn new(index: usize, quorum: Quorum, context: &mut Context) -> Node {
+impl SimStorageNode {
+    /// Creates a stopped node with an empty disk.
+    pub(crate) fn new(index: usize, quorum: Quorum, context: &mut SimContext) -> SimStorageNode {
         let random = &mut context.random;
         let segment_batches = random.between(4, 200) as usize;
         let retained = if random.chance(30) { random.between(20, 60) } else { 100_000 } as usize;
-        Node {
+        SimStorageNode {
             index,
-            run: 0,
+            incarnation: 0,
             quorum,
-            disk: Disk::new(segment_batches),
-            records: Records::default(),
-            rows: RowStore::new(retained),
+            disk: SimDisk::new(segment_batches),
+            records: SimPayloadStore::default(),
+            rows: SimRowStore::new(retained),
             membership: Membership::Empty,
-            generation: Generation::default(),
+            generation: DiskGeneration::default(),
             live: None,
-            seed: None,
+            base_backup: None,
             feed_bytes: random.between(1, 16) as usize * 1_000,
         }
     }
-    pub(crate) fn address(&self) -> Address {
-        Address { place: Place::Node(self.index), run: self.run }
+    pub(crate) fn address(&self) -> IncarnationId {
+        IncarnationId { process: ProcessId::Node(self.index), incarnation: self.incarnation }
     }
     pub(crate) fn is_member(&self) -> bool {
         matches!(self.membership, Membership::Member(_))
     }
-    /// While it runs.
+    /// Returns the acceptor if the node is running.
     pub(crate) fn acceptor(&self) -> Option<&Acceptor> {
-        self.live.as_ref().map(|live| live.keeper.acceptor())
+        self.live.as_ref().map(|live| live.state_machine.acceptor())
     }
     fn is_lost(&self) -> bool {
         matches!(self.membership, Membership::Lost(_))
     }
 
-    /// Reads the disk and begins to work.
-    pub(crate) fn start(&mut self, context: &mut Context) {
-        self.run += 1;
-        context.starts(Place::Node(self.index));
+    /// Recovers from the disk and starts the node.
+    pub(crate) fn start(&mut self, context: &mut SimContext) {
+        self.incarnation += 1;
+        context.choose_wire_version(ProcessId::Node(self.index));
         let mut acceptor = Acceptor::new(self.quorum);
         let first = matches!(self.membership, Membership::Empty | Membership::Forming(_));
-        match self.seed.clone() {
-            Some(seed) if first => self.begin_from(&seed, &mut acceptor),
-            _ => self.seed = None,
+        match self.base_backup.clone() {
+            Some(seed) if first => self.bootstrap_from(&seed, &mut acceptor),
+            _ => self.base_backup = None,
         }
         let applied_before = self.rows.applied().clone();
-        let forgetful = context.plant == Plant::PromiseLostWithDisk;
+        let forgetful = context.injected_bug == SimBug::PromiseLostWithDisk;
         let opened = self.disk.open();
         if !self.is_lost() {
             match opened {
-                Opened::Records(records) => self.replay(records, &mut acceptor),
-                Opened::Empty if first || forgetful => {}
-                Opened::Empty | Opened::Damaged => self.lose("the accept log is gone or damaged", context),
+                LogContents::Records(records) => self.replay(records, &mut acceptor),
+                LogContents::Empty if first || forgetful => {}
+                LogContents::Empty | LogContents::Damaged => {
+                    self.mark_lost("the accept log is missing or damaged", context)
+                }
             }
         }
         if self.is_member()
-            && let Some(why) = keeper::objection(id(self.index), self.generation, &acceptor, &applied_before)
+            && let Some(reason) = state_machine::detect_lost_state(
+                storage_id(self.index),
+                self.generation,
+                &acceptor,
+                &applied_before,
+            )
         {
-            self.lose(&why, context);
+            self.mark_lost(&reason, context);
         }
         if self.is_lost() {
             acceptor = Acceptor::new(self.quorum);
         }
         self.rows.persist();
-        acceptor.applied(self.rows.applied());
+        acceptor.on_rows_applied(self.rows.applied());
         let ordered = acceptor.ordering().ordered().clone();
         context.oracle.node_started(self.index, &ordered);
-        let name = context.random.any();
+        let name = context.random.next_u64();
         let segment = if self.is_lost() { None } else { self.begin_segment(&acceptor, context) };
         let disk = DiskState {
-            id: id(self.index),
-            run: RunId(1 << 40 | (self.index as u64) << 20 | self.run),
-            name,
+            id: storage_id(self.index),
+            incarnation: Incarnation(1 << 40 | (self.index as u64) << 20 | self.incarnation),
+            random_id: name,
             membership: self.membership,
             generation: self.generation,
             damage: None,
             segment,
         };
-        let keeper = Keeper::new(disk, acceptor, LIMITS);
+        let state_machine = StorageStateMachine::new(disk, acceptor, LIMITS);
         let now = context.now / MS;
-        let mut instances = Instances::new(now, now, DEPARTED_MS);
-        instances.writer_epoch(keeper.writer_epoch());
-        self.live = Some(Live {
-            under: keeper.acceptor().generations(),
-            keeper,
+        let mut instances = ConnectedInstances::new(now, now, DEPARTED_MS);
+        instances.set_writer_epoch(state_machine.writer_epoch());
+        self.live = Some(VolatileState {
+            disk_generations: state_machine.acceptor().generations(),
+            state_machine,
             instances,
             actions: Vec::new(),
             inbox: VecDeque::new(),
             writing: false,
-            wakes: None,
-            told: vec![Generations::default(); self.quorum.nodes()],
+            next_batch_at: None,
+            peer_generations: vec![DiskGenerations::default(); self.quorum.nodes()],
             disk_full: false,
             disk_checked: 0,
             copied: false,
             rows_queue: VecDeque::new(),
             flush: false,
             apply_scheduled: false,
-            feed: Feed::new(ordered, self.feed_bytes),
+            feed: FeedBuffer::new(ordered, self.feed_bytes),
             subscribers: BTreeMap::new(),
             reads: Vec::new(),
-            low: Vector::new(),
+            low: VersionVector::new(),
             status_at: 0,
-            cuts: Vec::new(),
-            given: BTreeMap::new(),
+            requested_checkpoints: Vec::new(),
+            completed_checkpoints: BTreeMap::new(),
         });
-        context.note(|| format!("node {} starts as run {}: {:?}", self.index, self.run, self.membership));
+        context.log(|| {
+            format!("node {} starts as incarnation {}: {:?}", self.index, self.incarnation, self.membership)
+        });
         let address = self.address();
-        context.net.schedule(context.now + TICK, Event::Node(address, Node::tick));
-        self.wake(context);
+        context.net.schedule(context.now + TICK_INTERVAL, SimEvent::Node(address, SimStorageNode::tick));
+        self.schedule_next_batch(context);
     }
 
-    /// Begins the log of this run with a checkpoint: a start writes before it serves. Where the disk is full the first
-    /// write does.
-    fn begin_segment(&mut self, acceptor: &Acceptor, context: &mut Context) -> Option<u64> {
+    /// Starts this incarnation's log with a checkpoint record before the node serves. If the disk is full,
+    /// the first successful write does so instead.
+    fn begin_segment(&mut self, acceptor: &Acceptor, context: &mut SimContext) -> Option<u64> {
         let checkpoint = acceptor.checkpoint_records().iter().map(Wire::to_bytes).collect();
         if self.disk.write(checkpoint, true, context.now, &mut context.random).is_some()
-            && let Some(segment) = self.disk.written()
+            && let Some(segment) = self.disk.complete_write()
         {
             self.disk.drop_before(segment);
         }
-        self.disk.newest()
+        self.disk.newest_segment()
     }
 
-    /// The node has lost what it promised, and does not vote any more.
+    /// Marks the node as having lost its promises, so that it stops voting.
     ///
-    /// It comes back as a new disk: see `node_core::join`.
-    pub(crate) fn lose(&mut self, why: &str, context: &mut Context) {
+    /// It is later readmitted as a new disk; see `node_core::join`.
+    pub(crate) fn mark_lost(&mut self, reason: &str, context: &mut SimContext) {
         self.membership = membership::lost(self.membership);
         self.disk.wipe();
-        context.note(|| format!("node {} is lost: {why}", self.index));
+        context.log(|| format!("node {} is lost: {reason}", self.index));
     }
 
-    /// The disk begins from its seed, anew with each start until the volume has formed.
-    fn begin_from(&mut self, seed: &Seed, acceptor: &mut Acceptor) {
+    /// Initializes the disk from its base backup. This is repeated at each start until the volume has formed.
+    fn bootstrap_from(&mut self, seed: &SimBaseBackup, acceptor: &mut Acceptor) {
         self.disk.wipe();
-        self.rows.begin_from(seed);
-        let begin = Record::Checkpoint(Checkpoint::seeded(&seed.at));
-        acceptor.replay(begin, &mut Latest { rows: &self.rows, records: &self.records }, &mut Vec::new());
+        self.rows.bootstrap_from(seed);
+        let begin = LogRecord::Checkpoint(AcceptorCheckpoint::for_base_backup(&seed.at));
+        acceptor.replay(
+            begin,
+            &mut AcceptorRows { rows: &self.rows, records: &self.records },
+            &mut Vec::new(),
+        );
     }
 
     fn replay(&mut self, records: Vec<Bytes>, acceptor: &mut Acceptor) {
         for (number, bytes) in records.into_iter().enumerate() {
-            let record = Record::get(&mut Reader::new(bytes)).expect("the log holds what was put into it");
-            if let (0, Record::Checkpoint(first)) = (number, &record) {
+            let record =
+                LogRecord::get(&mut WireReader::new(bytes)).expect("the log contains only valid records");
+            if let (0, LogRecord::Checkpoint(first)) = (number, &record) {
                 let (has, needs) = (self.rows.applied(), &first.ordered);
                 assert!(has.covers(needs), "the log begins at {needs}, and the rows end at {has}");
             }
             let mut actions = Vec::new();
-            acceptor.replay(record, &mut Latest { rows: &self.rows, records: &self.records }, &mut actions);
+            acceptor.replay(
+                record,
+                &mut AcceptorRows { rows: &self.rows, records: &self.records },
+                &mut actions,
+            );
             for action in actions {
                 if let AcceptorAction::Feed(items) = action {
-                    self.rows.apply(self.records.filled(items, self.rows.applied()), &Vector::new());
+                    self.rows.apply(
+                        self.records.attach_payloads(items, self.rows.applied()),
+                        &VersionVector::new(),
+                    );
                 }
             }
         }
-        // A checkpoint restores what it was made of.
-        let mut again = Acceptor::new(self.quorum);
+        // Verify that a checkpoint record restores the state it was made from.
+        let mut restored = Acceptor::new(self.quorum);
         let checkpoint = acceptor.checkpoint();
-        let bytes = Record::Checkpoint(checkpoint.clone()).to_bytes();
-        let record = Record::get(&mut Reader::new(bytes)).expect("it was just written");
-        again.replay(record, &mut Latest { rows: &self.rows, records: &self.records }, &mut Vec::new());
-        assert_eq!(again.checkpoint(), checkpoint, "a checkpoint restores what it was made of");
+        let bytes = LogRecord::Checkpoint(checkpoint.clone()).to_bytes();
+        let record = LogRecord::get(&mut WireReader::new(bytes)).expect("the record was just encoded");
+        restored.replay(
+            record,
+            &mut AcceptorRows { rows: &self.rows, records: &self.records },
+            &mut Vec::new(),
+        );
+        assert_eq!(
+            restored.checkpoint(),
+            checkpoint,
+            "a checkpoint record must restore the state it was made from"
+        );
     }
 
-    /// The process ends without warning; `power`: the machine does.
-    pub(crate) fn crash(&mut self, power: bool, context: &mut Context) {
+    /// Crashes the process, or the whole host if `power` is set.
+    pub(crate) fn crash(&mut self, power: bool, context: &mut SimContext) {
         if self.live.take().is_none() {
             return;
         }
@@ -328,71 +364,81 @@ impl Node {
         if power {
             self.rows.lose_power(&mut context.random);
         }
-        context.note(|| format!("node {} crashes{}", self.index, if power { ": power" } else { "" }));
+        context.log(|| format!("node {} crashes{}", self.index, if power { ": power" } else { "" }));
     }
 
-    /// Its disk is gone for good, and replaced by an empty one.
-    pub(crate) fn lose_disk(&mut self, context: &mut Context) {
+    /// Replaces the node's disk with an empty one.
+    pub(crate) fn lose_disk(&mut self, context: &mut SimContext) {
         self.crash(true, context);
         self.disk.wipe();
-        self.records = Records::default();
+        self.records = SimPayloadStore::default();
         self.rows.wipe();
-        if context.plant != Plant::PromiseLostWithDisk {
+        if context.injected_bug != SimBug::PromiseLostWithDisk {
             self.membership = Membership::Empty;
         }
-        self.generation = Generation::default();
-        self.seed = None;
-        context.note(|| format!("node {} loses its disk", self.index));
+        self.generation = DiskGeneration::default();
+        self.base_backup = None;
+        context.log(|| format!("node {} loses its disk", self.index));
     }
 
     // ---- the storage thread ----
 
-    fn push(&mut self, work: Work, context: &mut Context) {
+    fn enqueue(&mut self, work: StorageTask, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         if live.inbox.is_empty() && !live.writing {
-            context.net.schedule(context.now + 5, Event::Node(address, Node::step));
+            context.net.schedule(context.now + 5, SimEvent::Node(address, SimStorageNode::process_batch));
         }
         live.inbox.push_back(work);
     }
 
-    /// Does everything that is queued.
-    pub(crate) fn step(&mut self, context: &mut Context) {
+    /// Processes all queued tasks as one batch.
+    pub(crate) fn process_batch(&mut self, context: &mut SimContext) {
         let now = context.now;
         let Some(live) = &mut self.live else { return };
         if live.writing {
             return;
         }
-        if live.disk_checked + DISK_CHECK <= now {
+        if live.disk_checked + DISK_CHECK_INTERVAL <= now {
             (live.disk_checked, live.disk_full) = (now, now < self.disk.full_until);
         }
-        let trouble = live.disk_full.then(|| "the disk is full".to_owned());
+        let disk_error = live.disk_full.then(|| "the disk is full".to_owned());
         let (applied, durable) = (self.rows.applied(), self.rows.durable());
-        live.keeper.set_space(Space { stage: self.rows.stage, archived: None, reserve: true });
-        live.keeper.begin(Standing { now: now / MS, applied, durable, trouble }, &mut live.actions);
+        live.state_machine.set_space(DiskSpaceState {
+            stage: self.rows.stage,
+            archived: None,
+            reserve_available: true,
+        });
+        live.state_machine.begin_batch(
+            BatchContext { now: now / MS, applied, durable, write_error: disk_error },
+            &mut live.actions,
+        );
         for work in std::mem::take(&mut live.inbox) {
-            self.take(work);
+            self.handle_task(work);
         }
         let copied = self.live.as_mut().is_some_and(|live| std::mem::take(&mut live.copied));
-        self.decide(|keeper, node, out| {
+        self.with_state_machine(|state_machine, node, out| {
             if copied {
-                keeper.copied(node, out);
+                state_machine.on_copy_durable(node, out);
             }
-            keeper.end(node, out);
+            state_machine.end_batch(node, out);
         });
-        self.perform(context);
-        self.wake(context);
+        self.perform_actions(context);
+        self.schedule_next_batch(context);
     }
 
-    fn take(&mut self, work: Work) {
+    fn handle_task(&mut self, work: StorageTask) {
         match work {
-            Work::Request { from, request } => {
-                self.decide(|keeper, node, out| keeper.request(from, request, node, out));
+            StorageTask::Request { from, request } => {
+                self.with_state_machine(|state_machine, node, out| {
+                    state_machine.handle_request(from, request, node, out)
+                });
             }
-            Work::PeerReply { peer, under, reply } => {
+            StorageTask::PeerReply { peer, disk_generations, reply } => {
                 let Some(live) = &mut self.live else { return };
-                let newest = live.told[peer].join(&under);
-                // The others do not come from the storage thread.
+                let newest = live.peer_generations[peer].join(&disk_generations);
+                // The replies listed here do not come from the storage thread, so their generations do not
+                // matter.
                 let labelled = !matches!(
                     reply,
                     Reply::StatusIs { .. }
@@ -402,92 +448,112 @@ impl Node {
                         | Reply::Piece { .. }
                         | Reply::Unheld { .. }
                 );
-                if newest != under && labelled {
-                    return; // of an older time: on a real connection it had come before
+                if newest != disk_generations && labelled {
+                    return; // Outdated reply, which a real connection would have delivered earlier.
                 }
-                let news = newest != std::mem::replace(&mut live.told[peer], newest);
-                self.decide(|keeper, node, out| {
-                    if news {
-                        keeper.reply(id(peer), Reply::Generations(newest), node, out);
+                let changed = newest != std::mem::replace(&mut live.peer_generations[peer], newest);
+                self.with_state_machine(|state_machine, node, out| {
+                    if changed {
+                        state_machine.handle_peer_reply(
+                            storage_id(peer),
+                            Reply::Generations(newest),
+                            node,
+                            out,
+                        );
                     }
-                    keeper.reply(id(peer), reply, node, out);
+                    state_machine.handle_peer_reply(storage_id(peer), reply, node, out);
                 });
             }
-            Work::PeerDown(peer) => self.decide(|keeper, node, out| keeper.peer_down(id(peer), node, out)),
-            Work::Hurry => self.decide(|keeper, _, _| keeper.hurry()),
-            Work::Pulled { record, upto } => {
-                self.decide(|keeper, node, out| keeper.pulled(record, upto, node, out));
+            StorageTask::PeerDown(peer) => self.with_state_machine(|state_machine, node, out| {
+                state_machine.peer_down(storage_id(peer), node, out)
+            }),
+            StorageTask::Hurry => self.with_state_machine(|state_machine, _, _| state_machine.expedite_log()),
+            StorageTask::Pulled { record, upto } => {
+                self.with_state_machine(|state_machine, node, out| {
+                    state_machine.on_fragment_stored(record, upto, node, out)
+                });
             }
-            Work::Cut(number) => self.decide(|keeper, _, _| keeper.cut(number)),
+            StorageTask::Checkpoint(number) => {
+                self.with_state_machine(|state_machine, _, _| state_machine.request_checkpoint(number))
+            }
         }
     }
 
-    /// Has the storage thread look for a cut.
-    pub(crate) fn push_cut(&mut self, number: u64, context: &mut Context) {
-        self.push(Work::Cut(number), context);
+    /// Asks the storage thread for a checkpoint.
+    pub(crate) fn enqueue_checkpoint(&mut self, number: u64, context: &mut SimContext) {
+        self.enqueue(StorageTask::Checkpoint(number), context);
     }
 
-    fn decide(&mut self, act: impl FnOnce(&mut Keeper, &mut dyn keeper::Node, &mut Vec<Action>)) {
+    fn with_state_machine(
+        &mut self,
+        act: impl FnOnce(
+            &mut StorageStateMachine,
+            &mut dyn state_machine::StorageNodeAccess,
+            &mut Vec<StorageAction>,
+        ),
+    ) {
         let Some(live) = &mut self.live else { return };
-        let latest = Latest { rows: &self.rows, records: &self.records };
-        let mut node = Around { latest, instances: &mut live.instances };
-        act(&mut live.keeper, &mut node, &mut live.actions);
+        let latest = AcceptorRows { rows: &self.rows, records: &self.records };
+        let mut node = StateMachineHost { latest, instances: &mut live.instances };
+        act(&mut live.state_machine, &mut node, &mut live.actions);
     }
 
-    /// Plans the next turn that is due although nobody asks.
-    fn wake(&mut self, context: &mut Context) {
+    /// Schedules the next batch that the state machine needs even if no request arrives.
+    fn schedule_next_batch(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
-        let due = live.keeper.due().map(|due| (due * MS).max(context.now + 1));
+        let due = live.state_machine.next_deadline().map(|due| (due * MS).max(context.now + 1));
         if let Some(at) = due
-            && live.wakes.is_none_or(|planned| planned <= context.now || planned > at)
+            && live.next_batch_at.is_none_or(|planned| planned <= context.now || planned > at)
         {
-            live.wakes = Some(at);
-            context.net.schedule(at, Event::Node(address, Node::step));
+            live.next_batch_at = Some(at);
+            context.net.schedule(at, SimEvent::Node(address, SimStorageNode::process_batch));
         }
     }
 
-    /// The write to the log is over.
-    pub(crate) fn written(&mut self, context: &mut Context) {
+    /// Handles the completion of a log write.
+    pub(crate) fn on_log_written(&mut self, context: &mut SimContext) {
         let Some(live) = &mut self.live else { return };
         live.writing = false;
-        let segment = self.disk.written();
-        self.decide(|keeper, node, out| keeper.written(Ok(segment), node, out));
-        self.perform(context);
+        let segment = self.disk.complete_write();
+        self.with_state_machine(|state_machine, node, out| {
+            state_machine.on_log_written(Ok(segment), node, out)
+        });
+        self.perform_actions(context);
         let address = self.address();
         if self.live.as_ref().is_some_and(|live| !live.inbox.is_empty()) {
-            context.net.schedule(context.now + 5, Event::Node(address, Node::step));
+            context.net.schedule(context.now + 5, SimEvent::Node(address, SimStorageNode::process_batch));
         }
-        self.wake(context);
+        self.schedule_next_batch(context);
     }
 
     // ---- time ----
 
-    /// Housekeeping, every 50 ms.
-    pub(crate) fn tick(&mut self, context: &mut Context) {
+    /// Runs periodic housekeeping, every 50 ms.
+    pub(crate) fn tick(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         let now = context.now;
         let late: Vec<WaitingRead> = live.reads.extract_if(.., |read| read.until <= now).collect();
-        // While a volume forms, everybody waits for it.
+        // Poll peers on every tick while the volume forms, because everything else waits for that.
         let forms = matches!(self.membership, Membership::Empty | Membership::Forming(_));
         let status = forms || now >= live.status_at;
         if status {
-            live.status_at = now + STATUS_EVERY;
+            live.status_at = now + STATUS_INTERVAL;
         }
         for read in late {
-            self.refuse(read.from, read.request.id, "the rows are not here yet", context);
+            self.reject_read(read.from, read.request.id, "the rows have not been applied yet", context);
         }
-        self.tell_topology(context);
+        self.broadcast_topology(context);
         self.purge(context);
         if status {
-            self.ask_peers(context);
+            self.request_peer_status(context);
         }
-        context.net.schedule(now + TICK, Event::Node(address, Node::tick));
+        context.net.schedule(now + TICK_INTERVAL, SimEvent::Node(address, SimStorageNode::tick));
     }
 
-    /// Now and then, and sooner than what ships: as far as the low-water mark allows.
-    fn purge(&mut self, context: &mut Context) {
+    /// Occasionally purges up to the low-water mark, sooner than production does.
+    fn purge(&mut self, context: &mut SimContext) {
         if let Some(live) = &self.live
             && self.is_member()
             && context.random.chance(PURGE_PERCENT)
@@ -497,21 +563,21 @@ impl Node {
         }
     }
 
-    fn ask_peers(&mut self, context: &mut Context) {
+    fn request_peer_status(&mut self, context: &mut SimContext) {
         let Some(live) = &self.live else { return };
-        let settled = live.keeper.acceptor().settled();
+        let settled = live.state_machine.acceptor().settled_positions();
         for peer in (0..self.quorum.nodes()).filter(|peer| *peer != self.index) {
             let request = Request::Status { membership: self.membership, settled: settled.clone() };
-            self.ask(peer, request, context);
+            self.send_to_peer(peer, request, context);
         }
     }
 
-    pub(crate) fn peer_down(&mut self, peer: usize, context: &mut Context) {
-        self.push(Work::PeerDown(peer), context);
+    pub(crate) fn peer_down(&mut self, peer: usize, context: &mut SimContext) {
+        self.enqueue(StorageTask::PeerDown(peer), context);
     }
 }
 
-/// A storage node's number on the wire.
-pub(crate) fn id(node: usize) -> StorageId {
+/// Returns the wire ID of a storage node.
+pub(crate) fn storage_id(node: usize) -> StorageId {
     StorageId(u8::try_from(node).expect("a volume has at most six nodes"))
 }

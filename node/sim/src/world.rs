@@ -1,280 +1,296 @@
-//! The world: who is in it, what goes wrong when, and how it ends.
+//! The simulated cluster and its main loop.
 //!
-//! A run has three parts: clients work while faults happen; every fault is healed and all must make progress
-//! within a bound; clients stop, everything comes to rest, and the end is checked.
+//! A run has three phases. First, clients work while faults are injected. Then all faults are healed, and
+//! every writer must make progress within a time limit. Finally, the clients stop, the cluster becomes
+//! quiescent, and the final state is checked.
 
 mod checks;
-mod misfortune;
+mod fault_injection;
 mod scripted;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use node_core::mistakes;
-use node_core::purge::Stage;
-use node_core::quorum::{Mode, Quorum};
+use node_core::injected_bugs;
+use node_core::purge::PurgeStage;
+use node_core::quorum::{ClusterMode, Quorum};
 use node_core::wire::WIRE_VERSION;
 
 use crate::Random;
-use crate::archive::Archiver;
-use crate::context::Context;
-use crate::cuts::{Cut, Seed};
-use crate::faults::{Faults, Plant};
-use crate::instance::{Instance, Workload};
-use crate::net::{Address, Event, Link, MS, Micros, Net, Place};
-use crate::oracle::{Oracle, Report};
-use crate::storage::Node;
+use crate::archive::SimArchiver;
+use crate::checkpoints::{SimBaseBackup, VolumeCheckpoint};
+use crate::context::SimContext;
+use crate::faults::{FaultRates, SimBug};
+use crate::instance::{SimInstance, Workload};
+use crate::net::{IncarnationId, MS, Micros, ProcessId, SimConnection, SimEvent, SimNetwork};
+use crate::oracle::{Oracle, SimReport};
+use crate::storage::SimStorageNode;
 
-/// How long after all faults have ended everybody may take to commit something.
-const PROGRESS_MAX: Micros = 10_000 * MS;
-/// How long clients go on from then: none of them may be refused for want of storage.
-const SERVED_MS: u64 = 300;
-/// How long after clients have stopped everything may take to come to rest.
-const REST_MAX: Micros = 20_000 * MS;
-/// Time between two looks at whether something goes wrong.
-const LOOK: Micros = 20 * MS;
+/// Time limit for every writer to commit after all faults have ended.
+const PROGRESS_TIMEOUT: Micros = 10_000 * MS;
+/// How long clients continue after recovery. No transaction may fail for lack of storage in this phase.
+const HEALTHY_PHASE_MS: u64 = 300;
+/// Time limit for the cluster to become quiescent after the clients have stopped.
+const QUIESCENCE_TIMEOUT: Micros = 20_000 * MS;
+/// Interval at which random faults may be injected.
+const FAULT_TICK_INTERVAL: Micros = 20 * MS;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Setup {
-    /// Storage nodes: 3 or 6.
+pub struct SimConfig {
+    /// Number of storage nodes: 3 or 6.
     pub nodes: usize,
     pub instances: usize,
-    pub mode: Mode,
-    pub faults: Faults,
-    pub plant: Plant,
-    /// All transactions are large, as their storage nodes see it, and come in pieces of so many bytes.
-    pub piece: Option<usize>,
+    pub mode: ClusterMode,
+    pub faults: FaultRates,
+    pub injected_bug: SimBug,
+    /// If set, every transaction uses a bulk payload, sent in fragments of this size.
+    pub fragment_bytes: Option<usize>,
     /// Some transactions write what no storage node can apply.
-    pub unfit: bool,
+    pub invalid_keys: bool,
     /// Clients also write a table whose index is rebuilt meanwhile.
     pub schema_changes: bool,
-    /// Some run the release before; whoever starts again may have been upgraded, or gone back.
-    pub mixed: bool,
-    /// How long clients work among faults, in milliseconds.
-    pub milliseconds: u64,
-    /// Somebody wants cuts for seeds.
-    pub cuts: bool,
-    /// Somebody keeps the decided history.
+    /// Some processes run the previous release. A restart may upgrade or downgrade a process.
+    pub mixed_versions: bool,
+    /// How long clients work while faults are injected.
+    pub duration_ms: u64,
+    /// Checkpoints for base backups are requested at random times.
+    pub checkpoints: bool,
+    /// An archiver records the decided history.
     pub archive: bool,
     /// Print every message.
     pub trace: bool,
 }
 
-impl Setup {
-    /// A world in which nothing goes wrong.
-    pub fn calm(nodes: usize, instances: usize, mode: Mode) -> Setup {
-        let (faults, plant) = (Faults::default(), Plant::Nothing);
-        Setup {
+impl SimConfig {
+    /// Returns a configuration without faults.
+    pub fn fault_free(nodes: usize, instances: usize, mode: ClusterMode) -> SimConfig {
+        let (faults, injected_bug) = (FaultRates::default(), SimBug::None);
+        SimConfig {
             nodes,
             instances,
             mode,
             faults,
-            plant,
-            piece: None,
-            unfit: false,
+            injected_bug,
+            fragment_bytes: None,
+            invalid_keys: false,
             schema_changes: false,
-            mixed: false,
-            milliseconds: 0,
-            cuts: false,
+            mixed_versions: false,
+            duration_ms: 0,
+            checkpoints: false,
             archive: false,
             trace: false,
         }
     }
-    /// As a seed wants it.
-    pub fn random(seed: u64) -> Setup {
+    /// Derives a random configuration from a seed.
+    pub fn random(seed: u64) -> SimConfig {
         let mut random = Random::new(seed ^ 0x5eed);
-        let mode = if random.chance(60) { Mode::MultiMaster } else { Mode::SingleMaster };
+        let mode = if random.chance(60) { ClusterMode::MultiMaster } else { ClusterMode::SingleMaster };
         let nodes = if random.chance(50) { 3 } else { 6 };
         let instances = random.between(1, 3) as usize;
-        // Each fault is there in some runs and not in others, so that runs differ in kind.
+        // Enable each fault type in only some runs, so that runs differ qualitatively.
         let mut some = |most: u64| if random.chance(45) { 1 + random.below(most) } else { 0 };
-        let faults = Faults {
-            lost: some(15),
-            twice: some(10),
-            late: some(30),
+        let faults = FaultRates {
+            message_loss: some(15),
+            message_duplication: some(10),
+            message_delay: some(30),
             node_crash: some(40),
             blackout: some(6),
             instance_crash: some(25),
-            leave: some(15),
-            cut: some(80),
-            reset: some(40),
+            instance_shutdown: some(15),
+            partition: some(80),
+            connection_reset: some(40),
             slow_disk: some(20),
             full_disk: some(15),
-            rot: some(6),
+            bit_rot: some(6),
             lost_disk: some(4),
-            jump: some(20),
+            clock_jump: some(20),
             pause: some(20),
-            little_cpu: some(10),
+            cpu_starvation: some(10),
             slow_link: some(20),
         };
         let milliseconds = random.between(1_000, 5_000);
-        let unfit = random.chance(10);
-        let mixed = random.chance(30);
+        let invalid_keys = random.chance(10);
+        let mixed_versions = random.chance(30);
         let schema_changes = random.chance(30);
-        Setup { faults, milliseconds, unfit, mixed, schema_changes, ..Setup::calm(nodes, instances, mode) }
+        SimConfig {
+            faults,
+            duration_ms: milliseconds,
+            invalid_keys,
+            mixed_versions,
+            schema_changes,
+            ..SimConfig::fault_free(nodes, instances, mode)
+        }
     }
 }
 
-impl Setup {
-    fn places(&self) -> Vec<Place> {
-        (0..self.nodes).map(Place::Node).chain((0..self.instances).map(Place::Instance)).collect()
+impl SimConfig {
+    fn processes(&self) -> Vec<ProcessId> {
+        (0..self.nodes).map(ProcessId::Node).chain((0..self.instances).map(ProcessId::Instance)).collect()
     }
 }
 
-/// Whom an event needs to run.
-fn whose(event: &Event) -> Option<Place> {
+/// Returns the process that must be running to handle the event.
+fn event_target(event: &SimEvent) -> Option<ProcessId> {
     match event {
-        Event::Deliver(letter) => Some(letter.to),
-        Event::Node(address, _)
-        | Event::Turn(address)
-        | Event::Connect { instance: address, .. }
-        | Event::Session { instance: address, .. } => Some(address.place),
-        Event::HungUp(link) => Some(Place::Instance(link.instance)),
-        Event::NodeHungUp { link, .. } => Some(Place::Node(link.node)),
-        Event::Misfortune
-        | Event::NodeStart(_)
-        | Event::NodeLeaves(_)
-        | Event::InstanceStart(_)
-        | Event::Runs(_) => None,
+        SimEvent::Deliver(envelope) => Some(envelope.to),
+        SimEvent::Node(address, _)
+        | SimEvent::InstanceTick(address)
+        | SimEvent::Connect { instance: address, .. }
+        | SimEvent::Session { instance: address, .. } => Some(address.process),
+        SimEvent::InstanceDisconnected(link) => Some(ProcessId::Instance(link.instance)),
+        SimEvent::NodeDisconnected { link, .. } => Some(ProcessId::Node(link.node)),
+        SimEvent::InjectFaults
+        | SimEvent::NodeStart(_)
+        | SimEvent::NodeLeaves(_)
+        | SimEvent::InstanceStart(_)
+        | SimEvent::Resume(_) => None,
     }
 }
 
-/// A whole cluster in one thread.
-pub struct World {
-    pub(crate) setup: Setup,
+/// A whole cluster, simulated in one thread.
+pub struct Simulation {
+    pub(crate) setup: SimConfig,
     quorum: Quorum,
-    pub(crate) context: Context,
-    pub(crate) nodes: Vec<Node>,
-    instances: Vec<Option<Instance>>,
-    next_run: u64,
-    /// Nodes whose log is damaged, which nobody knows yet.
-    rotten: Vec<usize>,
-    /// Who does not run just now, and what they will find.
-    waiting: BTreeMap<Place, Waiting>,
-    /// Until when there is little processor time for somebody, and how long they wait for it at most.
-    scarce: BTreeMap<Place, (Micros, Micros)>,
-    /// When somebody wants a cut. By a chance of its own: everything else happens as in a world without.
-    pub(crate) cuts: Option<Random>,
-    pub(crate) archiver: Option<Archiver>,
+    pub(crate) context: SimContext,
+    pub(crate) nodes: Vec<SimStorageNode>,
+    instances: Vec<Option<SimInstance>>,
+    next_incarnation: u64,
+    /// Nodes whose log is damaged but that have not detected it yet.
+    corrupted_nodes: Vec<usize>,
+    /// Processes that are not running at present, and their deferred events.
+    suspended: BTreeMap<ProcessId, SuspendedProcess>,
+    /// Processes that are starved of CPU: when the starvation ends, and the longest scheduling delay.
+    cpu_starved: BTreeMap<ProcessId, (Micros, Micros)>,
+    /// Decides when checkpoints are requested. It is a separate generator, so that everything else happens as
+    /// in a run without checkpoints.
+    pub(crate) checkpoints: Option<Random>,
+    pub(crate) archiver: Option<SimArchiver>,
 }
 
-/// Somebody who does not run just now.
+/// A process that is paused or waiting for the CPU.
 #[derive(Default)]
-struct Waiting {
+struct SuspendedProcess {
     until: Micros,
-    /// What has happened meanwhile, in its order.
-    held_back: Vec<Event>,
+    /// Events that arrived during the suspension, in order.
+    deferred_events: Vec<SimEvent>,
 }
 
-impl World {
-    /// Empty disks, of which a volume forms, and instances that start.
-    pub fn new(seed: u64, setup: Setup) -> World {
-        World::all_of(seed, setup, WIRE_VERSION)
+impl Simulation {
+    /// Starts storage nodes with empty disks, which form a volume, and the instances.
+    pub fn new(seed: u64, setup: SimConfig) -> Simulation {
+        Simulation::with_wire_version(seed, setup, WIRE_VERSION)
     }
 
-    /// The same of builds that speak this wire version at most.
-    pub fn all_of(seed: u64, setup: Setup, version: u8) -> World {
-        World::begin(seed, setup, version, None)
+    /// Like [`Simulation::new`], but all processes support at most this wire version.
+    pub fn with_wire_version(seed: u64, setup: SimConfig, version: u8) -> Simulation {
+        Simulation::build(seed, setup, version, None)
     }
 
-    /// The disks hold a seed.
-    pub fn from_cut(seed: u64, setup: Setup, cut: Cut) -> World {
-        World::begin(seed, setup, WIRE_VERSION, Some(Rc::new(cut)))
+    /// Like [`Simulation::new`], but the disks bootstrap from a checkpoint.
+    pub fn from_checkpoint(seed: u64, setup: SimConfig, checkpoint: VolumeCheckpoint) -> Simulation {
+        Simulation::build(seed, setup, WIRE_VERSION, Some(Rc::new(checkpoint)))
     }
 
-    fn begin(seed: u64, setup: Setup, version: u8, begins_with: Option<Seed>) -> World {
-        let quorum = Quorum::new(setup.nodes, setup.mode).expect("sizes are given by the tests");
+    fn build(seed: u64, setup: SimConfig, version: u8, base_backup: Option<SimBaseBackup>) -> Simulation {
+        let quorum = Quorum::new(setup.nodes, setup.mode).expect("the tests use supported volume sizes");
         let mut random = Random::new(seed);
         let mut workload = Workload::new(&mut random);
-        if let Some(bytes) = setup.piece {
+        if let Some(bytes) = setup.fragment_bytes {
             workload.bulk_bytes = Some((0, bytes));
         }
-        workload.unfit = setup.unfit;
+        workload.invalid_keys = setup.invalid_keys;
         workload.schema_changes = setup.schema_changes;
-        if let Some(cut) = &begins_with {
-            (workload.lists, workload.pads) = cut.shape;
+        if let Some(checkpoint) = &base_backup {
+            (workload.lists, workload.padding_rows) = checkpoint.shape;
         }
-        let mut context = Context {
+        let mut context = SimContext {
             now: 1_000 * MS,
             random,
-            net: Net::new(setup.faults),
+            net: SimNetwork::new(setup.faults),
             oracle: Oracle::new(setup.nodes, setup.mode, workload),
-            plant: setup.plant,
+            injected_bug: setup.injected_bug,
             trace: setup.trace,
-            mixed: setup.mixed.then(|| Random::new(seed ^ 0x0dd)),
-            prepared: begins_with.as_ref().is_some_and(|cut| cut.purge.0 != Stage::Inactive),
-            versions: setup.places().into_iter().map(|place| (place, version)).collect(),
+            mixed_versions: setup.mixed_versions.then(|| Random::new(seed ^ 0x0dd)),
+            purge_prepared: base_backup
+                .as_ref()
+                .is_some_and(|checkpoint| checkpoint.purge.0 != PurgeStage::Inactive),
+            versions: setup.processes().into_iter().map(|process| (process, version)).collect(),
         };
-        context.net.one_queue = setup.plant == Plant::HeartbeatBehindBulk;
-        context.note(|| format!("{setup:?}"));
-        let nodes = (0..setup.nodes).map(|index| Node::new(index, quorum, &mut context)).collect();
+        context.net.one_queue = setup.injected_bug == SimBug::HeartbeatBehindBulk;
+        context.log(|| format!("{setup:?}"));
+        let nodes = (0..setup.nodes).map(|index| SimStorageNode::new(index, quorum, &mut context)).collect();
         let instances = (0..setup.instances).map(|_| None).collect();
-        let mut world = World {
+        let mut simulation = Simulation {
             setup,
             quorum,
             context,
             nodes,
             instances,
-            next_run: 1,
-            rotten: Vec::new(),
-            waiting: BTreeMap::new(),
-            scarce: BTreeMap::new(),
-            cuts: setup.cuts.then(|| Random::new(seed ^ 0x0c07)),
-            archiver: setup.archive.then(|| Archiver::new(seed)),
+            next_incarnation: 1,
+            corrupted_nodes: Vec::new(),
+            suspended: BTreeMap::new(),
+            cpu_starved: BTreeMap::new(),
+            checkpoints: setup.checkpoints.then(|| Random::new(seed ^ 0x0c07)),
+            archiver: setup.archive.then(|| SimArchiver::new(seed)),
         };
-        if let Some(cut) = &begins_with {
-            world.context.oracle.begin_with(cut);
-            world.nodes.iter_mut().for_each(|node| node.seed = Some(cut.clone()));
+        if let Some(checkpoint) = &base_backup {
+            simulation.context.oracle.bootstrap_from(checkpoint);
+            simulation.nodes.iter_mut().for_each(|node| node.base_backup = Some(checkpoint.clone()));
         }
-        for node in &mut world.nodes {
-            node.start(&mut world.context);
+        for node in &mut simulation.nodes {
+            node.start(&mut simulation.context);
         }
         for index in 0..setup.instances {
-            world.start_instance(index);
+            simulation.start_instance(index);
         }
-        world.context.net.schedule(world.context.now + LOOK, Event::Misfortune);
-        world
+        simulation.context.net.schedule(simulation.context.now + FAULT_TICK_INTERVAL, SimEvent::InjectFaults);
+        simulation
     }
 
-    /// Runs to the end. Panics where something does not hold.
-    pub fn run(self) -> Report {
-        self.run_to_cut().0
+    /// Runs the simulation to the end. Panics if an invariant is violated.
+    pub fn run(self) -> SimReport {
+        self.run_with_checkpoint().0
     }
 
-    /// The same, with the last cut that somebody got.
-    pub fn run_to_cut(mut self) -> (Report, Option<Cut>) {
-        let _mistake = match self.setup.plant {
-            Plant::Core(mistake) => Some(mistakes::make(mistake)),
+    /// Like [`Simulation::run`], but also returns the last checkpoint that was taken.
+    pub fn run_with_checkpoint(mut self) -> (SimReport, Option<VolumeCheckpoint>) {
+        let _bug_guard = match self.setup.injected_bug {
+            SimBug::Core(bug) => Some(injected_bugs::inject(bug)),
             _ => None,
         };
-        self.work(self.setup.milliseconds);
-        let report = self.end();
-        (report, self.context.oracle.last_cut.take())
+        self.run_for(self.setup.duration_ms);
+        let report = self.heal_and_check();
+        (report, self.context.oracle.last_checkpoint.take())
     }
 
-    /// Lets so many milliseconds pass.
-    pub fn work(&mut self, milliseconds: u64) {
+    /// Advances the simulation by this many milliseconds.
+    pub fn run_for(&mut self, milliseconds: u64) {
         let end = self.context.now + milliseconds * MS;
-        self.until(end, |_| false);
+        self.run_until(end, |_| false);
     }
 
-    /// Lets time pass until the end or the condition. Whether the condition came first.
-    fn until(&mut self, end: Micros, condition: impl Fn(&World) -> bool) -> bool {
-        self.until_every(10 * MS, end, condition)
+    /// Advances the simulation until `end` or until the condition holds. Returns whether it holds.
+    fn run_until(&mut self, end: Micros, condition: impl Fn(&Simulation) -> bool) -> bool {
+        self.run_until_polling(10 * MS, end, condition)
     }
 
-    /// As [`World::until`], looking every so often.
-    fn until_every(&mut self, every: Micros, end: Micros, condition: impl Fn(&World) -> bool) -> bool {
+    /// Like [`Simulation::run_until`], but evaluates the condition at the given interval.
+    fn run_until_polling(
+        &mut self,
+        every: Micros,
+        end: Micros,
+        condition: impl Fn(&Simulation) -> bool,
+    ) -> bool {
         let mut looked = self.context.now;
         while let Some((at, event)) = self.context.net.pop() {
             if at > end {
-                // Nothing is lost: it happens when time goes on.
+                // Requeue the event, so that it is handled when the simulation continues.
                 self.context.net.schedule(at, event);
                 self.context.now = end;
                 return condition(self);
             }
             self.context.now = at;
-            self.happen(event);
+            self.dispatch(event);
             if at >= looked + every {
                 looked = at;
                 if condition(self) {
@@ -285,108 +301,110 @@ impl World {
         unreachable!("a storage node's housekeeping never ends")
     }
 
-    fn happen(&mut self, event: Event) {
-        let Some(place) = whose(&event) else { return self.happen_now(event) };
-        let until = self.waits_until(place);
-        let waiting = self.waiting.entry(place).or_default();
-        if until <= self.context.now && waiting.held_back.is_empty() {
-            self.happen_now(event);
-            return self.ran(place);
+    fn dispatch(&mut self, event: SimEvent) {
+        let Some(process) = event_target(&event) else { return self.handle_event(event) };
+        let until = self.suspended_until(process);
+        let waiting = self.suspended.entry(process).or_default();
+        if until <= self.context.now && waiting.deferred_events.is_empty() {
+            self.handle_event(event);
+            return self.yield_cpu(process);
         }
-        if waiting.held_back.is_empty() {
-            self.context.net.schedule(until, Event::Runs(place));
+        if waiting.deferred_events.is_empty() {
+            self.context.net.schedule(until, SimEvent::Resume(process));
         }
-        waiting.held_back.push(event);
+        waiting.deferred_events.push(event);
     }
 
-    /// Until when somebody does not run: a pause, or too little processor time.
-    fn waits_until(&self, place: Place) -> Micros {
-        let paused = match place {
-            Place::Instance(index) => self.instances[index].as_ref().map_or(0, |one| one.paused_until),
-            Place::Node(_) => 0,
+    /// Returns until when a process is paused or waiting for the CPU.
+    fn suspended_until(&self, process: ProcessId) -> Micros {
+        let paused = match process {
+            ProcessId::Instance(index) => self.instances[index].as_ref().map_or(0, |one| one.paused_until),
+            ProcessId::Node(_) => 0,
         };
-        self.waiting.get(&place).map_or(0, |waiting| waiting.until).max(paused)
+        self.suspended.get(&process).map_or(0, |waiting| waiting.until).max(paused)
     }
 
-    /// Somebody runs again: what was held back comes at once, in its order, unless they have to wait again.
-    fn runs(&mut self, place: Place) {
-        let until = self.waits_until(place);
+    /// Resumes a process and handles its deferred events in order, unless it is still suspended.
+    fn resume(&mut self, process: ProcessId) {
+        let until = self.suspended_until(process);
         if until > self.context.now {
-            return self.context.net.schedule(until, Event::Runs(place));
+            return self.context.net.schedule(until, SimEvent::Resume(process));
         }
-        let waiting = self.waiting.entry(place).or_default();
-        for event in std::mem::take(&mut waiting.held_back) {
-            self.happen_now(event);
+        let waiting = self.suspended.entry(process).or_default();
+        for event in std::mem::take(&mut waiting.deferred_events) {
+            self.handle_event(event);
         }
-        self.ran(place);
+        self.yield_cpu(process);
     }
 
-    /// Somebody has run, and waits for the processor now where that is scarce.
-    fn ran(&mut self, place: Place) {
-        let Some((until, longest)) = self.scarce.get(&place).copied() else { return };
+    /// Suspends a process for a random time after it has run, if it is starved of CPU.
+    fn yield_cpu(&mut self, process: ProcessId) {
+        let Some((until, longest)) = self.cpu_starved.get(&process).copied() else { return };
         if until <= self.context.now {
-            self.scarce.remove(&place);
+            self.cpu_starved.remove(&process);
             return;
         }
         let pause = self.context.random.below(longest);
-        self.waiting.entry(place).or_default().until = self.context.now + pause;
+        self.suspended.entry(process).or_default().until = self.context.now + pause;
     }
 
-    fn happen_now(&mut self, event: Event) {
+    fn handle_event(&mut self, event: SimEvent) {
         match event {
-            Event::Deliver(letter) => match letter.to {
-                Place::Node(node) => self.nodes[node].receive(*letter, &mut self.context),
-                Place::Instance(index) => {
+            SimEvent::Deliver(envelope) => match envelope.to {
+                ProcessId::Node(node) => self.nodes[node].receive(*envelope, &mut self.context),
+                ProcessId::Instance(index) => {
                     if let Some(instance) = &mut self.instances[index] {
-                        instance.receive(*letter, &mut self.context);
+                        instance.receive(*envelope, &mut self.context);
                     }
                 }
             },
-            Event::Node(node, act) => self.node(node, act),
-            Event::NodeHungUp { link, ended } => {
-                self.nodes[link.node].hung_up(link, ended, &mut self.context);
+            SimEvent::Node(node, act) => self.with_node(node, act),
+            SimEvent::NodeDisconnected { link, ended } => {
+                self.nodes[link.node].on_disconnect(link, ended, &mut self.context);
             }
-            Event::Turn(address) => self.instance(address, Instance::turn),
-            Event::Connect { instance, node } => {
-                self.instance(instance, |instance, context| instance.connect(node, context));
+            SimEvent::InstanceTick(address) => self.with_instance(address, SimInstance::tick),
+            SimEvent::Connect { instance, node } => {
+                self.with_instance(instance, |instance, context| instance.connect(node, context));
             }
-            Event::HungUp(link) => {
+            SimEvent::InstanceDisconnected(link) => {
                 if let Some(instance) = &mut self.instances[link.instance] {
-                    instance.hung_up(link, &mut self.context);
+                    instance.on_disconnect(link, &mut self.context);
                 }
             }
-            Event::Session { instance, session } => {
-                self.instance(instance, |instance, context| instance.session(session, context));
+            SimEvent::Session { instance, session } => {
+                self.with_instance(instance, |instance, context| instance.resume_session(session, context));
             }
-            Event::Misfortune => self.misfortune(),
-            Event::NodeStart(node) => self.start_node(node),
-            Event::NodeLeaves(address) => self.node_leaves(address),
-            Event::InstanceStart(index) => self.start_instance(index),
-            Event::Runs(place) => self.runs(place),
+            SimEvent::InjectFaults => self.inject_random_faults(),
+            SimEvent::NodeStart(node) => self.start_node(node),
+            SimEvent::NodeLeaves(address) => self.restart_for_readmission(address),
+            SimEvent::InstanceStart(index) => self.start_instance(index),
+            SimEvent::Resume(process) => self.resume(process),
         }
     }
 
-    fn node(&mut self, address: Address, act: impl FnOnce(&mut Node, &mut Context)) {
-        let Place::Node(index) = address.place else { return };
+    fn with_node(&mut self, address: IncarnationId, act: impl FnOnce(&mut SimStorageNode, &mut SimContext)) {
+        let ProcessId::Node(index) = address.process else { return };
         let node = &mut self.nodes[index];
-        if node.run == address.run && node.live.is_some() {
+        if node.incarnation == address.incarnation && node.live.is_some() {
             act(node, &mut self.context);
         }
     }
 
-    fn instance(&mut self, address: Address, act: impl FnOnce(&mut Instance, &mut Context)) {
-        let Place::Instance(index) = address.place else { return };
-        if let Some(instance) = self.instances[index].as_mut().filter(|one| one.run == address.run) {
+    fn with_instance(&mut self, address: IncarnationId, act: impl FnOnce(&mut SimInstance, &mut SimContext)) {
+        let ProcessId::Instance(index) = address.process else { return };
+        if let Some(instance) =
+            self.instances[index].as_mut().filter(|one| one.incarnation == address.incarnation)
+        {
             act(instance, &mut self.context);
         }
     }
 
-    // ---- who comes and goes ----
+    // ---- starting and stopping processes ----
 
-    /// A storage node starts, unless it runs.
+    /// Starts a storage node unless it is already running.
     pub fn start_node(&mut self, index: usize) {
         if self.nodes[index].live.is_none() {
-            self.rotten.retain(|rotten| *rotten != index);
+            self.corrupted_nodes.retain(|corrupted_nodes| *corrupted_nodes != index);
             self.nodes[index].start(&mut self.context);
         }
     }
@@ -395,59 +413,60 @@ impl World {
         if self.instances[index].is_some() {
             return;
         }
-        let run = self.next_run;
-        self.next_run += 1;
-        self.context.oracle.history.places.push(format!("instance {index}, run {run}"));
-        self.instances[index] = Some(Instance::start(index, run, self.quorum, &mut self.context));
+        let run = self.next_incarnation;
+        self.next_incarnation += 1;
+        self.context.oracle.history.instances.push(format!("instance {index}, incarnation {run}"));
+        self.instances[index] = Some(SimInstance::start(index, run, self.quorum, &mut self.context));
     }
 
-    fn node_leaves(&mut self, address: Address) {
-        let Place::Node(index) = address.place else { return };
-        if self.nodes[index].run == address.run && self.nodes[index].live.is_some() {
-            self.nodes[index].lose("what it missed is recorded nowhere any more", &mut self.context);
+    fn restart_for_readmission(&mut self, address: IncarnationId) {
+        let ProcessId::Node(index) = address.process else { return };
+        if self.nodes[index].incarnation == address.incarnation && self.nodes[index].live.is_some() {
+            self.nodes[index].mark_lost("no peer retains the history that it missed", &mut self.context);
             self.crash_node(index, false);
-            self.context.net.schedule(self.context.now + 300 * MS, Event::NodeStart(index));
+            self.context.net.schedule(self.context.now + 300 * MS, SimEvent::NodeStart(index));
         }
     }
 
-    /// A storage node stops, by loss of power or as a process, until [`World::start_node`].
+    /// Crashes a storage node's process, or its host if `power` is set. It stays down until
+    /// [`Simulation::start_node`].
     pub fn crash_node(&mut self, index: usize, power: bool) {
         self.nodes[index].crash(power, &mut self.context);
-        self.waiting.remove(&Place::Node(index));
-        self.node_is_gone(index);
+        self.suspended.remove(&ProcessId::Node(index));
+        self.notify_node_down(index);
     }
 
-    /// Those connected to a node notice, once the news can reach them.
-    fn node_is_gone(&mut self, index: usize) {
+    /// Breaks all connections to a node. The peers notice once the links allow it.
+    fn notify_node_down(&mut self, index: usize) {
         for link in self.links().into_iter().filter(|link| link.node == index) {
-            self.hang_up(link, self.context.now);
+            self.break_connection(link, self.context.now);
         }
         for node in self.nodes.iter_mut().filter(|node| node.index != index) {
             node.peer_down(index, &mut self.context);
         }
     }
 
-    fn links(&self) -> Vec<Link> {
-        self.instances.iter().flatten().flat_map(Instance::links).collect()
+    fn links(&self) -> Vec<SimConnection> {
+        self.instances.iter().flatten().flat_map(SimInstance::links).collect()
     }
 
-    fn hang_up(&mut self, link: Link, at: Micros) {
-        self.context.net.hang_up(link, at, &mut self.context.random);
+    fn break_connection(&mut self, link: SimConnection, at: Micros) {
+        self.context.net.break_connection(link, at, &mut self.context.random);
     }
 
-    /// A storage node notices that a connection is gone; the instance does not, yet.
-    fn node_hangs_up(&mut self, link: Link) {
-        self.context.net.schedule(self.context.now, Event::NodeHungUp { link, ended: false });
+    /// Makes a storage node see a connection as closed before the instance notices.
+    fn disconnect_at_node(&mut self, link: SimConnection) {
+        self.context.net.schedule(self.context.now, SimEvent::NodeDisconnected { link, ended: false });
     }
 
     fn stop_instance(&mut self, index: usize) {
         let Some(mut instance) = self.instances[index].take() else { return };
-        self.waiting.remove(&Place::Instance(index));
+        self.suspended.remove(&ProcessId::Instance(index));
         instance.abandon_sessions(&mut self.context);
-        self.context.note(|| format!("instance {index} run {} is gone", instance.run));
-        let Context { net, now, random, .. } = &mut self.context;
+        self.context.log(|| format!("instance {index}, incarnation {}, has exited", instance.incarnation));
+        let SimContext { net, now, random, .. } = &mut self.context;
         for link in instance.links() {
-            net.closed(link, *now, random);
+            net.close_from_instance(link, *now, random);
         }
     }
 }

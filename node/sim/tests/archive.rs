@@ -1,34 +1,37 @@
-//! Back in time, in worlds in which anything may happen: a seed and the history since give what had been decided at a random
-//! moment, and another world goes on from there. `MOMENTS=N` tries that many.
+//! Tests point-in-time recovery under random faults. A base backup and the later history must give what had
+//! been decided at a random time, and another simulation must be able to continue from there. `MOMENTS=N`
+//! sets the number of runs.
 
-use node_sim::{Cut, Plant, Report, Setup, World};
+use node_sim::{SimBug, SimConfig, SimReport, Simulation, VolumeCheckpoint};
 
-fn worlds() -> u64 {
+fn run_count() -> u64 {
     std::env::var("MOMENTS").ok().and_then(|text| text.parse().ok()).unwrap_or(200)
 }
 
-fn moment_of(number: u64, plant: Plant) -> (Report, Option<Cut>) {
-    World::new(number, Setup { plant, archive: true, ..Setup::random(number) }).run_to_moment()
+fn run_and_restore(number: u64, injected_bug: SimBug) -> (SimReport, Option<VolumeCheckpoint>) {
+    Simulation::new(number, SimConfig { injected_bug, archive: true, ..SimConfig::random(number) })
+        .run_and_restore()
 }
 
 #[test]
-fn every_moment_has_what_was_acknowledged_by_then_and_another_world_goes_on_from_it() {
+fn point_in_time_restore_has_acknowledged_writes_and_can_bootstrap() {
     let mut reached = 0;
-    for number in 0..worlds() {
+    for number in 0..run_count() {
         println!("world {number}");
-        let (_, Some(then)) = moment_of(number, Plant::Nothing) else { continue };
+        let (_, Some(then)) = run_and_restore(number, SimBug::None) else { continue };
         reached += 1;
         if number % 4 == 0 {
-            World::from_cut(number, Setup::random(number ^ 0xbac), then).run();
+            Simulation::from_checkpoint(number, SimConfig::random(number ^ 0xbac), then).run();
         }
     }
-    println!("{reached} of {} worlds had a moment that could be reached", worlds());
-    assert!(reached * 3 > worlds() * 2);
+    println!("{reached} of {} runs had a restorable time", run_count());
+    assert!(reached * 3 > run_count() * 2);
 }
 
 #[test]
-fn a_gap_that_nobody_notices_is_found() {
-    let wrong = |number| std::panic::catch_unwind(|| drop(moment_of(number, Plant::GapUnnoticed))).is_err();
+fn unnoticed_archive_gap_is_detected() {
+    let wrong =
+        |number| std::panic::catch_unwind(|| drop(run_and_restore(number, SimBug::GapUnnoticed))).is_err();
     let found = (0..300).find(|number| wrong(*number));
     println!("found by world {found:?}");
     assert!(found.is_some());

@@ -1,8 +1,10 @@
-//! The model of the commit protocol: `make model`, and `make model FULL=1` with the larger worlds.
+//! Checks the model of the commit protocol. Run it with `make model`, or with `make model FULL=1` for the
+//! larger configurations.
 //!
-//! `MODEL=standard` and `MODEL=full` choose how much is run; without it only what takes seconds is.
-//! `ONLY=words` runs the cases whose name contains these words, whatever their tier, with the traces.
-//! `PATIENCE=seconds` ends each case that takes longer, and counts it as failed.
+//! - `MODEL=standard` or `MODEL=full` selects the tier. By default, only the quick cases run.
+//! - `ONLY=words` runs the cases whose name contains these words, regardless of tier, and prints their
+//!   traces.
+//! - `PATIENCE=seconds` sets the timeout after which a case fails.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -10,35 +12,39 @@ use std::thread;
 use std::time::Duration;
 
 use node_sim::model::catalogue;
-use node_sim::model::run::{Case, Report, Tier, run};
+use node_sim::model::run::{CaseTier, ModelCase, ModelReport, run};
 
-fn only() -> String {
+fn name_filter() -> String {
     std::env::var("ONLY").unwrap_or_default()
 }
 
-fn wanted() -> Vec<Case> {
-    let only = only();
+fn selected_cases() -> Vec<ModelCase> {
+    let only = name_filter();
     let tier = match std::env::var("MODEL").unwrap_or_default().as_str() {
-        "" => Tier::Quick,
-        "standard" => Tier::Standard,
-        "full" => Tier::Full,
-        other => panic!("MODEL is standard or full, not {other:?}"),
+        "" => CaseTier::Quick,
+        "standard" => CaseTier::Standard,
+        "full" => CaseTier::Full,
+        other => panic!("MODEL must be standard or full, not {other:?}"),
     };
-    let chosen = |case: &Case| if only.is_empty() { case.tier <= tier } else { case.name.contains(&only) };
+    let chosen =
+        |case: &ModelCase| if only.is_empty() { case.tier <= tier } else { case.name.contains(&only) };
     catalogue::all().into_iter().filter(chosen).collect()
 }
 
-/// How long one case may take.
-fn patience() -> Duration {
-    const DEFAULT_S: u64 = 600;
+/// Returns the time limit for one case.
+fn case_timeout() -> Duration {
+    const DEFAULT_SECONDS: u64 = 600;
     let text = std::env::var("PATIENCE").unwrap_or_default();
-    let seconds =
-        if text.is_empty() { DEFAULT_S } else { text.parse().expect("PATIENCE is a number of seconds") };
+    let seconds = if text.is_empty() {
+        DEFAULT_SECONDS
+    } else {
+        text.parse().expect("`PATIENCE` must be a number of seconds")
+    };
     Duration::from_secs(seconds)
 }
 
 /// Runs the cases on two threads, each case on one of them, and prints each report as it comes.
-fn run_all(cases: &[Case]) -> Vec<Report> {
+fn run_all(cases: &[ModelCase]) -> Vec<ModelReport> {
     let threads = thread::available_parallelism().map_or(1, usize::from).min(2);
     let next = AtomicUsize::new(0);
     let (send, reports) = mpsc::channel();
@@ -47,7 +53,7 @@ fn run_all(cases: &[Case]) -> Vec<Report> {
             let (send, next) = (send.clone(), &next);
             scope.spawn(move || {
                 while let Some(case) = cases.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    send.send(run(case, patience())).expect("the receiver outlives the scope");
+                    send.send(run(case, case_timeout())).expect("the receiver outlives the scope");
                 }
             });
         }
@@ -57,12 +63,12 @@ fn run_all(cases: &[Case]) -> Vec<Report> {
 }
 
 #[test]
-fn the_rules_that_ship_hold_and_every_planted_mistake_is_found() {
-    let cases = wanted();
+fn the_rules_hold_and_every_injected_bug_is_detected() {
+    let cases = selected_cases();
     let reports = run_all(&cases);
-    let failed: Vec<&Report> = reports.iter().filter(|report| report.complaint.is_some()).collect();
+    let failed: Vec<&ModelReport> = reports.iter().filter(|report| report.failure.is_some()).collect();
     for report in &reports {
-        if report.complaint.is_some() || !only().is_empty() {
+        if report.failure.is_some() || !name_filter().is_empty() {
             println!("\n{}: {:?}\n{}", report.name, report.witnessed, report.trace);
         }
     }

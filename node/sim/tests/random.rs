@@ -1,29 +1,29 @@
-//! Many seeds: `make sim SEEDS=N`; one again: `make sim SEED=x`.
+//! Runs the simulation with many seeds (`make sim SEEDS=N`), or reproduces one seed (`make sim SEED=x`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use node_sim::{Report, Setup, World};
+use node_sim::{SimConfig, SimReport, Simulation};
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().and_then(|text| text.parse().ok())
 }
 
-struct Tally {
-    total: Report,
+struct SeedResults {
+    total: SimReport,
     failed: Vec<u64>,
-    told: Instant,
+    last_progress_at: Instant,
 }
 
 #[test]
-fn what_is_acknowledged_survives_and_what_is_refused_never_appears() {
+fn acknowledged_writes_survive_and_rejected_writes_never_appear() {
     if let Some(seed) = number("SEED") {
-        let mut setup = Setup::random(seed);
+        let mut setup = SimConfig::random(seed);
         setup.trace = number("SIM_TRACE").is_some();
         println!("{setup:#?}");
-        let report = World::new(seed, setup).run();
+        let report = Simulation::new(seed, setup).run();
         println!("seed {seed}: {report:?}");
         return;
     }
@@ -31,7 +31,11 @@ fn what_is_acknowledged_survives_and_what_is_refused_never_appears() {
     let first = number("FIRST_SEED").unwrap_or(0);
     let started = Instant::now();
     let next = AtomicU64::new(0);
-    let tally = Mutex::new(Tally { total: Report::default(), failed: Vec::new(), told: started });
+    let tally = Mutex::new(SeedResults {
+        total: SimReport::default(),
+        failed: Vec::new(),
+        last_progress_at: started,
+    });
     let work = || {
         loop {
             let done = next.fetch_add(1, Ordering::Relaxed);
@@ -39,8 +43,9 @@ fn what_is_acknowledged_survives_and_what_is_refused_never_appears() {
                 return;
             }
             let seed = first + done;
-            let result = catch_unwind(AssertUnwindSafe(|| World::new(seed, Setup::random(seed)).run()));
-            let mut tally = tally.lock().expect("nobody panics while holding it");
+            let result =
+                catch_unwind(AssertUnwindSafe(|| Simulation::new(seed, SimConfig::random(seed)).run()));
+            let mut tally = tally.lock().expect("the mutex is not poisoned");
             match result {
                 Ok(report) => tally.total += report,
                 Err(_) => {
@@ -48,8 +53,8 @@ fn what_is_acknowledged_survives_and_what_is_refused_never_appears() {
                     tally.failed.push(seed);
                 }
             }
-            if tally.told.elapsed() > Duration::from_secs(10) {
-                tally.told = Instant::now();
+            if tally.last_progress_at.elapsed() > Duration::from_secs(10) {
+                tally.last_progress_at = Instant::now();
                 println!("{done} of {seeds} seeds, {} failed", tally.failed.len());
             }
         }
@@ -60,7 +65,7 @@ fn what_is_acknowledged_survives_and_what_is_refused_never_appears() {
             scope.spawn(work);
         }
     });
-    let tally = tally.into_inner().expect("nobody panicked while holding it");
+    let tally = tally.into_inner().expect("the mutex is not poisoned");
     let seconds = started.elapsed().as_secs_f64();
     println!("{:?}", tally.total);
     println!("{seconds:.1} s, {:.0} seeds/s", seeds as f64 / seconds);

@@ -1,82 +1,85 @@
-//! Named scenarios: faults that once broke something, or that people ask about, each with some seeds.
+//! Scripted fault scenarios, each run with several seeds. They are regression tests and commonly asked
+//! failure cases.
 
-use node_core::mistakes::{self, Mistake};
-use node_core::quorum::Mode;
+use node_core::injected_bugs::{self, InjectedBug};
+use node_core::quorum::ClusterMode;
 use node_core::wire::{WIRE_OLDEST, WIRE_VERSION};
-use node_sim::{Faults, Place, Plant, Setup, World};
+use node_sim::{FaultRates, ProcessId, SimBug, SimConfig, Simulation};
 
 const SEEDS: u64 = 10;
 
-fn world(seed: u64, nodes: usize, instances: usize, mode: Mode) -> World {
-    World::new(seed, Setup::calm(nodes, instances, mode))
+fn world(seed: u64, nodes: usize, instances: usize, mode: ClusterMode) -> Simulation {
+    Simulation::new(seed, SimConfig::fault_free(nodes, instances, mode))
 }
 
-/// Two instances, of which one has begun to write.
-fn with_writer(seed: u64, nodes: usize) -> (World, usize) {
-    let mut world = world(seed, nodes, 2, Mode::SingleMaster);
-    let writer = world.wait_for_writer(None, 5_000).expect("somebody becomes the writer");
-    world.work(500);
+/// Starts two instances and runs until one of them is writing.
+fn with_writer(seed: u64, nodes: usize) -> (Simulation, usize) {
+    let mut world = world(seed, nodes, 2, ClusterMode::SingleMaster);
+    let writer = world.wait_for_writer(None, 5_000).expect("an instance becomes the writer");
+    world.run_for(500);
     (world, writer)
 }
 
-/// The other instance takes the seat, and works for so long before everything heals.
-fn taken_over(mut world: World, writer: usize, milliseconds: u64) {
+/// Asserts that the other instance becomes the writer, runs for `milliseconds`, and then heals and checks the
+/// cluster.
+fn assert_takeover(mut world: Simulation, writer: usize, milliseconds: u64) {
     assert!(world.wait_for_writer(Some(writer), 6_000).is_some(), "a replica takes over");
-    world.work(milliseconds);
+    world.run_for(milliseconds);
     world.finish();
 }
 
-/// All three storage nodes do, and start again.
-fn lose_power(world: &mut World) {
+/// Cuts the power of all three storage nodes and restarts them.
+fn lose_power(world: &mut Simulation) {
     (0..3).for_each(|node| world.crash_node(node, true));
     (0..3).for_each(|node| world.start_node(node));
 }
 
 #[test]
-fn nothing_goes_wrong() {
+fn fault_free_run_passes() {
     for seed in 0..SEEDS {
-        for mode in [Mode::SingleMaster, Mode::MultiMaster] {
+        for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
             let mut world = world(seed, if seed % 2 == 0 { 3 } else { 6 }, 2, mode);
-            world.work(2_000);
+            world.run_for(2_000);
             assert!(world.counts().committed > 0);
             world.finish();
         }
     }
 }
 
-fn replace_storage_nodes(world: &mut World, nodes: usize, version: u8) {
+fn replace_storage_nodes(world: &mut Simulation, nodes: usize, version: u8) {
     for node in 0..nodes {
         world.crash_node(node, false);
-        world.install(Place::Node(node), version);
-        world.work(100);
+        world.set_wire_version(ProcessId::Node(node), version);
+        world.run_for(100);
         world.start_node(node);
         assert!(world.wait_for_commits(5_000), "with {} storage nodes replaced", node + 1);
     }
 }
 
-/// Storage nodes and then instances, one after the other. Every second time the storage nodes go back instead, which is
-/// possible until the last instance is replaced and the volume begins to purge.
+/// Upgrades the storage nodes and then the instances, one at a time. Every second run downgrades the storage
+/// nodes instead, which is possible until the last instance is upgraded and the volume starts purging.
 #[test]
-fn a_cluster_is_replaced_node_by_node_with_the_next_wire_version() {
+fn rolling_upgrade_to_next_wire_version() {
     for seed in 0..SEEDS {
-        for mode in [Mode::SingleMaster, Mode::MultiMaster] {
+        for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
             println!("seed {seed}, {mode:?}");
             let (nodes, instances) = (if seed % 2 == 0 { 3 } else { 6 }, 3);
             let from = if seed < SEEDS / 2 { WIRE_OLDEST } else { WIRE_VERSION - 1 };
-            let mut world = World::all_of(seed, Setup::calm(nodes, instances, mode), from);
+            let mut world =
+                Simulation::with_wire_version(seed, SimConfig::fault_free(nodes, instances, mode), from);
             assert!(world.wait_for_commits(5_000), "it begins");
             replace_storage_nodes(&mut world, nodes, WIRE_VERSION);
             let goes_back = seed % 4 >= 2;
             for instance in 0..instances - usize::from(goes_back) {
                 assert!(!world.is_purging(), "instance {instance} cannot read purged rows");
                 world.kill_instance(instance, 100);
-                world.install(Place::Instance(instance), WIRE_VERSION);
+                world.set_wire_version(ProcessId::Instance(instance), WIRE_VERSION);
                 assert!(world.wait_for_commits(10_000), "with {} instances replaced", instance + 1);
             }
             if goes_back {
                 replace_storage_nodes(&mut world, nodes, from);
             }
-            world.work(1_000);
+            world.run_for(1_000);
             assert_eq!(world.is_purging(), !goes_back);
             world.finish();
         }
@@ -87,8 +90,8 @@ fn a_cluster_is_replaced_node_by_node_with_the_next_wire_version() {
 fn isolate_writer_sends_only() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 3);
-        world.cut_sends(Place::Instance(writer));
-        taken_over(world, writer, 1_000);
+        world.block_outgoing(ProcessId::Instance(writer));
+        assert_takeover(world, writer, 1_000);
     }
 }
 
@@ -96,49 +99,52 @@ fn isolate_writer_sends_only() {
 fn isolate_writer_receives_only() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 3);
-        world.cut_receives(Place::Instance(writer));
-        world.work(4_000);
+        world.block_incoming(ProcessId::Instance(writer));
+        world.run_for(4_000);
         world.finish();
     }
 }
 
-/// The writer hears three of six nodes, a replica is granted the seat by four others and commits: found before
-/// the lease asked for a write quorum.
+/// The writer reaches three of six nodes, while four nodes grant the writer slot to a replica, which commits.
+/// The old writer's lease must prevent stale reads.
 #[test]
-fn half_of_six_storage_nodes_do_not_hear_the_writer() {
+fn writer_partitioned_from_half_of_six_storage_nodes() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 6);
         for node in 3..6 {
-            world.cut(Place::Instance(writer), Place::Node(node));
-            world.cut(Place::Node(node), Place::Instance(writer));
+            world.partition(ProcessId::Instance(writer), ProcessId::Node(node));
+            world.partition(ProcessId::Node(node), ProcessId::Instance(writer));
         }
-        assert!(!world.wait_for_rival(writer, 3_000), "three that hear it let it read: it keeps its seat");
-        world.cut(Place::Instance(writer), Place::Node(2));
-        world.cut(Place::Node(2), Place::Instance(writer));
+        assert!(
+            !world.wait_for_rival(writer, 3_000),
+            "three nodes renew the lease, so the writer keeps its role"
+        );
+        world.partition(ProcessId::Instance(writer), ProcessId::Node(2));
+        world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
         assert!(world.wait_for_rival(writer, 10_000), "a replica campaigns");
-        world.cut_receives(Place::Instance(writer));
-        world.work(3_000);
+        world.block_incoming(ProcessId::Instance(writer));
+        world.run_for(3_000);
         world.finish();
     }
 }
 
-/// A row that was read ahead of the feed: found before a commit waited for what it depends on.
+/// A commit that is based on a row read ahead of the feed must wait for its dependencies.
 #[test]
-fn late_messages_show_no_effect_before_its_cause() {
+fn delayed_messages_preserve_causal_order() {
     for seed in 0..SEEDS {
-        let faults = Faults { late: 30, cut: 40, ..Faults::default() };
-        let calm = Setup::calm(6, 3, Mode::MultiMaster);
-        World::new(seed, Setup { faults, milliseconds: 2_000, ..calm }).run();
+        let faults = FaultRates { message_delay: 30, partition: 40, ..FaultRates::default() };
+        let calm = SimConfig::fault_free(6, 3, ClusterMode::MultiMaster);
+        Simulation::new(seed, SimConfig { faults, duration_ms: 2_000, ..calm }).run();
     }
 }
 
-/// All nodes forget a refusal that their writer has forgotten too: found before decisions were told again.
+/// All nodes lose an abort that the writer has also forgotten, so decisions must be resent.
 #[test]
-fn all_storage_nodes_forget_what_they_were_told_last() {
+fn all_storage_nodes_lose_their_latest_decisions() {
     for seed in 0..SEEDS {
-        let faults = Faults { lost: 5, blackout: 20, ..Faults::default() };
-        let calm = Setup::calm(3, 2, Mode::MultiMaster);
-        World::new(seed, Setup { faults, milliseconds: 3_000, ..calm }).run();
+        let faults = FaultRates { message_loss: 5, blackout: 20, ..FaultRates::default() };
+        let calm = SimConfig::fault_free(3, 2, ClusterMode::MultiMaster);
+        Simulation::new(seed, SimConfig { faults, duration_ms: 3_000, ..calm }).run();
     }
 }
 
@@ -147,7 +153,7 @@ fn pause_the_writer_until_it_is_replaced() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 6);
         world.pause_instance(writer, 4_000);
-        taken_over(world, writer, 3_000);
+        assert_takeover(world, writer, 3_000);
     }
 }
 
@@ -156,18 +162,18 @@ fn kill_the_writer_while_a_node_has_a_full_disk() {
     for seed in 0..SEEDS {
         let (mut world, writer) = with_writer(seed, 3);
         world.fill_disk(seed as usize % 3);
-        world.work(300);
+        world.run_for(300);
         world.kill_instance(writer, 500);
-        taken_over(world, writer, 1_000);
+        assert_takeover(world, writer, 1_000);
     }
 }
 
 #[test]
-fn all_storage_nodes_lose_power_again_and_again() {
+fn all_storage_nodes_lose_power_repeatedly() {
     for seed in 0..SEEDS {
-        let mut world = world(seed, 3, 2, Mode::MultiMaster);
+        let mut world = world(seed, 3, 2, ClusterMode::MultiMaster);
         for _ in 0..4 {
-            world.work(700);
+            world.run_for(700);
             lose_power(&mut world);
         }
         world.finish();
@@ -177,164 +183,172 @@ fn all_storage_nodes_lose_power_again_and_again() {
 #[test]
 fn two_of_six_disks_are_lost_under_load() {
     for seed in 0..SEEDS {
-        let mut world = world(seed, 6, 3, Mode::MultiMaster);
-        world.work(1_000);
-        world.lose_node(1);
-        world.work(1_000);
-        world.lose_node(4);
-        world.work(1_000);
+        let mut world = world(seed, 6, 3, ClusterMode::MultiMaster);
+        world.run_for(1_000);
+        world.replace_disk(1);
+        world.run_for(1_000);
+        world.replace_disk(4);
+        world.run_for(1_000);
         world.finish();
     }
 }
 
-/// An instance has said hello when the storage nodes die, and reads their greeting later, from connections that are
-/// gone: found before the news of their end came behind the greeting, as on a real connection. It took them for
-/// connected, and waited for answers for ever.
+/// The storage nodes crash during an instance's handshake, and the instance reads their greetings later. It
+/// must then see the disconnects; otherwise it would wait forever for responses.
 #[test]
 fn storage_nodes_die_while_an_instance_connects() {
     for seed in 0..SEEDS {
         for after in 1..6 {
-            let mut world = world(seed, 3, 2, Mode::MultiMaster);
-            world.work(500);
+            let mut world = world(seed, 3, 2, ClusterMode::MultiMaster);
+            world.run_for(500);
             world.kill_instance(1, 100);
-            world.work(100 + after);
+            world.run_for(100 + after);
             world.pause_instance(1, 1_000);
-            world.work(10);
+            world.run_for(10);
             lose_power(&mut world);
-            world.work(100);
+            world.run_for(100);
             world.finish();
         }
     }
 }
 
-/// A proposal reaches no storage node, a later one reaches one, and their writer dies: found before a closing
-/// that is chosen aborted what nobody has a record of. The stream waited for it for ever, and nobody could write.
+/// One proposal reaches no storage node, a later one reaches one node, and the writer crashes. The chosen
+/// epoch closure must abort the unknown transaction; otherwise the stream would block all writes forever.
 #[test]
-fn a_writer_dies_with_a_proposal_that_nobody_has_heard_of() {
+fn writer_crashes_with_proposal_that_reached_no_node() {
     for (seed, lost) in (20..20 + SEEDS).chain([31]).flat_map(|seed| [5, 10, 15, 20].map(|lost| (seed, lost)))
     {
         let (mut world, writer) = with_writer(seed, 3);
         for node in 0..3 {
-            world.lose(Place::Instance(writer), Place::Node(node), if node == 0 { lost } else { 50 });
+            world.drop_messages(
+                ProcessId::Instance(writer),
+                ProcessId::Node(node),
+                if node == 0 { lost } else { 50 },
+            );
         }
-        world.work(45);
+        world.run_for(45);
         world.kill_instance(writer, 500);
-        taken_over(world, writer, 1_000);
+        assert_takeover(world, writer, 1_000);
     }
 }
 
-/// The storage nodes' connections to the writer end, and it does not know: found before they kept to the lease that
-/// they had granted it. A replica took the seat at once, and the old writer still read.
+/// The storage nodes lose their connections to the writer without it noticing. They must honour its lease;
+/// otherwise a replica would take over while the old writer still serves reads.
 #[test]
-fn storage_nodes_lose_a_writer_that_may_still_read() {
+fn lease_is_honoured_after_writer_disconnects() {
     for seed in 0..SEEDS {
         for nodes in [3, 6] {
-            lose_the_writer(seed, nodes);
+            disconnect_writer(seed, nodes);
         }
     }
 }
 
-fn lose_the_writer(seed: u64, nodes: usize) {
+fn disconnect_writer(seed: u64, nodes: usize) {
     let (mut world, writer) = with_writer(seed, nodes);
-    world.cut_receives(Place::Instance(writer));
-    world.hang_up_on(writer);
-    taken_over(world, writer, 1_000);
+    world.block_incoming(ProcessId::Instance(writer));
+    world.disconnect_at_storage_nodes(writer);
+    assert_takeover(world, writer, 1_000);
 }
 
-/// The same where storage nodes do not keep to it.
+/// Storage nodes that ignore the lease of a disconnected writer must be detected.
 #[test]
-fn a_forgotten_lease_is_found() {
-    let _mistake = mistakes::make(Mistake::LeaseForgotten);
-    // One in eight shows it.
-    let found = (0..10 * SEEDS).any(|seed| std::panic::catch_unwind(|| lose_the_writer(seed, 6)).is_err());
+fn forgotten_lease_is_detected() {
+    let _mistake = injected_bugs::inject(InjectedBug::LeaseForgotten);
+    // About one seed in eight exposes the bug.
+    let found = (0..10 * SEEDS).any(|seed| std::panic::catch_unwind(|| disconnect_writer(seed, 6)).is_err());
     assert!(found, "it survived");
 }
 
-/// Half of the nodes let the writer read, and the only one of them that a replica hears starts again: found before a
-/// node that starts kept to the leases that it may have granted.
+/// Half of the nodes grant the writer's lease, and the only one of them that a replica can reach restarts. It
+/// must honour the leases that it may have granted before the restart.
 #[test]
-fn a_storage_node_starts_again_while_a_writer_reads_on_its_word() {
-    // The writer's sessions wait for commits in between, and read at other times.
+fn restarted_storage_node_honours_earlier_leases() {
+    // The writer's sessions spend some of the time waiting for commits, and only read in between.
     for (seed, after) in (0..SEEDS).flat_map(|seed| (0..6).map(move |step| (seed, 1_700 + 300 * step))) {
         let (mut world, writer) = with_writer(seed, 6);
         let cuts = [(writer, 3..6), (1 - writer, 0..2)];
         for (instance, node) in cuts.into_iter().flat_map(|(one, nodes)| nodes.map(move |node| (one, node))) {
-            world.cut(Place::Instance(instance), Place::Node(node));
-            world.cut(Place::Node(node), Place::Instance(instance));
+            world.partition(ProcessId::Instance(instance), ProcessId::Node(node));
+            world.partition(ProcessId::Node(node), ProcessId::Instance(instance));
         }
-        world.work(after);
+        world.run_for(after);
         for (near, far) in (0..2).flat_map(|near| (2..6).map(move |far| (near, far))) {
-            world.cut(Place::Node(far), Place::Node(near));
+            world.partition(ProcessId::Node(far), ProcessId::Node(near));
         }
-        world.cut(Place::Node(2), Place::Instance(writer));
+        world.partition(ProcessId::Node(2), ProcessId::Instance(writer));
         world.crash_node(2, false);
         world.start_node(2);
         assert!(world.wait_for_rival(writer, 6_000), "a replica campaigns");
-        world.work(2_000);
+        world.run_for(2_000);
         world.finish();
     }
 }
 
-/// Everybody waits for the processor again and again, longer than a commit takes otherwise. Found before rivals were
-/// patient in proportion, and recoverers paused for as long as their attempts take: they began a ballot for every other
-/// commit, and each took the others' away.
+/// All processes repeatedly wait for the CPU for longer than a commit normally takes. Recovery timeouts and
+/// back-off must scale accordingly; otherwise competing recoverers keep preempting each other's ballots.
 #[test]
-fn where_there_is_little_processor_time_commits_are_left_to_their_writers() {
+fn cpu_starvation_does_not_trigger_needless_recovery() {
     for longest in [20, 100, 300] {
         let (mut committed, mut ballots) = (0, 0);
         for seed in 0..SEEDS {
-            let mut world = world(seed, 6, 3, Mode::MultiMaster);
-            world.work(2_000);
+            let mut world = world(seed, 6, 3, ClusterMode::MultiMaster);
+            world.run_for(2_000);
             let before = world.counts();
-            world.little_cpu_anywhere(10_000, longest);
-            world.work(10_000);
+            world.starve_cpu_everywhere(10_000, longest);
+            world.run_for(10_000);
             committed += world.counts().committed - before.committed;
             ballots += world.counts().ballots - before.ballots;
             world.finish();
         }
         println!("waiting up to {longest} ms: {committed} transactions, {ballots} ballots");
-        // Without that patience it is one for every other commit.
+        // Without adaptive timeouts, there is one ballot for every second commit.
         assert!(committed > 100 && 50 * ballots < committed);
     }
 }
 
-/// Large transactions over links that carry little: the writer keeps its seat, since its heartbeats do not wait.
-fn write_much_over_slow_links(seed: u64, plant: Plant) {
-    let setup = Setup { plant, piece: Some(64), ..Setup::calm(3, 2, Mode::SingleMaster) };
-    let mut world = World::new(seed, setup);
-    let writer = world.wait_for_writer(None, 5_000).expect("somebody becomes the writer");
-    world.slow_links(Place::Instance(writer), 10_000, 4_000);
-    world.work(10_000);
-    assert_eq!(world.counts().seats, 1, "the writer keeps its seat");
+/// Sends large transactions over slow links. The writer must keep its role, because heartbeats do not queue
+/// behind bulk data.
+fn write_bulk_over_slow_links(seed: u64, injected_bug: SimBug) {
+    let setup = SimConfig {
+        injected_bug,
+        fragment_bytes: Some(64),
+        ..SimConfig::fault_free(3, 2, ClusterMode::SingleMaster)
+    };
+    let mut world = Simulation::new(seed, setup);
+    let writer = world.wait_for_writer(None, 5_000).expect("an instance becomes the writer");
+    world.slow_links(ProcessId::Instance(writer), 10_000, 4_000);
+    world.run_for(10_000);
+    assert_eq!(world.counts().writer_slots_acquired, 1, "the writer keeps its role");
     world.finish();
 }
 
 #[test]
-fn the_writer_keeps_its_seat_while_bulk_fills_its_links() {
-    (0..SEEDS).for_each(|seed| write_much_over_slow_links(seed, Plant::Nothing));
+fn writer_keeps_its_role_while_bulk_data_saturates_links() {
+    (0..SEEDS).for_each(|seed| write_bulk_over_slow_links(seed, SimBug::None));
 }
 
-/// The same where they do.
+/// Heartbeats that queue behind bulk data must make the same scenario fail.
 #[test]
-fn a_heartbeat_behind_bulk_is_found() {
-    let write = |seed| write_much_over_slow_links(seed, Plant::HeartbeatBehindBulk);
+fn heartbeat_queued_behind_bulk_data_is_detected() {
+    let write = |seed| write_bulk_over_slow_links(seed, SimBug::HeartbeatBehindBulk);
     let found = (0..SEEDS).any(|seed| std::panic::catch_unwind(|| write(seed)).is_err());
     assert!(found, "it survived {SEEDS} seeds");
 }
 
-/// Every instance dies while storage nodes have large transactions that nobody has decided: whoever starts next finds
-/// out what became of them, and writes.
+/// All instances crash while the storage nodes have large undecided transactions. The next instance to start
+/// must resolve them and then write.
 #[test]
-fn a_volume_that_is_left_with_large_undecided_transactions_is_opened_soon() {
+fn volume_with_large_undecided_transactions_recovers_quickly() {
     for seed in 0..3 * SEEDS {
-        let setup = Setup { piece: Some(64), ..Setup::calm(6, 2, Mode::SingleMaster) };
-        let mut world = World::new(seed, setup);
-        world.wait_for_writer(None, 5_000).expect("somebody becomes the writer");
-        world.work(500);
-        // The writer's only session may think for seconds within a transaction.
+        let setup =
+            SimConfig { fragment_bytes: Some(64), ..SimConfig::fault_free(6, 2, ClusterMode::SingleMaster) };
+        let mut world = Simulation::new(seed, setup);
+        world.wait_for_writer(None, 5_000).expect("an instance becomes the writer");
+        world.run_for(500);
+        // The writer's only session may be idle for seconds within a transaction.
         let undecided = (0..5_000).any(|_| {
-            world.work(1);
-            world.undecided() > 0
+            world.run_for(1);
+            world.max_undecided() > 0
         });
         assert!(undecided, "it writes");
         (0..2).for_each(|instance| world.kill_instance(instance, 100));
@@ -344,34 +358,46 @@ fn a_volume_that_is_left_with_large_undecided_transactions_is_opened_soon() {
     }
 }
 
-/// Records of tens to hundreds of megabytes, in proportion: of hundreds to thousands of pieces. A storage node starts
-/// again in the middle of one, then the writer dies.
+/// Payloads of hundreds to thousands of fragments, which correspond to tens to hundreds of megabytes in
+/// production. A storage node restarts in the middle of one, and then the writer crashes.
 #[test]
-fn records_of_thousands_of_pieces_stop_nobody() {
+fn payloads_with_thousands_of_fragments_do_not_block_progress() {
     for seed in 0..SEEDS {
-        let setup = Setup { piece: Some(1), ..Setup::calm(6, 2, Mode::SingleMaster) };
-        let mut world = World::new(seed, setup);
-        let writer = world.wait_for_writer(None, 5_000).expect("somebody becomes the writer");
-        world.work(1_000);
+        let setup =
+            SimConfig { fragment_bytes: Some(1), ..SimConfig::fault_free(6, 2, ClusterMode::SingleMaster) };
+        let mut world = Simulation::new(seed, setup);
+        let writer = world.wait_for_writer(None, 5_000).expect("an instance becomes the writer");
+        world.run_for(1_000);
         world.crash_node(0, false);
         world.start_node(0);
-        world.work(1_000);
+        world.run_for(1_000);
         world.kill_instance(writer, 100);
-        assert!(world.wait_for_writer(Some(writer), 2_000).is_some(), "somebody else writes soon");
+        assert!(
+            world.wait_for_writer(Some(writer), 2_000).is_some(),
+            "another instance soon becomes the writer"
+        );
         assert!(world.wait_for_commits(2_000));
         world.finish();
     }
 }
 
-/// One INSERT with a key that the rows do not take once ended a cluster: every storage node failed on it, after each start.
+/// A key that the row store rejects must never commit; otherwise every storage node would crash on it after
+/// each restart.
 #[test]
-fn nobody_commits_what_cannot_be_applied() {
-    for mode in [Mode::SingleMaster, Mode::MultiMaster] {
+fn transaction_that_cannot_be_applied_never_commits() {
+    for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
         for piece in [None, Some(200)] {
             let mut refused = 0;
             for seed in 0..SEEDS {
-                let mut world = World::new(seed, Setup { unfit: true, piece, ..Setup::calm(3, 2, mode) });
-                world.work(2_000);
+                let mut world = Simulation::new(
+                    seed,
+                    SimConfig {
+                        invalid_keys: true,
+                        fragment_bytes: piece,
+                        ..SimConfig::fault_free(3, 2, mode)
+                    },
+                );
+                world.run_for(2_000);
                 refused += world.finish().conflicts;
             }
             assert!(refused > 0, "{mode:?} {piece:?}");

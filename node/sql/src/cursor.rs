@@ -1,89 +1,90 @@
-//! A scan of a table: reads batches of rows from the transaction, through an index or not, and hands out cells.
+//! Table scans: read batches of rows from the transaction, directly or through an index, and return their
+//! cells to SQLite.
 
-mod gathered;
-mod repeated;
+mod adaptive_hash_join;
+mod hash_table;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use node_sql_catalog::catalog::{IndexDef, TableDef};
-use node_sql_catalog::catalog_rows::{after, definition_key};
-use node_sql_catalog::encoding::{Cell, Located, cell_at, decode_row, index_entry, push_key};
-use node_sql_catalog::performance::Reads;
-use node_sql_catalog::plan::Access;
-use node_sql_catalog::store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::catalog_rows::{definition_key, key_after};
+use node_sql_catalog::encoding::{Cell, ColumnOffsets, cell_at, decode_row, index_entry, push_key};
+use node_sql_catalog::performance_schema::RowIoCounts;
+use node_sql_catalog::plan::TableAccess;
+use node_sql_catalog::row_store::{Key, LockWait, ReadMode, StoreError, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::in_zone;
+use node_sql_types::temporal::format_timestamp_in_zone;
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
-use node_sql_types::zone::Zone;
 
-use self::gathered::Gathered;
-use self::repeated::Repeated;
-use crate::access::{AccessPath, Argument, ROWS, Span, spans};
-use crate::table::Module;
+use self::adaptive_hash_join::AdaptiveJoin;
+use self::hash_table::JoinHashTable;
+use crate::access_path::{AccessPath, KeySpan, ROWS_BY_HIDDEN_KEY, ScanArgument, spans};
+use crate::virtual_table::TableModule;
 
-/// Rows read at first; each further batch is four times as large.
-const FIRST_BATCH: usize = 8;
-const LARGEST_BATCH: usize = 256;
-/// Long rows come in smaller batches, of about so many bytes.
+/// Number of rows in the first batch. Each later batch is four times as large.
+const FIRST_BATCH_ROWS: usize = 8;
+const MAX_BATCH_ROWS: usize = 256;
+/// Target size of a batch; wide rows are read in smaller batches.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// A scan.
-pub(crate) struct Cursor {
-    pub(crate) module: Arc<Module>,
+/// The state of one table scan.
+pub(crate) struct TableScan {
+    pub(crate) module: Arc<TableModule>,
     path: AccessPath,
-    /// What is still to be read; the first shrinks.
-    spans: VecDeque<Span>,
+    /// The key spans still to be read. The first one shrinks as the scan advances.
+    spans: VecDeque<KeySpan>,
     rows: Vec<(Key, Bytes)>,
     at: usize,
     batch: usize,
-    /// How many more rows anybody wants.
-    wanted: usize,
-    located: Located,
+    /// Number of rows still needed to satisfy the LIMIT.
+    remaining_rows: usize,
+    located: ColumnOffsets,
     is_located: bool,
-    computed: ComputedRows,
+    computed: SystemTableRows,
     /// The session's time zone.
-    zone: Zone,
+    zone: SqlTimeZone,
     mode: ReadMode,
-    /// [`crate::table::TxnSlot::peeks`].
+    /// See [`crate::table::TxnSlot::peeks`].
     peeks: bool,
-    /// A TIMESTAMP in that zone.
+    /// Buffer for a TIMESTAMP converted to the session's time zone.
     in_zone: String,
     started: bool,
-    /// Rows read until now.
+    /// Number of rows read so far.
     read: usize,
-    repeated: Option<Box<Repeated>>,
-    /// The scan is at a gathered row.
-    gathers: bool,
+    adaptive_hash_join: Option<Box<AdaptiveJoin>>,
+    /// The scan is probing the hash table instead of reading the store.
+    uses_hash_table: bool,
 }
 
-/// The rows of a computed table, and where those are that a scan gives.
+/// The rows of a system table, and the positions of those that match the current scan.
 #[derive(Default)]
-struct ComputedRows {
+struct SystemTableRows {
     rows: Option<Vec<Vec<Value>>>,
-    /// They are only those of tables that a query with these texts is about.
+    /// If set, `rows` only covers the tables that match these filter values.
     only: Option<Vec<Value>>,
     found: Vec<usize>,
-    /// By the values of the columns that `by` has bits of.
+    /// Row positions, keyed by the values of the columns in the bit mask `by`.
     index: HashMap<Vec<u8>, Vec<usize>>,
     by: i32,
 }
 
-impl ComputedRows {
-    fn row(&self, place: usize) -> Option<&Vec<Value>> {
-        self.rows.as_ref()?.get(*self.found.get(place)?)
+impl SystemTableRows {
+    fn row(&self, position: usize) -> Option<&Vec<Value>> {
+        self.rows.as_ref()?.get(*self.found.get(position)?)
     }
 
-    fn find(&mut self, table: &TableDef, by: i32, texts: &[Value]) {
+    fn find(&mut self, table: &TableDef, by: i32, filter_values: &[Value]) {
         let rows = self.rows.as_deref().unwrap_or_default();
         self.found.clear();
-        if by == 0 || !texts.iter().all(|value| matches!(value, Value::Text(_))) {
+        if by == 0 || !filter_values.iter().all(|value| matches!(value, Value::Text(_))) {
             self.found.extend(0..rows.len());
             return;
         }
         let columns: Vec<usize> =
-            (0..table.columns.len().min(31)).filter(|place| by >> place & 1 == 1).collect();
+            (0..table.columns.len().min(31)).filter(|position| by >> position & 1 == 1).collect();
         let key_of = |values: &mut dyn Iterator<Item = &Value>| {
             let mut key = Vec::new();
             for (value, column) in values.zip(&columns) {
@@ -94,19 +95,27 @@ impl ComputedRows {
         if self.by != by {
             self.by = by;
             self.index.clear();
-            for (place, row) in rows.iter().enumerate() {
+            for (position, row) in rows.iter().enumerate() {
                 let key = key_of(&mut columns.iter().map(|column| &row[*column]));
-                self.index.entry(key).or_default().push(place);
+                self.index.entry(key).or_default().push(position);
             }
         }
-        self.found.extend(self.index.get(&key_of(&mut texts.iter())).into_iter().flatten());
+        self.found.extend(self.index.get(&key_of(&mut filter_values.iter())).into_iter().flatten());
     }
 }
 
-/// Whether a computed table can have rows with these texts that are about a database, or about a table in it.
-fn is_about(table: &TableDef, by: i32, texts: &[Value], database: &str, name: Option<&str>) -> bool {
-    let asked = table.columns.iter().take(31).enumerate().filter(|(place, _)| by >> place & 1 == 1);
-    asked.zip(texts).all(|((_, column), text)| {
+/// Returns whether a system table's filter values can match rows about `database`, or about the table `name`
+/// in it.
+fn filter_matches_object(
+    table: &TableDef,
+    by: i32,
+    filter_values: &[Value],
+    database: &str,
+    name: Option<&str>,
+) -> bool {
+    let filtered_columns =
+        table.columns.iter().take(31).enumerate().filter(|(position, _)| by >> position & 1 == 1);
+    filtered_columns.zip(filter_values).all(|((_, column), text)| {
         let known = match column.name.as_str() {
             "TABLE_SCHEMA" => Some(database),
             "TABLE_NAME" => name,
@@ -121,53 +130,53 @@ fn is_about(table: &TableDef, by: i32, texts: &[Value], database: &str, name: Op
     })
 }
 
-impl Cursor {
-    pub(crate) fn new(module: Arc<Module>) -> Self {
+impl TableScan {
+    pub(crate) fn new(module: Arc<TableModule>) -> Self {
         Self {
             module,
             path: AccessPath::default(),
             spans: VecDeque::new(),
             rows: Vec::new(),
             at: 0,
-            batch: FIRST_BATCH,
-            wanted: usize::MAX,
-            located: Located::default(),
+            batch: FIRST_BATCH_ROWS,
+            remaining_rows: usize::MAX,
+            located: ColumnOffsets::default(),
             is_located: false,
-            computed: ComputedRows::default(),
-            zone: Zone::UTC,
+            computed: SystemTableRows::default(),
+            zone: SqlTimeZone::UTC,
             mode: ReadMode::Snapshot,
             peeks: false,
             in_zone: String::new(),
             started: false,
             read: 0,
-            repeated: None,
-            gathers: false,
+            adaptive_hash_join: None,
+            uses_hash_table: false,
         }
     }
 
-    /// Begins a scan: the arguments are the path's, LIMIT and OFFSET at their end.
-    pub(crate) fn start(&mut self, path: AccessPath, arguments: &[Argument]) -> SqlResult<()> {
+    /// Starts a scan. `arguments` are those of the path, followed by LIMIT and OFFSET.
+    pub(crate) fn start(&mut self, path: AccessPath, arguments: &[ScanArgument]) -> SqlResult<()> {
         self.at = 0;
         self.rows.clear();
         self.is_located = false;
         let paging = usize::from(path.limit) + usize::from(path.offset);
         let (conditions, paging) = arguments.split_at(arguments.len().saturating_sub(paging));
-        let count = |place: usize| match paging.get(place) {
-            Some(Argument::One(Value::Int(v))) => usize::try_from(*v).ok(),
+        let count = |position: usize| match paging.get(position) {
+            Some(ScanArgument::One(Value::Int(v))) => usize::try_from(*v).ok(),
             _ => None,
         };
         let skip = count(1).unwrap_or(0);
-        self.wanted = count(0).map_or(usize::MAX, |limit| limit.saturating_add(skip));
+        self.remaining_rows = count(0).map_or(usize::MAX, |limit| limit.saturating_add(skip));
         self.path = path;
-        self.batch = FIRST_BATCH;
-        let whole = path.equal + path.low + path.high == 0 && !path.by_key;
+        self.batch = FIRST_BATCH_ROWS;
+        let is_full_scan = path.equal + path.low + path.high == 0 && !path.by_key;
         (self.zone, self.mode, self.peeks) = {
             let mut slot = self.module.slot.lock();
-            slot.touched.scans += u64::from(whole);
-            (slot.zone, slot.mode(self.module.access), slot.peeks)
+            slot.touched.full_scans += u64::from(is_full_scan);
+            (slot.zone, slot.mode(self.module.access), slot.semi_consistent_read)
         };
         self.spans = spans(&self.module.table, path, conditions, self.zone).into();
-        self.fill()?;
+        self.fetch_batch()?;
         for _ in 0..skip {
             if self.at_end() {
                 break;
@@ -177,55 +186,58 @@ impl Cursor {
         Ok(())
     }
 
-    /// The same in a table that is computed: its rows with these texts in the columns that `by` has bits of.
-    pub(crate) fn start_computed(&mut self, by: i32, texts: &[Value]) -> SqlResult<()> {
+    /// Starts a scan of a system table for the rows that have `filter_values` in the columns of the bit mask
+    /// `by`.
+    pub(crate) fn start_system_table(&mut self, by: i32, filter_values: &[Value]) -> SqlResult<()> {
         self.at = 0;
         let Some(computed) = &self.module.computed else { return Ok(()) };
-        // A join begins its inner table again for every row of the outer one.
-        let other = |only: &Vec<Value>| *only != texts;
+        // A join restarts its inner table for every outer row.
+        let other = |only: &Vec<Value>| *only != filter_values;
         if self.computed.rows.is_none() || self.computed.only.as_ref().is_some_and(other) {
-            // The first question is about a table as a rule, and most have no second one: a join has, and gets them all.
+            // Most queries scan once and ask about one table, so compute only its rows. A second scan
+            // indicates a join and computes all rows.
             let first = self.computed.rows.is_none() && by != 0;
             let table = &*self.module.table;
-            let rows = computed
-                .rows(table, &|database, name| !first || is_about(table, by, texts, database, name))?;
-            let only = first.then(|| texts.to_vec());
-            self.computed = ComputedRows { rows: Some(rows), only, ..ComputedRows::default() };
+            let rows = computed.rows(table, &|database, name| {
+                !first || filter_matches_object(table, by, filter_values, database, name)
+            })?;
+            let only = first.then(|| filter_values.to_vec());
+            self.computed = SystemTableRows { rows: Some(rows), only, ..SystemTableRows::default() };
         }
-        self.computed.find(&self.module.table, by, texts);
+        self.computed.find(&self.module.table, by, filter_values);
         Ok(())
     }
 
     pub(crate) fn at_end(&self) -> bool {
-        if self.gathers {
-            return self.is_past_gathered();
+        if self.uses_hash_table {
+            return self.is_probe_exhausted();
         }
-        // One of them is always empty.
+        // Only one of the two lists is ever non-empty.
         self.at >= self.rows.len() + self.computed.found.len()
     }
 
     pub(crate) fn advance(&mut self) -> SqlResult<()> {
-        if self.gathers {
-            self.gathered().into_iter().for_each(Gathered::advance);
+        if self.uses_hash_table {
+            self.hash_table_mut().into_iter().for_each(JoinHashTable::advance);
             return Ok(());
         }
         self.at += 1;
         self.is_located = false;
         if self.module.computed.is_none() && self.at >= self.rows.len() {
-            return self.fill();
+            return self.fetch_batch();
         }
         Ok(())
     }
 
-    /// A cell of the row that the scan is at; the column after the last is the row's key.
+    /// Returns a cell of the current row. The column after the last one is the row key.
     pub(crate) fn cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
         let module = &self.module;
         if module.computed.is_some() {
             let cell = self.computed.row(self.at).and_then(|row| row.get(column));
             return Ok(cell.map_or(Cell::Null, Cell::from));
         }
-        if self.gathers {
-            return self.gathered_cell(column);
+        if self.uses_hash_table {
+            return self.hash_table_cell(column);
         }
         self.stored_cell(column)
     }
@@ -233,57 +245,57 @@ impl Cursor {
     fn stored_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
         let module = &self.module;
         let Some((key, bytes)) = self.rows.get(self.at) else { return Ok(Cell::Null) };
-        let Some(before) = module.before.get(column) else { return Ok(Cell::Bytes(key)) };
+        let Some(before) = module.missing_column_values.get(column) else { return Ok(Cell::Bytes(key)) };
         if !self.is_located {
-            self.located.begin(module.table.columns.len());
+            self.located.reset(module.table.columns.len());
             self.is_located = true;
         }
         let cell = match self.located.find(&module.table.columns, bytes, column)? {
             0 => Cell::from(before),
             offset => cell_at(bytes, offset).unwrap_or(Cell::Null),
         };
-        Ok(in_session(cell, &module.table.columns[column].ty, self.zone, &mut self.in_zone))
+        Ok(cell_in_time_zone(cell, &module.table.columns[column].ty, self.zone, &mut self.in_zone))
     }
 
-    /// Reads the next batch; leaves none if the scan is at its end.
-    fn fill(&mut self) -> SqlResult<()> {
+    /// Reads the next batch of rows, which is empty at the end of the scan.
+    fn fetch_batch(&mut self) -> SqlResult<()> {
         self.rows.clear();
         self.at = 0;
         let module = self.module.clone();
         let mut slot = module.slot.lock();
         let for_update = self.mode == ReadMode::Update && !slot.searched.contains(&module.table.id);
         let txn =
-            slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table is read outside a transaction"))?;
-        while self.rows.is_empty() && self.wanted > 0 {
+            slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
+        while self.rows.is_empty() && self.remaining_rows > 0 {
             let Some(span) = self.spans.pop_front() else { break };
             self.read(&module, span, &mut **txn)?;
         }
-        self.rows.truncate(self.wanted);
+        self.rows.truncate(self.remaining_rows);
         if for_update && txn.has_other_writers() && !self.rows.is_empty() {
-            // A rebuild of the table gives its rows other keys.
-            txn.check(&definition_key(&module.table))?;
+            // A table rebuild changes the row keys, so also check the definition at commit.
+            txn.add_read_check(&definition_key(&module.table))?;
             self.rows.iter().for_each(|(key, _)| txn.intend_write(key));
         }
-        let fetched = Reads { fetched: self.rows.len() as u64, ..Reads::default() };
-        slot.touched.count(module.table.id, self.path.index, fetched);
-        if self.wanted != usize::MAX {
-            self.wanted -= self.rows.len();
+        let fetched = RowIoCounts { fetched: self.rows.len() as u64, ..RowIoCounts::default() };
+        slot.touched.record(module.table.id, self.path.index, fetched);
+        if self.remaining_rows != usize::MAX {
+            self.remaining_rows -= self.rows.len();
         }
         self.read += self.rows.len();
-        self.batch = next_batch(self.batch, &self.rows);
+        self.batch = next_batch_size(self.batch, &self.rows);
         Ok(())
     }
 
-    fn read(&mut self, module: &Module, span: Span, txn: &mut dyn StoreTxn) -> SqlResult<()> {
+    fn read(&mut self, module: &TableModule, span: KeySpan, txn: &mut dyn StoreTxn) -> SqlResult<()> {
         let mode = self.mode;
-        let at_once = matches!(module.access, Access::NoWait | Access::SkipLocked);
+        let no_wait = matches!(module.access, TableAccess::NoWait | TableAccess::SkipLocked);
         let index = match self.path.index {
-            ROWS => None,
-            place => module.table.indexes.get(usize::from(place)).filter(|i| !i.primary),
+            ROWS_BY_HIDDEN_KEY => None,
+            position => module.table.indexes.get(usize::from(position)).filter(|i| !i.primary),
         };
         let mut range = match span {
-            Span::Point(key) => {
-                if at_once && !lock_at_once(txn, &key, module.access)? {
+            KeySpan::Point(key) => {
+                if no_wait && !try_lock_row(txn, &key, module.access)? {
                     return Ok(());
                 }
                 if let Some(row) = txn.get(&key, mode)? {
@@ -291,42 +303,43 @@ impl Cursor {
                 }
                 return Ok(());
             }
-            Span::Range(range) => range,
+            KeySpan::Range(range) => range,
         };
-        let mode = if module.access == Access::Update && self.peeks { ReadMode::Peek } else { mode };
-        let wanted = self.batch.min(self.wanted);
-        // Entries are read without a lock: the rows are locked, and then looked at again.
+        let mode =
+            if module.access == TableAccess::Update && self.peeks { ReadMode::Optimistic } else { mode };
+        let batch_rows = self.batch.min(self.remaining_rows);
+        // Index entries are read without locks; the rows are then locked and checked again.
         let scan_mode = match module.access {
-            // What others insert may be skipped as well.
-            Access::SkipLocked => ReadMode::Present,
-            Access::NoWait => ReadMode::KeepAtOnce,
-            _ if mode == ReadMode::Peek => mode,
-            _ if index.is_some() && mode != ReadMode::Snapshot => ReadMode::Keep,
+            // Rows that other transactions are inserting may be skipped too.
+            TableAccess::SkipLocked => ReadMode::Latest,
+            TableAccess::NoWait => ReadMode::GapLockNoWait,
+            _ if mode == ReadMode::Optimistic => mode,
+            _ if index.is_some() && mode != ReadMode::Snapshot => ReadMode::GapLock,
             _ => mode,
         };
         let mut found = Vec::new();
-        if mode != ReadMode::Snapshot && index.is_some_and(|index| self.path.is_one_of(index)) {
-            // A unique key that is there keeps others out by itself.
-            found = txn.scan(&range, false, wanted, ReadMode::Present)?;
+        if mode != ReadMode::Snapshot && index.is_some_and(|index| self.path.is_unique_lookup(index)) {
+            // An existing unique key already blocks inserts, so no gap lock is needed.
+            found = txn.scan(&range, false, batch_rows, ReadMode::Latest)?;
         }
         if found.is_empty() {
-            let scanned = txn.scan(&range, self.path.descending, wanted, scan_mode);
-            found = scanned.map_err(|error| refused(error, module.access))?;
+            let scanned = txn.scan(&range, self.path.descending, batch_rows, scan_mode);
+            found = scanned.map_err(|error| map_lock_error(error, module.access))?;
         }
-        if found.len() >= wanted
+        if found.len() >= batch_rows
             && let Some((last, _)) = found.last()
         {
             if self.path.descending {
                 range.end = Some(last.clone());
             } else {
-                range.start = after(last);
+                range.start = key_after(last);
             }
-            self.spans.push_front(Span::Range(range));
+            self.spans.push_front(KeySpan::Range(range));
         }
         match index {
-            None if at_once => {
+            None if no_wait => {
                 for (key, _) in found {
-                    if lock_at_once(txn, &key, module.access)?
+                    if try_lock_row(txn, &key, module.access)?
                         && let Some(row) = txn.get(&key, mode)?
                     {
                         self.rows.push((key, row));
@@ -336,10 +349,10 @@ impl Cursor {
             None => self.rows = found,
             Some(index) => {
                 for (entry, row_key) in found {
-                    if at_once && !lock_at_once(txn, &row_key, module.access)? {
+                    if no_wait && !try_lock_row(txn, &row_key, module.access)? {
                         continue;
                     }
-                    if let Some(row) = follow(module, index, txn, &entry, &row_key, mode)? {
+                    if let Some(row) = fetch_indexed_row(module, index, txn, &entry, &row_key, mode)? {
                         self.rows.push((row_key, row));
                     }
                 }
@@ -349,44 +362,51 @@ impl Cursor {
     }
 }
 
-/// How many rows to read after these.
-fn next_batch(batch: usize, rows: &[(Key, Bytes)]) -> usize {
+/// Returns the size of the batch that follows `rows`.
+fn next_batch_size(batch: usize, rows: &[(Key, Bytes)]) -> usize {
     let bytes: usize = rows.iter().map(|(_, row)| row.len()).sum();
     let fit = BATCH_BYTES * rows.len() / bytes.max(1);
-    (batch * 4).min(LARGEST_BATCH).min(fit.max(1))
+    (batch * 4).min(MAX_BATCH_ROWS).min(fit.max(1))
 }
 
-/// A cell as the session sees it; `text` keeps it where that is another one.
-fn in_session<'a>(cell: Cell<'a>, ty: &ColumnType, zone: Zone, text: &'a mut String) -> Cell<'a> {
+/// Converts a TIMESTAMP cell to the session's time zone, using `text` as the buffer. Other cells are
+/// unchanged.
+fn cell_in_time_zone<'a>(
+    cell: Cell<'a>,
+    ty: &ColumnType,
+    zone: SqlTimeZone,
+    text: &'a mut String,
+) -> Cell<'a> {
     match (cell, ty) {
-        (Cell::Text(stored), ColumnType::Timestamp(fsp)) if zone != Zone::UTC => {
-            *text = in_zone(&String::from_utf8_lossy(stored), *fsp, zone);
+        (Cell::Text(stored), ColumnType::Timestamp(fsp)) if zone != SqlTimeZone::UTC => {
+            *text = format_timestamp_in_zone(&String::from_utf8_lossy(stored), *fsp, zone);
             Cell::Text(text.as_bytes())
         }
         (cell, _) => cell,
     }
 }
 
-/// Locks a row without waiting; false: somebody else has it, and it is skipped.
-fn lock_at_once(txn: &mut dyn StoreTxn, key: &Key, access: Access) -> SqlResult<bool> {
-    match txn.lock(key, LockWait::No) {
+/// Locks a row without waiting. Returns false if the row is locked and SKIP LOCKED skips it.
+fn try_lock_row(txn: &mut dyn StoreTxn, key: &Key, access: TableAccess) -> SqlResult<bool> {
+    match txn.lock(key, LockWait::NoWait) {
         Ok(_) => Ok(true),
-        Err(StoreError::LockTimeout) if access == Access::SkipLocked => Ok(false),
-        Err(error) => Err(refused(error, access)),
+        Err(StoreError::LockTimeout) if access == TableAccess::SkipLocked => Ok(false),
+        Err(error) => Err(map_lock_error(error, access)),
     }
 }
 
-/// Who does not want to wait gets another error.
-fn refused(error: StoreError, access: Access) -> SqlError {
+/// Converts a store error, mapping a lock timeout to the NOWAIT error where that applies.
+fn map_lock_error(error: StoreError, access: TableAccess) -> SqlError {
     match error {
-        StoreError::LockTimeout if access == Access::NoWait => SqlError::no_wait(),
+        StoreError::LockTimeout if access == TableAccess::NoWait => SqlError::lock_nowait(),
         error => error.into(),
     }
 }
 
-/// The row of an index entry. A row that was locked is the newest, and may no longer be what the entry says.
-fn follow(
-    module: &Module,
+/// Fetches the row of an index entry. A locking read sees the latest row, which is skipped if it no longer
+/// matches the entry.
+fn fetch_indexed_row(
+    module: &TableModule,
     index: &IndexDef,
     txn: &mut dyn StoreTxn,
     entry: &Key,

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql_catalog::accounts::Who;
-use node_sql_catalog::context::{Context, SessionState};
-use node_sql_catalog::program::Program;
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::context::{SessionContext, SessionState};
+use node_sql_catalog::stored_program::StoredProgram;
 use node_sql_types::error::SqlResult;
 
-/// While this exists, the session's account is a definer. That applies to everything the session does meanwhile: programs with
-/// invoker privileges, prepared statements, `information_schema` and CURRENT_USER().
+/// Switches the session to a definer's account until dropped. This affects everything that the session does
+/// meanwhile: programs with invoker privileges, prepared statements, `information_schema` and CURRENT_USER().
 pub(crate) struct DefinerContext {
     session: Arc<Mutex<SessionState>>,
-    account: Who,
-    roles: Vec<Who>,
-    login: Option<Who>,
+    account: AccountName,
+    roles: Vec<AccountName>,
+    login: Option<AccountName>,
 }
 
 impl DefinerContext {
-    pub(crate) fn enter(context: &Context, definer: Who, roles: Vec<Who>) -> Self {
+    pub(crate) fn enter(context: &SessionContext, definer: AccountName, roles: Vec<AccountName>) -> Self {
         let mut session = context.session.lock();
         let account = std::mem::replace(&mut session.account, definer);
         let roles = std::mem::replace(&mut session.roles, roles);
@@ -27,9 +27,10 @@ impl DefinerContext {
         Self { session: context.session.clone(), account, roles, login }
     }
 
-    /// `None`: the program runs with its invoker's privileges.
-    pub(crate) fn of_program(context: &Context, program: &Program) -> SqlResult<Option<Self>> {
-        if let Some(refusal) = &program.refusal {
+    /// Enters the program's definer context. Returns `None` if the program runs with its invoker's
+    /// privileges.
+    pub(crate) fn for_program(context: &SessionContext, program: &StoredProgram) -> SqlResult<Option<Self>> {
+        if let Some(refusal) = &program.definer_error {
             return Err(refusal.clone());
         }
         Ok(program

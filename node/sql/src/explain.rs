@@ -1,54 +1,54 @@
-//! EXPLAIN: SQLite's plan in the forms that MySQL has.
+//! EXPLAIN: presents SQLite's query plan in MySQL's output formats.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::plan::{ExplainForm, Explained, ShownTable};
+use node_sql_catalog::plan::{ExplainFormat, ExplainStatement, ExplainTable};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 use serde_json::{Map, Value as Json, json};
 
-/// A line of SQLite's plan: its number, that of the line it belongs to, and what it says.
+/// A row of SQLite's EXPLAIN QUERY PLAN: id, parent id and detail text.
 pub(crate) type PlanLine = (i64, i64, String);
 
-/// A SELECT within the statement.
+/// One SELECT (query block) of the statement.
 #[derive(Debug)]
-struct Block {
+struct ExplainBlock {
     kind: &'static str,
-    tables: Vec<Scan>,
-    sorts: bool,
-    gathers: bool,
-    /// The blocks within it.
-    within: Vec<usize>,
+    tables: Vec<TableAccess>,
+    uses_filesort: bool,
+    uses_temporary: bool,
+    /// Positions of the nested query blocks.
+    children: Vec<usize>,
 }
 
-/// How a table is read.
+/// How one table is accessed.
 #[derive(Debug, PartialEq)]
-struct Scan {
+struct TableAccess {
     name: String,
     access: &'static str,
     key: Option<String>,
-    /// The columns of the key that are used.
+    /// The index columns that are used.
     parts: Vec<String>,
     key_length: Option<usize>,
     rows: Option<u64>,
-    /// Columns of the key that are looked for by values that the statement has.
+    /// Number of index columns that are compared with constants.
     constants: usize,
 }
 
-impl Block {
+impl ExplainBlock {
     fn new(kind: &'static str) -> Self {
-        Self { kind, tables: Vec::new(), sorts: false, gathers: false, within: Vec::new() }
+        Self { kind, tables: Vec::new(), uses_filesort: false, uses_temporary: false, children: Vec::new() }
     }
 }
 
-/// The SELECTs of a plan, the outermost first.
-fn blocks(plan: &[PlanLine], shown: &[ShownTable]) -> Vec<Block> {
-    let mut blocks = vec![Block::new("SIMPLE")];
-    // The block that a line and those below it are in; which block a derived table comes from.
-    let (mut places, mut derived) = (HashMap::from([(0, 0)]), HashMap::new());
+/// Groups a plan into query blocks, outermost first.
+fn blocks(plan: &[PlanLine], shown: &[ExplainTable]) -> Vec<ExplainBlock> {
+    let mut blocks = vec![ExplainBlock::new("SIMPLE")];
+    // Maps each plan line to its query block, and each derived table to the block that produces it.
+    let (mut block_of_line, mut derived) = (HashMap::from([(0, 0)]), HashMap::new());
     for (id, parent, detail) in plan {
-        let mut at = places.get(parent).copied().unwrap_or(0);
+        let mut at = block_of_line.get(parent).copied().unwrap_or(0);
         let words: Vec<&str> = detail.split(' ').collect();
         let within = match words[..] {
             ["CO-ROUTINE" | "MATERIALIZE", name, ..] => {
@@ -61,20 +61,22 @@ fn blocks(plan: &[PlanLine], shown: &[ShownTable]) -> Vec<Block> {
             _ => None,
         };
         if let Some(kind) = within {
-            blocks.push(Block::new(kind));
+            blocks.push(ExplainBlock::new(kind));
             let new = blocks.len() - 1;
-            blocks[at].within.push(new);
+            blocks[at].children.push(new);
             at = new;
         }
-        places.insert(*id, at);
+        block_of_line.insert(*id, at);
         match words[..] {
             ["SCAN", "CONSTANT", "ROW"] => {}
             ["SCAN" | "SEARCH", name, ..] => {
                 let scan = scan(name, detail, shown, &derived, blocks[at].tables.is_empty());
                 blocks[at].tables.push(scan);
             }
-            ["USE", "TEMP", "B-TREE", .., "BY"] if detail.ends_with("ORDER BY") => blocks[at].sorts = true,
-            ["USE", "TEMP", ..] => blocks[at].gathers = true,
+            ["USE", "TEMP", "B-TREE", .., "BY"] if detail.ends_with("ORDER BY") => {
+                blocks[at].uses_filesort = true
+            }
+            ["USE", "TEMP", ..] => blocks[at].uses_temporary = true,
             _ => {}
         }
     }
@@ -87,30 +89,33 @@ fn blocks(plan: &[PlanLine], shown: &[ShownTable]) -> Vec<Block> {
 fn scan(
     name: &str,
     detail: &str,
-    shown: &[ShownTable],
+    shown: &[ExplainTable],
     derived: &HashMap<String, usize>,
     first: bool,
-) -> Scan {
+) -> TableAccess {
     let table = shown.iter().find(|table| table.sql == name);
-    let whole = |name: String| {
+    let full_scan = |name: String| {
         let (access, parts) = ("ALL", Vec::new());
-        Scan { name, access, key: None, parts, key_length: None, rows: None, constants: 0 }
+        TableAccess { name, access, key: None, parts, key_length: None, rows: None, constants: 0 }
     };
     let alias = table.map_or(name, |table| &table.alias).to_owned();
     let Some((_, label)) =
         detail.split_once(" VIRTUAL TABLE INDEX ").and_then(|(_, label)| label.split_once(':'))
     else {
-        return whole(derived.get(name).map_or(alias, |block| format!("<derived{block}>")));
+        return full_scan(derived.get(name).map_or(alias, |block| format!("<derived{block}>")));
     };
-    // `index equal=n …`: see `access`.
-    let Some((index, ways)) = label.rsplit_once(" equal=") else {
+    // The label has the form `index equal=n ...`; see the `access_path` module.
+    let Some((index, attributes)) = label.rsplit_once(" equal=") else {
         let access = if label == "row key" { "eq_ref" } else { "ALL" };
-        return Scan { access, ..whole(alias) };
+        return TableAccess { access, ..full_scan(alias) };
     };
-    let ways: Vec<&str> = ways.split(' ').collect();
-    let is = |word: &str| ways.contains(&word);
-    let equal: usize = ways[0].parse().unwrap_or(0);
-    let rows = ways.iter().find_map(|way| way.strip_prefix("rows=")).and_then(|rows| rows.parse().ok());
+    let attributes: Vec<&str> = attributes.split(' ').collect();
+    let is = |word: &str| attributes.contains(&word);
+    let equal: usize = attributes[0].parse().unwrap_or(0);
+    let rows = attributes
+        .iter()
+        .find_map(|attribute| attribute.strip_prefix("rows="))
+        .and_then(|rows| rows.parse().ok());
     let access = match equal {
         _ if is("single") => {
             if first {
@@ -121,7 +126,7 @@ fn scan(
         }
         _ if is("range") || is("in") => "range",
         0 if is("ordered") && index != "rows" => "index",
-        0 => return Scan { rows, ..whole(alias) },
+        0 => return TableAccess { rows, ..full_scan(alias) },
         _ => "ref",
     };
     let definition = table.and_then(|table| table.definition.as_ref());
@@ -136,49 +141,50 @@ fn scan(
     let bytes = |column: &&ColumnDef| column.ty.key_bytes() + usize::from(column.nullable);
     let key_length = columns.map(|columns| columns.iter().map(bytes).sum());
     let constants = if first && matches!(access, "const" | "ref") { equal } else { 0 };
-    Scan { name: alias, access, key: Some(index.to_owned()), parts, key_length, rows, constants }
+    TableAccess { name: alias, access, key: Some(index.to_owned()), parts, key_length, rows, constants }
 }
 
-/// About how many rows a plan has to look at: those of joined tables multiply.
-pub(crate) fn examined(plan: &[PlanLine]) -> u64 {
-    let rows = |block: &Block| block.tables.iter().filter_map(|scan| scan.rows).fold(1, u64::saturating_mul);
+/// Estimates how many rows a plan examines. The row counts of joined tables are multiplied.
+pub(crate) fn estimate_examined_rows(plan: &[PlanLine]) -> u64 {
+    let rows =
+        |block: &ExplainBlock| block.tables.iter().filter_map(|scan| scan.rows).fold(1, u64::saturating_mul);
     blocks(plan, &[]).iter().map(rows).fold(0, u64::saturating_add)
 }
 
-/// The columns of a form of EXPLAIN.
-pub(crate) fn columns(form: ExplainForm) -> Vec<ColumnMeta> {
-    if form != ExplainForm::Traditional {
+/// Returns the result columns of an EXPLAIN format.
+pub(crate) fn columns(form: ExplainFormat) -> Vec<ColumnMeta> {
+    if form != ExplainFormat::Traditional {
         return vec![ColumnMeta::expression("EXPLAIN", ColumnType::varchar(65_535))];
     }
     let text = ["select_type", "table", "partitions", "type", "possible_keys", "key", "key_len", "ref"];
     let mut all = vec![ColumnMeta::expression("id", ColumnType::BIGINT)];
     all.extend(text.map(|name| ColumnMeta::expression(name, ColumnType::varchar(256))));
-    // All partitions of a table may be named there.
+    // The `partitions` column may list every partition of a table.
     all[3].ty = ColumnType::long_text();
     all.push(ColumnMeta::expression("rows", ColumnType::BIGINT));
-    // In percent.
+    // `filtered` is a percentage.
     let share = ColumnType::Double { unsigned: false, digits: Some((5, 2)), zerofill: false };
     all.push(ColumnMeta::expression("filtered", share));
     all.push(ColumnMeta::expression("Extra", ColumnType::varchar(255)));
     all
 }
 
-/// The rows of EXPLAIN. `actual`: what carrying it out took, and the rows that it gave.
+/// Returns the rows of EXPLAIN. For EXPLAIN ANALYZE, `actual` holds the execution time and row count.
 pub(crate) fn rows(
-    explained: &Explained,
+    explained: &ExplainStatement,
     plan: &[PlanLine],
     actual: Option<(Duration, u64)>,
 ) -> Vec<Vec<Value>> {
     let blocks = blocks(plan, &explained.tables);
-    match explained.form {
-        ExplainForm::Traditional => traditional(&blocks),
-        ExplainForm::Json => {
+    match explained.format {
+        ExplainFormat::Traditional => traditional_rows(&blocks),
+        ExplainFormat::Json => {
             let document = json!({ "query_block": document(&blocks, 0) });
-            vec![vec![Value::Text(written(&document, ""))]]
+            vec![vec![Value::Text(format_json(&document, ""))]]
         }
-        ExplainForm::Tree | ExplainForm::Analyze => {
+        ExplainFormat::Tree | ExplainFormat::Analyze => {
             let mut text = String::new();
-            tree(&blocks, 0, 0, &mut text);
+            write_tree(&blocks, 0, 0, &mut text);
             if let Some((time, rows)) = actual
                 && let Some(end) = text.find('\n')
             {
@@ -190,17 +196,17 @@ pub(crate) fn rows(
     }
 }
 
-fn traditional(blocks: &[Block]) -> Vec<Vec<Value>> {
+fn traditional_rows(blocks: &[ExplainBlock]) -> Vec<Vec<Value>> {
     let mut rows = Vec::new();
     for (block, id) in blocks.iter().zip(1_i64..) {
         let mut extra: Vec<&str> = Vec::new();
-        if block.gathers {
+        if block.uses_temporary {
             extra.push("Using temporary");
         }
-        if block.sorts {
+        if block.uses_filesort {
             extra.push("Using filesort");
         }
-        let row = |scan: Option<&Scan>, extra: &str| {
+        let row = |scan: Option<&TableAccess>, extra: &str| {
             let key = || Value::from(scan.and_then(|scan| scan.key.as_deref()));
             vec![
                 id.into(),
@@ -219,7 +225,7 @@ fn traditional(blocks: &[Block]) -> Vec<Vec<Value>> {
                 Some(extra).filter(|extra| !extra.is_empty()).into(),
             ]
         };
-        if block.tables.is_empty() && block.within.is_empty() {
+        if block.tables.is_empty() && block.children.is_empty() {
             rows.push(row(None, "No tables used"));
         }
         for (at, scan) in block.tables.iter().enumerate() {
@@ -229,15 +235,15 @@ fn traditional(blocks: &[Block]) -> Vec<Vec<Value>> {
     rows
 }
 
-/// What reading so many rows costs, in MySQL's units and form.
-fn cost(rows: u64) -> String {
+/// Formats the cost of reading `rows` rows in MySQL's cost units.
+fn format_cost(rows: u64) -> String {
     format!("{:.2}", 0.25 + 0.1 * rows as f64)
 }
 
-fn document(blocks: &[Block], at: usize) -> Json {
+fn document(blocks: &[ExplainBlock], at: usize) -> Json {
     let block = &blocks[at];
     let mut all = Map::new();
-    let table = |scan: &Scan| {
+    let table = |scan: &TableAccess| {
         let mut table = Map::new();
         table.insert("table_name".to_owned(), scan.name.as_str().into());
         table.insert("access_type".to_owned(), scan.access.into());
@@ -257,11 +263,11 @@ fn document(blocks: &[Block], at: usize) -> Json {
             table.insert("rows_produced_per_join".to_owned(), rows.into());
         }
         table.insert("filtered".to_owned(), "100.00".into());
-        table.insert("cost_info".to_owned(), json!({ "prefix_cost": cost(scan.rows.unwrap_or(1)) }));
+        table.insert("cost_info".to_owned(), json!({ "prefix_cost": format_cost(scan.rows.unwrap_or(1)) }));
         json!({ "table": table })
     };
     match &block.tables[..] {
-        [] if block.within.is_empty() => {
+        [] if block.children.is_empty() => {
             all.insert("message".to_owned(), "No tables used".into());
         }
         [] => {}
@@ -272,29 +278,29 @@ fn document(blocks: &[Block], at: usize) -> Json {
             all.insert("nested_loop".to_owned(), many.iter().map(table).collect());
         }
     }
-    // What is done with the rows stands around their tables.
+    // Grouping and ordering operations wrap the tables that they apply to.
     let done = [
-        (block.gathers, "grouping_operation", "using_temporary_table"),
-        (block.sorts, "ordering_operation", "using_filesort"),
+        (block.uses_temporary, "grouping_operation", "using_temporary_table"),
+        (block.uses_filesort, "ordering_operation", "using_filesort"),
     ];
     for (_, operation, how) in done.into_iter().filter(|(is, ..)| *is) {
         all.insert(how.to_owned(), true.into());
         all = Map::from_iter([(operation.to_owned(), Json::Object(all))]);
     }
-    if !block.within.is_empty() {
-        let within = block.within.iter().map(|at| json!({ "query_block": document(blocks, *at) }));
+    if !block.children.is_empty() {
+        let within = block.children.iter().map(|at| json!({ "query_block": document(blocks, *at) }));
         all.insert("subqueries".to_owned(), within.collect());
     }
     all.insert("select_id".to_owned(), (at + 1).into());
     if !block.tables.is_empty() {
         let rows = block.tables.iter().map(|scan| scan.rows.unwrap_or(1)).sum();
-        all.insert("cost_info".to_owned(), json!({ "query_cost": cost(rows) }));
+        all.insert("cost_info".to_owned(), json!({ "query_cost": format_cost(rows) }));
     }
     Json::Object(all)
 }
 
-/// Keys in the order in which MySQL writes them; others come behind.
-const KEYS: [&str; 18] = [
+/// JSON keys in MySQL's output order. Other keys follow them.
+const JSON_KEY_ORDER: [&str; 18] = [
     "select_id",
     "message",
     "table_name",
@@ -315,30 +321,34 @@ const KEYS: [&str; 18] = [
     "table",
 ];
 
-/// A document as people are to read it, from a line that begins so far to the right.
-fn written(document: &Json, indent: &str) -> String {
+/// Pretty-prints a JSON document at the given indentation.
+fn format_json(document: &Json, indent: &str) -> String {
     let within = format!("{indent}  ");
     let (open, parts, close): (_, Vec<String>, _) = match document {
         Json::Object(all) => {
             let mut all: Vec<_> = all.iter().collect();
-            all.sort_by_key(|(key, _)| KEYS.iter().position(|known| known == key).unwrap_or(KEYS.len()));
-            let part = |(key, value): (&String, &Json)| format!("\"{key}\": {}", written(value, &within));
+            all.sort_by_key(|(key, _)| {
+                JSON_KEY_ORDER.iter().position(|known| known == key).unwrap_or(JSON_KEY_ORDER.len())
+            });
+            let part = |(key, value): (&String, &Json)| format!("\"{key}\": {}", format_json(value, &within));
             ('{', all.into_iter().map(part).collect(), '}')
         }
-        Json::Array(all) => ('[', all.iter().map(|value| written(value, &within)).collect(), ']'),
+        Json::Array(all) => ('[', all.iter().map(|value| format_json(value, &within)).collect(), ']'),
         other => return other.to_string(),
     };
     format!("{open}\n{within}{}\n{indent}{close}", parts.join(&format!(",\n{within}")))
 }
 
-fn tree(blocks: &[Block], at: usize, mut depth: usize, text: &mut String) {
+fn write_tree(blocks: &[ExplainBlock], at: usize, mut depth: usize, text: &mut String) {
     let block = &blocks[at];
     let mut line = |depth: usize, what: &str| text.push_str(&format!("{}-> {what}\n", "    ".repeat(depth)));
     if at > 0 {
         line(depth, &format!("{} #{}", block.kind.to_lowercase(), at + 1));
         depth += 1;
     }
-    for (is, what) in [(block.sorts, "Sort"), (block.gathers, "Aggregate using temporary table")] {
+    for (is, what) in
+        [(block.uses_filesort, "Sort"), (block.uses_temporary, "Aggregate using temporary table")]
+    {
         if is {
             line(depth, what);
             depth += 1;
@@ -348,7 +358,7 @@ fn tree(blocks: &[Block], at: usize, mut depth: usize, text: &mut String) {
         line(depth, "Nested loop join");
         depth += 1;
     }
-    if block.tables.is_empty() && block.within.is_empty() {
+    if block.tables.is_empty() && block.children.is_empty() {
         line(depth, "Rows fetched before execution  (cost=0..0 rows=1)");
     }
     for scan in &block.tables {
@@ -363,7 +373,7 @@ fn tree(blocks: &[Block], at: usize, mut depth: usize, text: &mut String) {
         let rows = scan.rows.map_or_else(String::new, |rows| format!("  (rows={rows})"));
         line(depth, &format!("{how} on {}{using}{rows}", scan.name));
     }
-    for within in &block.within {
-        tree(blocks, *within, depth + usize::from(!block.tables.is_empty()), text);
+    for within in &block.children {
+        write_tree(blocks, *within, depth + usize::from(!block.tables.is_empty()), text);
     }
 }

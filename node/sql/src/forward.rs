@@ -1,55 +1,55 @@
-//! Write forwarding (RFC 10): what a replica's session and the writer say to each other. How it gets there is the host's
-//! business.
+//! The write forwarding protocol (RFC 10) between a replica's session and the writer. The host provides the
+//! transport.
 //!
-//! An *order* is a statement with everything of the session that it can depend on. The writer's answer comes in *parts*:
-//! what the client is to get, as it comes, and at the end what has changed of the session.
+//! A request holds a statement and all session state that it can depend on. The writer responds with a stream
+//! of chunks: the client's results as they are produced, and finally the changes to the session state.
 
-use node_sql_catalog::accounts::Who;
-use node_sql_catalog::context::{Level, Warning};
-pub use node_sql_catalog::door::{Door, Forwarder, Unanswered};
-use node_sql_catalog::encoding::{push_values, take_values};
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::context::{Warning, WarningLevel};
+use node_sql_catalog::encoding::{push_values, read_values};
+pub use node_sql_catalog::forwarding::{ForwardRequestError, Forwarder, ForwardingEndpoint};
 use node_sql_catalog::plan::IsolationLevel;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::session::Completion;
+use crate::session::StatementCompletion;
 
-/// What a statement can depend on and can change, beside rows.
+/// Session state that a forwarded statement can both read and change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Carried {
+pub(crate) struct ForwardedSessionState {
     pub(crate) last_insert_id: u64,
     pub(crate) row_count: i64,
     pub(crate) found_rows: u64,
-    /// Names of user variables, and whether each is a decimal.
+    /// The name of each user variable, and whether it holds a DECIMAL.
     pub(crate) user_variables: Vec<(String, bool)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct ForwardRequest {
     pub(crate) sql: String,
     pub(crate) user: String,
     pub(crate) host: String,
-    pub(crate) roles: Vec<Who>,
+    pub(crate) roles: Vec<AccountName>,
     pub(crate) database: Option<String>,
     pub(crate) matched_rows_count: bool,
-    /// BEGIN has been said.
+    /// The transaction was started with BEGIN.
     pub(crate) explicit: bool,
     pub(crate) isolation: IsolationLevel,
     pub(crate) read_only: bool,
-    /// How many values are parameters. The others are those of the system variables, and of the user's.
+    /// Number of leading values that are parameters. The rest are the values of system and user variables.
     pub(crate) parameters: usize,
     pub(crate) variables: Vec<String>,
-    pub(crate) carried: Carried,
-    /// The replica, and its session's connection there.
+    pub(crate) carried: ForwardedSessionState,
+    /// The replica's name and the session's connection id on it.
     #[serde(default)]
     pub(crate) from: (String, u64),
 }
 
-/// A condition: an error, or a row of SHOW WARNINGS.
+/// An error or warning in a forwarding response.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Raised {
+pub(crate) struct ForwardedCondition {
     level: u8,
     code: u16,
     state: String,
@@ -57,43 +57,43 @@ pub(crate) struct Raised {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Part {
+pub(crate) enum ResponseChunk {
     Columns(Vec<ColumnMeta>),
-    /// Its values follow.
+    /// A result row; its values follow the header.
     Row,
-    Done(Completion),
-    /// What a CALL gives back; the values follow.
-    Out(Vec<ColumnMeta>, Completion),
-    /// Those of the user variables follow.
+    Done(StatementCompletion),
+    /// The OUT parameters of a CALL; their values follow the header.
+    Out(Vec<ColumnMeta>, StatementCompletion),
+    /// The end of the response; the values of the user variables follow the header.
     End {
-        error: Option<Raised>,
-        warnings: Vec<Raised>,
+        error: Option<ForwardedCondition>,
+        warnings: Vec<ForwardedCondition>,
         warning_count: u64,
         /// A transaction is open.
         open: bool,
-        carried: Carried,
+        carried: ForwardedSessionState,
     },
 }
 
-const LEVELS: [Level; 3] = [Level::Note, Level::Warning, Level::Error];
+const LEVELS: [WarningLevel; 3] = [WarningLevel::Note, WarningLevel::Warning, WarningLevel::Error];
 
-impl Raised {
-    pub(crate) fn of(warning: &Warning) -> Self {
+impl ForwardedCondition {
+    pub(crate) fn from_warning(warning: &Warning) -> Self {
         let level = LEVELS.iter().position(|level| *level == warning.level).unwrap_or(0) as u8;
         let (state, text) = (warning.sqlstate.clone().into_owned(), warning.message.clone());
         Self { level, code: warning.code, state, text }
     }
-    pub(crate) fn error(self) -> SqlError {
+    pub(crate) fn into_error(self) -> SqlError {
         SqlError { sqlstate: self.state.into(), ..SqlError::new(self.code, self.text) }
     }
-    pub(crate) fn warning(self) -> Warning {
-        let level = LEVELS.get(usize::from(self.level)).copied().unwrap_or(Level::Error);
-        Warning::of(level, &self.error())
+    pub(crate) fn into_warning(self) -> Warning {
+        let level = LEVELS.get(usize::from(self.level)).copied().unwrap_or(WarningLevel::Error);
+        Warning::from_error(level, &self.into_error())
     }
 }
 
-/// A head of four bytes' length, and values.
-pub(crate) fn message<'a>(
+/// Encodes a message: a four-byte header length, the JSON header, then the values.
+pub(crate) fn encode_message<'a>(
     head: &impl Serialize,
     values: impl IntoIterator<Item = &'a Value>,
 ) -> SqlResult<Vec<u8>> {
@@ -105,12 +105,12 @@ pub(crate) fn message<'a>(
     Ok(bytes)
 }
 
-pub(crate) fn read<H: DeserializeOwned>(message: &[u8]) -> SqlResult<(H, Vec<Value>)> {
-    let damaged = || SqlError::internal("a message between instances is damaged");
-    let (length, rest) = message.split_first_chunk::<4>().ok_or_else(damaged)?;
+pub(crate) fn decode_message<H: DeserializeOwned>(bytes: &[u8]) -> SqlResult<(H, Vec<Value>)> {
+    let damaged = || SqlError::internal("a write forwarding message is corrupt");
+    let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(damaged)?;
     let (head, values) = rest.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or_else(damaged)?;
     let head = serde_json::from_slice(head).map_err(SqlError::internal)?;
-    Ok((head, take_values(values).ok_or_else(damaged)?))
+    Ok((head, read_values(values).ok_or_else(damaged)?))
 }
 
 #[cfg(test)]
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_read_as_they_were_written_or_not_at_all() {
+    fn messages_round_trip_and_truncation_is_detected() {
         let values = vec![
             Value::Null,
             Value::Int(-5),
@@ -127,12 +127,12 @@ mod tests {
             Value::Text("ä".to_owned()),
             Value::Bytes(vec![0xff, 0]),
         ];
-        let bytes = message(&"head", &values).expect("written");
-        assert_eq!(read::<String>(&bytes).expect("read"), ("head".to_owned(), values));
+        let bytes = encode_message(&"head", &values).expect("written");
+        assert_eq!(decode_message::<String>(&bytes).expect("read"), ("head".to_owned(), values));
         for end in 0..bytes.len() - 1 {
-            // Where it ends between two values there are fewer.
-            drop(read::<String>(&bytes[..end]));
+            // A message truncated between two values decodes with fewer values.
+            drop(decode_message::<String>(&bytes[..end]));
         }
-        assert!(read::<String>(&bytes[..bytes.len() - 1]).is_err());
+        assert!(decode_message::<String>(&bytes[..bytes.len() - 1]).is_err());
     }
 }

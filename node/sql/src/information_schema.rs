@@ -1,5 +1,5 @@
-//! Computed tables: `information_schema`, and the few of `performance_schema` and `mysql` that clients read.
-//! They are queried like any other table; their rows are made when a query scans them.
+//! System tables: `information_schema`, and the tables of `performance_schema` and `mysql` that clients read.
+//! They are queried like other tables, and their rows are computed when a query scans them.
 
 mod accounts;
 mod columns;
@@ -8,7 +8,7 @@ mod dictionary;
 mod events;
 mod innodb;
 mod locks;
-mod performance;
+mod performance_schema;
 mod processes;
 mod programs;
 mod tables;
@@ -17,32 +17,32 @@ mod views;
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, Check, ColumnDef, Counts, TableDef};
-use node_sql_catalog::context::Context;
+use node_sql_catalog::catalog::{Catalog, CheckConstraint, ColumnDef, TableDef, TableStats};
+use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::fulltext::STOP_WORDS;
 use node_sql_catalog::status;
-use node_sql_geometry::System;
-use node_sql_types::charset::OTHERS;
+use node_sql_geometry::SpatialReferenceSystem;
+use node_sql_types::charset::NON_UTF8_CHARSETS;
 use node_sql_types::collation::COLLATIONS;
 use node_sql_types::error::SqlResult;
 use node_sql_types::keywords::keywords;
-use node_sql_types::temporal::{DateTime, in_zone};
-use node_sql_types::types::{ColumnType, Storage, Value};
-use node_sql_types::zone::Zone;
+use node_sql_types::temporal::{DateTime, format_timestamp_in_zone};
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use accounts::{granted, privileges, role_rows, seen_accounts, seen_attributes};
+use accounts::{accounts_with_visible_attributes, grant_table_rows, privileges, role_rows, visible_accounts};
 use columns::{escaped_expression, geometry_columns, statistics};
 use constraints::{key_column_usage, referential_constraints, table_constraints};
 pub(crate) use innodb::status as innodb_status;
-pub(crate) use programs::{event_name, moment, surroundings};
+pub(crate) use programs::{charset_cells, datetime_from_seconds, event_name};
 use programs::{parameter_rows, routine_row, trigger_rows};
-use tables::{partitions, sizes};
-pub(crate) use viewer::Viewer;
-use views::{present_columns, usage, view_row};
+use tables::{partitions, size_columns};
+pub(crate) use viewer::ViewerPrivileges;
+use views::{column_rows, view_row, view_usage_rows};
 
-const IS: &str = "information_schema";
+const INFORMATION_SCHEMA: &str = "information_schema";
 
-/// `sys.sys_config`, as it is at first.
+/// The default contents of `sys.sys_config`.
 const SYS_SETTINGS: [(&str, Option<&str>); 6] = [
     ("diagnostics.allow_i_s_tables", Some("OFF")),
     ("diagnostics.include_raw", Some("OFF")),
@@ -52,22 +52,28 @@ const SYS_SETTINGS: [(&str, Option<&str>); 6] = [
     ("statement_truncate_len", Some("64")),
 ];
 
-/// A row of a computed table out of the cells that have something to tell, by their columns.
-pub(crate) fn row_of<'n>(table: &TableDef, cells: impl IntoIterator<Item = (&'n str, Value)>) -> Vec<Value> {
+/// Builds a system table row from named cells. Other columns are NULL.
+pub(crate) fn row_from_cells<'n>(
+    table: &TableDef,
+    cells: impl IntoIterator<Item = (&'n str, Value)>,
+) -> Vec<Value> {
     let mut row = vec![Value::Null; table.columns.len()];
     for (name, value) in cells {
-        if let Some(place) = table.column(name) {
-            row[place] = value;
+        if let Some(position) = table.column(name) {
+            row[position] = value;
         }
     }
     row
 }
 
-/// The same; counters that nobody counts are 0.
-fn counted_row<'n>(table: &TableDef, cells: impl IntoIterator<Item = (&'n str, Value)>) -> Vec<Value> {
-    let mut row = row_of(table, cells);
+/// Like `row_from_cells`, but missing NOT NULL integer columns are 0.
+fn row_with_zero_counters<'n>(
+    table: &TableDef,
+    cells: impl IntoIterator<Item = (&'n str, Value)>,
+) -> Vec<Value> {
+    let mut row = row_from_cells(table, cells);
     for (value, column) in row.iter_mut().zip(&table.columns) {
-        if value.is_null() && !column.nullable && column.ty.storage() == Storage::Integer {
+        if value.is_null() && !column.nullable && column.ty.storage_class() == StorageClass::Integer {
             *value = Value::Int(0);
         }
     }
@@ -82,27 +88,28 @@ fn count(value: impl TryInto<i64>) -> Value {
     Value::Int(value.try_into().unwrap_or(i64::MAX))
 }
 
-/// The rows of a computed table, with its times as the session has them.
+/// Computes the rows of a system table, with timestamps in the session's time zone.
 ///
 /// # Errors
 ///
-/// Those of reading the catalog.
+/// Fails if the catalog cannot be read.
 pub(crate) fn rows(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
-    let mut rows = in_utc(table, catalog, ctx, asked)?;
+    let mut rows = rows_in_utc(table, catalog, ctx, filter)?;
     let zone = ctx.session.lock().variables.zone();
-    let is_moment =
+    let is_timestamp =
         |column: &ColumnDef| matches!(column.ty, ColumnType::Timestamp(_)) || column.name == "UPDATE_TIME";
-    if zone != Zone::UTC && table.columns.iter().any(is_moment) {
+    if zone != SqlTimeZone::UTC && table.columns.iter().any(is_timestamp) {
         for row in &mut rows {
-            for (value, column) in row.iter_mut().zip(&table.columns).filter(|(_, column)| is_moment(column))
+            for (value, column) in
+                row.iter_mut().zip(&table.columns).filter(|(_, column)| is_timestamp(column))
             {
-                if let Value::Text(moment) = value {
-                    *moment = in_zone(moment, column.ty.decimals(), zone);
+                if let Value::Text(timestamp) = value {
+                    *timestamp = format_timestamp_in_zone(timestamp, column.ty.decimals(), zone);
                 }
             }
         }
@@ -110,45 +117,46 @@ pub(crate) fn rows(
     Ok(rows)
 }
 
-fn in_utc(
+fn rows_in_utc(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     if matches!(table.database.as_str(), "performance_schema" | "mysql")
-        && let Some(rows) = performance::rows(table, catalog, ctx, asked)?
+        && let Some(rows) = performance_schema::rows(table, catalog, ctx, filter)?
     {
         return Ok(rows);
     }
-    for rows in [about_definitions, about_accounts, about_server] {
-        if let Some(rows) = rows(table, catalog, ctx, asked)? {
+    for rows in [schema_object_rows, account_rows, server_rows] {
+        if let Some(rows) = rows(table, catalog, ctx, filter)? {
             return Ok(rows);
         }
     }
-    // What this server has none of, and what an idle one has none of.
+    // All other system tables are empty: their feature does not exist, or they would be empty on an idle
+    // server.
     Ok(Vec::new())
 }
 
-fn about_definitions(
+fn schema_object_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
-    let viewer = &Viewer::of(catalog, ctx)?;
+    let viewer = &ViewerPrivileges::for_session(catalog, ctx)?;
     Ok(Some(match table.name.as_str() {
-        "COLUMNS" => present_columns(catalog, ctx, asked, viewer)?,
-        "KEY_COLUMN_USAGE" => {
-            per_table(catalog, asked, |table| viewer.of_columns(table, 6, key_column_usage(table)))?
-        }
-        "REFERENTIAL_CONSTRAINTS" => per_table(catalog, asked, referential_constraints)?,
+        "COLUMNS" => column_rows(catalog, ctx, filter, viewer)?,
+        "KEY_COLUMN_USAGE" => per_table(catalog, filter, |table| {
+            viewer.retain_visible_columns(table, 6, key_column_usage(table))
+        })?,
+        "REFERENTIAL_CONSTRAINTS" => per_table(catalog, filter, referential_constraints)?,
         "SCHEMATA" => schemata(catalog)?,
-        "STATISTICS" => per_counted_table(catalog, asked, false, statistics)?,
-        "PARTITIONS" => per_counted_table(catalog, asked, true, partitions)?,
-        "TABLES" => tables::rows(table, catalog, ctx, asked)?,
-        "CHECK_CONSTRAINTS" => per_table(catalog, asked, |table| {
-            let row = |check: &Check| {
+        "STATISTICS" => per_table_with_stats(catalog, filter, false, statistics)?,
+        "PARTITIONS" => per_table_with_stats(catalog, filter, true, partitions)?,
+        "TABLES" => tables::rows(table, catalog, ctx, filter)?,
+        "CHECK_CONSTRAINTS" => per_table(catalog, filter, |table| {
+            let row = |check: &CheckConstraint| {
                 vec![
                     "def".into(),
                     text(&table.database),
@@ -158,7 +166,7 @@ fn about_definitions(
             };
             table.checks.iter().map(row).collect()
         })?,
-        "COLUMN_STATISTICS" => per_table(catalog, asked, |table| {
+        "COLUMN_STATISTICS" => per_table(catalog, filter, |table| {
             let is_there = |(column, _): &&(String, String)| table.column(column).is_some();
             let row = |(column, histogram): &(String, String)| {
                 vec![text(&table.database), text(&table.name), text(column), text(histogram)]
@@ -171,32 +179,32 @@ fn about_definitions(
         | "INNODB_TABLESTATS"
         | "INNODB_DATAFILES"
         | "FILES"
-        | "innodb_table_stats" => per_stored_table(catalog, asked, |stored| {
-            Ok(vec![innodb::table_row(table, stored, catalog.counts(stored)?)])
+        | "innodb_table_stats" => per_stored_table(catalog, filter, |stored| {
+            Ok(vec![innodb::table_row(table, stored, catalog.table_stats(stored)?)])
         })?,
-        "innodb_index_stats" => per_stored_table(catalog, asked, |stored| {
-            Ok(innodb::index_rows(table, stored, catalog.counts(stored)?))
+        "innodb_index_stats" => per_stored_table(catalog, filter, |stored| {
+            Ok(innodb::index_rows(table, stored, catalog.table_stats(stored)?))
         })?,
         "INNODB_COLUMNS" | "INNODB_INDEXES" | "INNODB_FIELDS" | "INNODB_FOREIGN" | "INNODB_FOREIGN_COLS" => {
-            per_stored_table(catalog, asked, |stored| Ok(dictionary::rows(table, stored)))?
+            per_stored_table(catalog, filter, |stored| Ok(dictionary::rows(table, stored)))?
         }
-        "TABLE_CONSTRAINTS" => per_table(catalog, asked, table_constraints)?,
-        "VIEWS" => per_table(catalog, asked, |table| view_row(table, viewer))?,
-        "VIEW_TABLE_USAGE" => usage(catalog, asked, viewer, false)?,
-        "VIEW_ROUTINE_USAGE" => usage(catalog, asked, viewer, true)?,
-        "ST_GEOMETRY_COLUMNS" => {
-            per_table(catalog, asked, |table| viewer.of_columns(table, 3, geometry_columns(table)))?
-        }
-        "TRIGGERS" => per_table(catalog, asked, |table| {
-            if viewer.sees_triggers(table) { trigger_rows(table) } else { Vec::new() }
+        "TABLE_CONSTRAINTS" => per_table(catalog, filter, table_constraints)?,
+        "VIEWS" => per_table(catalog, filter, |table| view_row(table, viewer))?,
+        "VIEW_TABLE_USAGE" => view_usage_rows(catalog, filter, viewer, false)?,
+        "VIEW_ROUTINE_USAGE" => view_usage_rows(catalog, filter, viewer, true)?,
+        "ST_GEOMETRY_COLUMNS" => per_table(catalog, filter, |table| {
+            viewer.retain_visible_columns(table, 3, geometry_columns(table))
+        })?,
+        "TRIGGERS" => per_table(catalog, filter, |table| {
+            if viewer.can_see_triggers(table) { trigger_rows(table) } else { Vec::new() }
         })?,
         "EVENTS" => events::rows(catalog, ctx)?,
         "ROUTINES" => catalog.routines()?.iter().map(|routine| routine_row(routine, viewer)).collect(),
         "PARAMETERS" => catalog.routines()?.iter().flat_map(parameter_rows).collect(),
-        "TABLES_EXTENSIONS" => per_table(catalog, asked, |table| {
+        "TABLES_EXTENSIONS" => per_table(catalog, filter, |table| {
             vec![vec!["def".into(), text(&table.database), text(&table.name)]]
         })?,
-        "COLUMNS_EXTENSIONS" => present_columns(catalog, ctx, asked, viewer)?
+        "COLUMNS_EXTENSIONS" => column_rows(catalog, ctx, filter, viewer)?
             .into_iter()
             .map(|row| row.into_iter().take(4).collect())
             .collect(),
@@ -204,32 +212,32 @@ fn about_definitions(
             let row = |row: Vec<Value>| row.into_iter().take(2).chain(["".into()]).collect();
             schemata(catalog)?.into_iter().map(row).collect()
         }
-        "TABLE_CONSTRAINTS_EXTENSIONS" => per_table(catalog, asked, |table| {
-            let row = |row: Vec<Value>| [0, 1, 2, 4].map(|place| row[place].clone()).to_vec();
+        "TABLE_CONSTRAINTS_EXTENSIONS" => per_table(catalog, filter, |table| {
+            let row = |row: Vec<Value>| [0, 1, 2, 4].map(|position| row[position].clone()).to_vec();
             table_constraints(table).into_iter().map(row).collect()
         })?,
         _ => return Ok(None),
     }))
 }
 
-fn about_accounts(
+fn account_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    _: &Asked<'_>,
+    ctx: &SessionContext,
+    _: &ObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     Ok(Some(match table.name.as_str() {
         "USER_PRIVILEGES" | "SCHEMA_PRIVILEGES" | "TABLE_PRIVILEGES" | "COLUMN_PRIVILEGES" => {
-            let accounts = seen_accounts(catalog, ctx)?;
+            let accounts = visible_accounts(catalog, ctx)?;
             accounts.iter().flat_map(|account| privileges(account, table.name.chars().next())).collect()
         }
         "USER_ATTRIBUTES" | "global_grants" | "tables_priv" | "columns_priv" | "procs_priv" | "user"
         | "db" => {
             let accounts = match table.name.as_str() {
-                "USER_ATTRIBUTES" => seen_attributes(catalog, ctx)?,
+                "USER_ATTRIBUTES" => accounts_with_visible_attributes(catalog, ctx)?,
                 _ => catalog.accounts()?.iter().cloned().collect(),
             };
-            accounts.iter().flat_map(|account| granted(table, account)).collect()
+            accounts.iter().flat_map(|account| grant_table_rows(table, account)).collect()
         }
         "ENABLED_ROLES" => {
             let roles = ctx.session.lock().roles.clone();
@@ -246,11 +254,11 @@ fn about_accounts(
     }))
 }
 
-fn about_server(
+fn server_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Option<Vec<Vec<Value>>>> {
     Ok(Some(match table.name.as_str() {
         "CHARACTER_SETS" => character_sets(),
@@ -266,7 +274,7 @@ fn about_server(
         "ENGINES" => vec![vec![
             "InnoDB".into(),
             "DEFAULT".into(),
-            "Rows in the cluster's shared volume, with transactions and row-level locking".into(),
+            "Stores rows in the cluster's shared volume; supports transactions and row-level locking".into(),
             "YES".into(),
             "YES".into(),
             "YES".into(),
@@ -275,29 +283,34 @@ fn about_server(
         "AURORA_FORWARDING_PROCESSLIST" => processes::rows(catalog, ctx, true)?,
         "REPLICA_HOST_STATUS" => replica_host_status(ctx),
         "INNODB_CMP" | "INNODB_CMP_RESET" | "INNODB_CMPMEM" | "INNODB_CMPMEM_RESET" => {
-            innodb::compression(table)
+            innodb::compression_rows(table)
         }
-        "INNODB_BUFFER_POOL_STATS" => vec![innodb::pool(table, ctx)],
+        "INNODB_BUFFER_POOL_STATS" => vec![innodb::buffer_pool_row(table, ctx)],
         "INNODB_METRICS" => innodb::metrics(table, ctx),
         "INNODB_TRX" => locks::transactions(table, catalog, ctx)?,
-        "data_locks" => locks::held(table, catalog)?,
-        "data_lock_waits" => locks::waits(table, catalog)?,
-        "global_variables" => named(ctx.instance.variables.list()),
-        "session_variables" => named(ctx.session.lock().variables.list()),
-        // Statements are counted in tables of their own: SHOW STATUS has both.
+        "data_locks" => locks::data_lock_rows(table, catalog)?,
+        "data_lock_waits" => locks::lock_wait_rows(table, catalog)?,
+        "global_variables" => name_value_rows(ctx.instance.variables.list()),
+        "session_variables" => name_value_rows(ctx.session.lock().variables.list()),
+        // The `Com_` counters appear in SHOW STATUS, but not in these tables.
         "global_status" | "session_status" => {
-            let mut all = status::list(ctx, table.name == "session_status");
+            let mut all = status::show_status(ctx, table.name == "session_status");
             all.retain(|(name, _)| !name.starts_with("Com_"));
-            named(all)
+            name_value_rows(all)
         }
-        "!global_status" => named(status::list(ctx, false)),
-        "!session_status" => named(status::list(ctx, true)),
+        "!global_status" => name_value_rows(status::show_status(ctx, false)),
+        "!session_status" => name_value_rows(status::show_status(ctx, true)),
         "version" if table.database == "sys" => {
             vec![vec!["2.1.2".into(), ctx.instance.variables.get("version")?]]
         }
         "sys_config" => {
             let row = |(name, value): (&str, Option<&str>)| {
-                vec![text(name), value.into(), moment(ctx.instance.performance.began_seconds), Value::Null]
+                vec![
+                    text(name),
+                    value.into(),
+                    datetime_from_seconds(ctx.instance.performance.start_time_secs),
+                    Value::Null,
+                ]
             };
             SYS_SETTINGS.map(row).to_vec()
         }
@@ -305,8 +318,8 @@ fn about_server(
             let row = |(name, _)| vec![text(name), "COMPILED".into(), "".into()];
             ctx.session.lock().variables.list().into_iter().map(row).collect()
         }
-        "PROFILING" => ctx.session.lock().profiles.steps(),
-        "metadata_locks" | "!open_tables" => held_tables(table, catalog, ctx, asked)?,
+        "PROFILING" => ctx.session.lock().profiles.profiling_rows(),
+        "metadata_locks" | "!open_tables" => metadata_lock_rows(table, catalog, ctx, filter)?,
         "processlist" if table.database == "performance_schema" => {
             let engine = |row: Vec<Value>| row.into_iter().chain(["PRIMARY".into()]).collect();
             processes::rows(catalog, ctx, false)?.into_iter().map(engine).collect()
@@ -314,28 +327,33 @@ fn about_server(
         "threads" => processes::threads(table, catalog, ctx)?,
         "PLUGINS" => plugins(table),
         "help_topic" | "help_category" => crate::help::rows(table),
-        "time_zone_name" => {
-            Zone::names().into_iter().zip(1..).map(|(name, id)| vec![text(name), Value::Int(id)]).collect()
-        }
+        "time_zone_name" => SqlTimeZone::names()
+            .into_iter()
+            .zip(1..)
+            .map(|(name, id)| vec![text(name), Value::Int(id)])
+            .collect(),
         "ST_SPATIAL_REFERENCE_SYSTEMS" => reference_systems(table),
         _ => return Ok(None),
     }))
 }
 
-/// `performance_schema.metadata_locks`, of tables only.
-fn held_tables(
+/// Returns the rows of `performance_schema.metadata_locks`, for table locks only.
+fn metadata_lock_rows(
     table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut rows = Vec::new();
-    for held in tables_asked(catalog, asked, false)?.iter().filter(|table| table.id != 0) {
-        for kind in ctx.instance.tables.holds(&held.database, &held.name) {
+    for held in matching_tables(catalog, filter, false)?.iter().filter(|table| table.id != 0) {
+        for kind in ctx.instance.table_locks.granted_lock_types(&held.database, &held.name) {
             let of =
                 [("OBJECT_TYPE", "TABLE"), ("OBJECT_SCHEMA", &held.database), ("OBJECT_NAME", &held.name)];
             let how = [("LOCK_TYPE", kind), ("LOCK_DURATION", "TRANSACTION"), ("LOCK_STATUS", "GRANTED")];
-            rows.push(row_of(table, of.into_iter().chain(how).map(|(name, told)| (name, text(told)))));
+            rows.push(row_from_cells(
+                table,
+                of.into_iter().chain(how).map(|(name, values)| (name, text(values))),
+            ));
         }
     }
     Ok(rows)
@@ -343,82 +361,87 @@ fn held_tables(
 
 fn plugins(table: &TableDef) -> Vec<Vec<Value>> {
     let all = [
-        ("mysql_native_password", "AUTHENTICATION", "Passwords by a digest of SHA-1"),
-        ("caching_sha2_password", "AUTHENTICATION", "Passwords by a digest of SHA-256"),
-        ("InnoDB", "STORAGE ENGINE", "Rows in the cluster's shared volume"),
-        ("ngram", "FTPARSER", "Words of two letters"),
+        ("mysql_native_password", "AUTHENTICATION", "SHA-1 challenge-response authentication"),
+        ("caching_sha2_password", "AUTHENTICATION", "SHA-256 challenge-response authentication"),
+        ("InnoDB", "STORAGE ENGINE", "Stores rows in the cluster's shared volume"),
+        ("ngram", "FTPARSER", "Full-text parser that splits text into bigrams"),
     ];
     let row = |(name, kind, about)| {
-        let told = [
+        let values = [
             ("PLUGIN_NAME", name),
             ("PLUGIN_VERSION", "1.0"),
             ("PLUGIN_STATUS", "ACTIVE"),
             ("PLUGIN_TYPE", kind),
             ("PLUGIN_TYPE_VERSION", "1.0"),
             ("PLUGIN_AUTHOR", "Borealis"),
-            // Clients show it, or end where there is none.
+            // Some clients fail if the description is NULL.
             ("PLUGIN_DESCRIPTION", about),
             ("PLUGIN_LICENSE", "Apache-2.0"),
             ("LOAD_OPTION", "FORCE"),
         ];
-        row_of(table, told.map(|(name, told)| (name, text(told))))
+        row_from_cells(table, values.map(|(name, values)| (name, text(values))))
     };
     all.map(row).to_vec()
 }
 
-fn named(values: Vec<(impl Into<String>, String)>) -> Vec<Vec<Value>> {
+fn name_value_rows(values: Vec<(impl Into<String>, String)>) -> Vec<Vec<Value>> {
     values.into_iter().map(|(n, v)| vec![text(n), text(v)]).collect()
 }
 
-/// Whether a query is about a database, or about a table in it.
-pub(crate) type Asked<'a> = dyn Fn(&str, Option<&str>) -> bool + 'a;
+/// Returns whether a query may need rows about a database, or about a table in it.
+pub(crate) type ObjectFilter<'a> = dyn Fn(&str, Option<&str>) -> bool + 'a;
 
-/// The tables of databases, computed ones included; `lasting`: no temporary ones.
-fn tables_asked(catalog: &dyn Catalog, asked: &Asked<'_>, lasting: bool) -> SqlResult<Vec<Arc<TableDef>>> {
+/// Returns the tables that pass the filter, including system tables. `permanent_only` excludes temporary
+/// tables.
+fn matching_tables(
+    catalog: &dyn Catalog,
+    filter: &ObjectFilter<'_>,
+    permanent_only: bool,
+) -> SqlResult<Vec<Arc<TableDef>>> {
     let mut all = Vec::new();
-    for database in catalog.databases()?.iter().filter(|database| asked(&database.name, None)) {
-        let tables = match lasting {
-            true => catalog.lasting_tables(&database.name)?,
+    for database in catalog.databases()?.iter().filter(|database| filter(&database.name, None)) {
+        let tables = match permanent_only {
+            true => catalog.permanent_tables(&database.name)?,
             false => catalog.tables(&database.name)?,
         };
-        all.extend(tables.into_iter().filter(|table| asked(&database.name, Some(&table.name))));
+        all.extend(tables.into_iter().filter(|table| filter(&database.name, Some(&table.name))));
     }
     Ok(all)
 }
 
 fn per_table(
     catalog: &dyn Catalog,
-    asked: &Asked<'_>,
+    filter: &ObjectFilter<'_>,
     make: impl Fn(&TableDef) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
-    Ok(tables_asked(catalog, asked, false)?.iter().flat_map(|table| make(table)).collect())
+    Ok(matching_tables(catalog, filter, false)?.iter().flat_map(|table| make(table)).collect())
 }
 
-/// The same of tables that have rows of their own.
+/// Collects rows for each matching base table.
 fn per_stored_table(
     catalog: &dyn Catalog,
-    asked: &Asked<'_>,
+    filter: &ObjectFilter<'_>,
     make: impl Fn(&TableDef) -> SqlResult<Vec<Vec<Value>>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut all = Vec::new();
     for table in
-        tables_asked(catalog, asked, true)?.iter().filter(|table| table.id != 0 && table.view.is_none())
+        matching_tables(catalog, filter, true)?.iter().filter(|table| table.id != 0 && table.view.is_none())
     {
         all.extend(make(table)?);
     }
     Ok(all)
 }
 
-/// The same of what tells how many rows a table has.
-fn per_counted_table(
+/// Collects rows for each matching table, passing its row statistics.
+fn per_table_with_stats(
     catalog: &dyn Catalog,
-    asked: &Asked<'_>,
-    lasting: bool,
-    make: fn(&TableDef, Counts) -> Vec<Vec<Value>>,
+    filter: &ObjectFilter<'_>,
+    permanent_only: bool,
+    make: fn(&TableDef, TableStats) -> Vec<Vec<Value>>,
 ) -> SqlResult<Vec<Vec<Value>>> {
     let mut all = Vec::new();
-    for table in tables_asked(catalog, asked, lasting)? {
-        all.extend(make(&table, catalog.counts(&table)?));
+    for table in matching_tables(catalog, filter, permanent_only)? {
+        all.extend(make(&table, catalog.table_stats(&table)?));
     }
     Ok(all)
 }
@@ -430,7 +453,7 @@ fn character_sets() -> Vec<Vec<Value>> {
         "ascii" => ("US ASCII", 1),
         "binary" => ("Binary pseudo charset", 1),
         other => {
-            let found = OTHERS.iter().find(|(name, ..)| *name == other);
+            let found = NON_UTF8_CHARSETS.iter().find(|(name, ..)| *name == other);
             found.map_or(("", 1), |(_, _, description, length)| (*description, *length))
         }
     };
@@ -454,13 +477,13 @@ fn collations() -> Vec<Vec<Value>> {
                 text(if c.default { "Yes" } else { "" }),
                 "Yes".into(),
                 Value::Int(i64::from(c.sort_length)),
-                text(if c.comparison.pads() { "PAD SPACE" } else { "NO PAD" }),
+                text(if c.comparison.ignores_trailing_spaces() { "PAD SPACE" } else { "NO PAD" }),
             ]
         })
         .collect()
 }
 
-fn replica_host_status(ctx: &Context) -> Vec<Vec<Value>> {
+fn replica_host_status(ctx: &SessionContext) -> Vec<Vec<Value>> {
     let zone = ctx.session.lock().variables.zone();
     let rows = ctx.instance.host.replicas().into_iter().map(|r| {
         let lsn = count(r.highest_lsn_received);
@@ -477,7 +500,7 @@ fn replica_host_status(ctx: &Context) -> Vec<Vec<Value>> {
             lsn.clone(),
             Value::Int(0),
             Value::Null,
-            text(zone.of_utc(DateTime::from_micros(r.last_update_micros)).text(6)),
+            text(zone.utc_to_local(DateTime::from_micros(r.last_update_micros)).format(6)),
             Value::Int(if writer { 0 } else { lag_micros }),
             Value::Double(r.replica_lag_ms),
             Value::Double(0.0),
@@ -505,13 +528,13 @@ fn schemata(catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
     Ok(rows.collect())
 }
 
-/// `st_spatial_reference_systems`.
+/// Returns the rows of `st_spatial_reference_systems`.
 fn reference_systems(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |system: System| {
+    let row = |system: SpatialReferenceSystem| {
         let number = Value::Int(system.srid.into());
-        let told = [("SRS_NAME", text(system.name)), ("SRS_ID", number.clone())];
+        let values = [("SRS_NAME", text(system.name)), ("SRS_ID", number.clone())];
         let of = [("ORGANIZATION", "EPSG".into()), ("ORGANIZATION_COORDSYS_ID", number)];
-        row_of(table, told.into_iter().chain(of.into_iter().filter(|_| system.srid != 0)))
+        row_from_cells(table, values.into_iter().chain(of.into_iter().filter(|_| system.srid != 0)))
     };
-    System::all().map(row).collect()
+    SpatialReferenceSystem::all().map(row).collect()
 }

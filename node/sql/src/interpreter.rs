@@ -1,123 +1,133 @@
-//! Runs stored programs.
+//! The interpreter for stored programs.
 //!
-//! The interpreter knows control flow, variables, cursors and handlers. What SQL does is its [`Runner`]'s: a session's, for
-//! procedures; within another statement, for functions and triggers.
+//! It implements control flow, variables, cursors and condition handlers. SQL statements go to a
+//! [`StatementRunner`]: the session for procedures, and a runner nested in the calling statement for
+//! functions and triggers.
 
 mod signal;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use node_sql_catalog::again::TRIES_MAX;
-use node_sql_catalog::catalog::Mode;
-use node_sql_catalog::context::{Context, Kill, Level, Warning};
-use node_sql_catalog::plan::{Call, Query, SetItem, SetValue, Statement, Target, Translated};
-use node_sql_catalog::program::{Block, Compiled, Handler, Piece, Program, Step};
-use node_sql_catalog::variables::NO_EFFECT;
-use node_sql_types::error::{Again, SqlError, SqlResult};
+use node_sql_catalog::catalog::ParameterMode;
+use node_sql_catalog::context::{KillSignal, SessionContext, Warning, WarningLevel};
+use node_sql_catalog::plan::{
+    AssignmentTarget, CallStatement, Query, SetItem, SetValue, Statement, StatementPlan,
+};
+use node_sql_catalog::retry::MAX_ATTEMPTS;
+use node_sql_catalog::stored_program::{
+    Block, CompiledRoutine, ConditionHandler, ProgramStatement, SqlFragment, StoredProgram,
+};
+use node_sql_catalog::variables::NO_EFFECT_WARNING;
+use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use crate::connection::BindValues;
-use crate::diagnostics::answers;
-use crate::spill::work::{Tasks, Work};
+use crate::diagnostics::get_diagnostics;
+use crate::spill::row_buffer::{RowBuffer, RowBufferReader};
 
-/// Calls within calls at most: each takes some of the thread's stack.
-const CALLS_MAX: usize = 32;
+/// Maximum call depth. Each call uses some of the thread's stack.
+const CALL_DEPTH_MAX: usize = 32;
 
 thread_local! {
-    /// The programs that run, the outermost first.
-    static CALLS: RefCell<Vec<*const Program>> = const { RefCell::new(Vec::new()) };
+    /// The programs running on this thread, outermost first.
+    static CALL_STACK: RefCell<Vec<*const StoredProgram>> = const { RefCell::new(Vec::new()) };
 }
 
-/// How many calls of a program are under way.
-pub(crate) fn calls_of(program: &Program) -> usize {
-    CALLS.with_borrow(|calls| calls.iter().filter(|call| std::ptr::eq(**call, program)).count())
+/// Returns how many calls of the program are on the stack.
+pub(crate) fn recursion_depth(program: &StoredProgram) -> usize {
+    CALL_STACK.with_borrow(|calls| calls.iter().filter(|call| std::ptr::eq(**call, program)).count())
 }
 
-/// Whether this thread is running a stored program.
+/// Returns whether this thread is running a stored program.
 pub(crate) fn in_program() -> bool {
-    CALLS.with_borrow(|calls| !calls.is_empty())
+    CALL_STACK.with_borrow(|calls| !calls.is_empty())
 }
 
-/// Counts a call while it lasts.
-struct Called;
+/// Keeps a program on the call stack until dropped.
+struct CallStackGuard;
 
-impl Called {
-    fn begin(program: &Program) -> SqlResult<Self> {
-        if CALLS.with_borrow(Vec::len) >= CALLS_MAX {
+impl CallStackGuard {
+    fn begin(program: &StoredProgram) -> SqlResult<Self> {
+        if CALL_STACK.with_borrow(Vec::len) >= CALL_DEPTH_MAX {
             return Err(SqlError::new(
                 1436,
                 "Thread stack overrun: stored programs call each other too deeply",
             ));
         }
-        CALLS.with_borrow_mut(|calls| calls.push(program));
+        CALL_STACK.with_borrow_mut(|calls| calls.push(program));
         Ok(Self)
     }
 }
 
-impl Drop for Called {
+impl Drop for CallStackGuard {
     fn drop(&mut self) {
-        CALLS.with_borrow_mut(|calls| _ = calls.pop());
+        CALL_STACK.with_borrow_mut(|calls| _ = calls.pop());
     }
 }
 
-/// Carries out SQL for a program.
-pub(crate) trait Runner {
-    /// Translates a piece.
-    fn translate(&mut self, program: &Program, piece: &Piece) -> SqlResult<Arc<Translated>>;
-    /// Runs a query; returns how many rows there were.
+/// Executes the SQL statements of a stored program.
+pub(crate) trait StatementRunner {
+    /// Translates one statement or expression of the program.
+    fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>>;
+    /// Runs a query and returns its row count.
     fn read(
         &mut self,
         query: &Query,
         values: BindValues<'_>,
-        each: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64>;
-    /// Runs any other statement, or a query whose rows the client gets.
+    /// Runs any other statement, or a query whose rows go to the client.
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()>;
-    /// Waits for what a statement needs that begins again. An error that says so itself is for the statement around.
-    fn prepare_again(&mut self, why: Again) -> SqlResult<()>;
-    /// A procedure; 1305 if there is none of that name.
-    fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<Compiled>>;
-    fn context(&self) -> &Context;
+    /// Waits until a statement can be retried. If this returns a retryable error, the enclosing statement
+    /// must be retried instead.
+    fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()>;
+    /// Looks up a procedure. Fails with 1305 if it does not exist.
+    fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>>;
+    fn context(&self) -> &SessionContext;
 }
 
-fn bound(locals: &[Value]) -> BindValues<'_> {
+fn bind_locals(locals: &[Value]) -> BindValues<'_> {
     BindValues { locals, ..BindValues::default() }
 }
 
-/// Carries out a CALL; gives what its OUT parameters are to be put into.
+/// Executes a CALL and returns the values of its OUT parameters with their targets.
 pub(crate) fn call(
-    call: &Call,
+    call: &CallStatement,
     values: BindValues<'_>,
-    runner: &mut dyn Runner,
-) -> SqlResult<Vec<(Target, Value)>> {
+    runner: &mut dyn StatementRunner,
+) -> SqlResult<Vec<(AssignmentTarget, Value)>> {
     let called = runner.procedure(&call.database, &call.name)?;
     let parameters = &called.routine.parameters;
     if parameters.len() != call.arguments.len() {
         let procedure = ["PROCEDURE", &call.database, &call.name];
         return Err(SqlError::wrong_argument_count(procedure, parameters.len(), call.arguments.len()));
     }
-    let deepest = runner.context().session.lock().variables.number("max_sp_recursion_depth");
-    if i64::try_from(calls_of(&called.program)).is_ok_and(|calls| calls > deepest) {
+    let max_depth = runner.context().session.lock().variables.get_int("max_sp_recursion_depth");
+    if i64::try_from(recursion_depth(&called.program)).is_ok_and(|calls| calls > max_depth) {
         let text = format!(
-            "Recursive limit {deepest} (as set by the max_sp_recursion_depth variable) was exceeded for routine {}",
+            "Recursive limit {max_depth} (as set by the max_sp_recursion_depth variable) was exceeded for routine {}",
             call.name
         );
         return Err(SqlError::new(1456, text));
     }
     let mut locals = Vec::with_capacity(called.program.variables.len());
-    let given = |target: &Option<Target>| match target {
-        // Without a name it is the client's.
-        Some(Target::Parameter(number)) => Some(
-            values.names.get(*number).map_or(Target::Parameter(*number), |name| Target::User(name.clone())),
+    let given = |target: &Option<AssignmentTarget>| match target {
+        // A parameter without a user variable name is returned to the client.
+        Some(AssignmentTarget::Parameter(number)) => Some(
+            values
+                .names
+                .get(*number)
+                .map_or(AssignmentTarget::Parameter(*number), |name| AssignmentTarget::User(name.clone())),
         ),
         other => other.clone(),
     };
-    let targets: Vec<Option<Target>> = call.arguments.iter().map(|(_, target)| given(target)).collect();
-    // An argument may have changed rows: what comes behind it does not begin again.
-    let mut lasts = false;
+    let targets: Vec<Option<AssignmentTarget>> =
+        call.arguments.iter().map(|(_, target)| given(target)).collect();
+    // An argument may have changed rows, so errors after it must not cause a retry.
+    let mut has_side_effects = false;
     for ((parameter, (argument, _)), target) in parameters.iter().zip(&call.arguments).zip(&targets) {
-        if parameter.mode != Mode::In && target.is_none() {
+        if parameter.mode != ParameterMode::In && target.is_none() {
             let text = format!(
                 "OUT or INOUT argument {} for routine {}.{} is not a variable or NEW pseudo-variable in BEFORE trigger",
                 locals.len() + 1,
@@ -127,64 +137,65 @@ pub(crate) fn call(
             return Err(SqlError::new(1414, text));
         }
         let mut value = Value::Null;
-        if parameter.mode != Mode::Out {
+        if parameter.mode != ParameterMode::Out {
             let read = runner.read(argument, values, &mut |row| {
                 value = row.first().cloned().unwrap_or(Value::Null);
                 Ok(())
             });
-            read.map_err(|error| if lasts { error.for_good() } else { error })?;
-            lasts |= argument.calls;
+            read.map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
+            has_side_effects |= argument.calls_stored_functions;
         }
-        locals.push(called.program.fitted(locals.len(), value, runner.context())?);
+        locals.push(called.program.convert_for_variable(locals.len(), value, runner.context())?);
     }
     run(&called.program, &mut locals, runner)?;
     let outs = parameters.iter().zip(targets).zip(locals);
     Ok(outs
-        .filter(|((parameter, _), _)| parameter.mode != Mode::In)
+        .filter(|((parameter, _), _)| parameter.mode != ParameterMode::In)
         .filter_map(|((_, target), value)| Some((target?, value)))
         .collect())
 }
 
-/// Where a program goes on.
-enum Flow {
+/// Where execution continues after a statement.
+enum ProgramFlow {
     Next,
     Leave(String),
     Iterate(String),
     Return(Value),
-    /// An EXIT handler has run: the block of this depth ends.
+    /// An EXIT handler has run, so the block at this depth ends.
     Exit(usize),
 }
 
-struct Run<'p, 'r> {
-    program: &'p Program,
+struct Interpreter<'p, 'r> {
+    program: &'p StoredProgram,
     locals: &'r mut Vec<Value>,
-    runner: &'r mut dyn Runner,
-    cursors: Vec<Option<Tasks>>,
-    /// The handlers of each block that has begun, the outermost first.
-    active: Vec<&'p [Handler]>,
-    /// What handlers are handling.
+    runner: &'r mut dyn StatementRunner,
+    cursors: Vec<Option<RowBufferReader>>,
+    /// The handlers of each active block, outermost first.
+    active: Vec<&'p [ConditionHandler]>,
+    /// The conditions that are currently being handled.
     handled: Vec<SqlError>,
-    kill: Arc<Kill>,
+    kill: Arc<KillSignal>,
 }
 
-/// Runs a program whose first variables have values; a function's value comes back.
+/// Runs a program with its first variables set from `locals`. Returns the result if it is a function.
 pub(crate) fn run(
-    program: &Program,
+    program: &StoredProgram,
     locals: &mut Vec<Value>,
-    runner: &mut dyn Runner,
+    runner: &mut dyn StatementRunner,
 ) -> SqlResult<Option<Value>> {
-    let _definer = crate::definer_context::DefinerContext::of_program(runner.context(), program)?;
-    let _called = Called::begin(program)?;
+    let _definer = crate::definer_context::DefinerContext::for_program(runner.context(), program)?;
+    let _called = CallStackGuard::begin(program)?;
     locals.resize(program.variables.len(), Value::Null);
     let cursors = program.cursors.iter().map(|_| None).collect();
     let session = runner.context().session.clone();
-    session.lock().variables.program_begins(&program.sql_mode);
+    session.lock().variables.enter_program(&program.sql_mode);
     let kill = session.lock().kill.clone();
-    let mut run = Run { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
-    let flow = run.step(&program.body);
-    session.lock().variables.program_ends();
+    let mut run =
+        Interpreter { program, locals, runner, cursors, active: Vec::new(), handled: Vec::new(), kill };
+    let flow = run.run_step(&program.body);
+    session.lock().variables.exit_program();
     match flow? {
-        Flow::Return(value) => Ok(Some(value)),
+        ProgramFlow::Return(value) => Ok(Some(value)),
         _ => Ok(None),
     }
 }
@@ -193,292 +204,316 @@ fn is_true(value: &Value) -> bool {
     !value.is_null() && node_sql_types::numeric_order::leading_double(&value.text()) != 0.0
 }
 
-/// 1329: neither an error nor a warning, but a handler may want to know.
+/// Returns condition 1329 (no data), which is neither an error nor a warning but can trigger a handler.
 pub(crate) fn no_data() -> SqlError {
     SqlError::new(1329, "No data - zero rows fetched, selected, or processed")
 }
 
-impl<'p> Run<'p, '_> {
-    fn steps(&mut self, steps: &'p [Step]) -> SqlResult<Flow> {
+impl<'p> Interpreter<'p, '_> {
+    fn run_steps(&mut self, steps: &'p [ProgramStatement]) -> SqlResult<ProgramFlow> {
         for step in steps {
-            match self.step(step)? {
-                Flow::Next => {}
+            match self.run_step(step)? {
+                ProgramFlow::Next => {}
                 other => return Ok(other),
             }
         }
-        Ok(Flow::Next)
+        Ok(ProgramFlow::Next)
     }
 
-    fn step(&mut self, step: &'p Step) -> SqlResult<Flow> {
-        // Every loop and every handler has a step, so no handler can continue a killed program.
+    fn run_step(&mut self, step: &'p ProgramStatement) -> SqlResult<ProgramFlow> {
+        // Every loop and handler runs a step, so a handler cannot keep a killed program running.
         self.kill.check()?;
         match step {
-            Step::Block(block) => self.block(block),
-            Step::If(arms, otherwise) => match self.arm(arms)? {
+            ProgramStatement::Block(block) => self.run_block(block),
+            ProgramStatement::If(arms, otherwise) => match self.run_first_matching_branch(arms)? {
                 Some(flow) => Ok(flow),
-                None => self.steps(otherwise.as_deref().unwrap_or_default()),
+                None => self.run_steps(otherwise.as_deref().unwrap_or_default()),
             },
-            Step::Case(arms, otherwise) => match (self.arm(arms)?, otherwise) {
-                (Some(flow), _) => Ok(flow),
-                (None, Some(steps)) => self.steps(steps),
-                (None, None) => self.handle(SqlError::new(1339, "Case not found for CASE statement")),
-            },
-            Step::Loop { label, condition, body, until } => {
-                self.repeat(label.as_deref(), condition.as_ref(), body, until.as_ref())
+            ProgramStatement::Case(arms, otherwise) => {
+                match (self.run_first_matching_branch(arms)?, otherwise) {
+                    (Some(flow), _) => Ok(flow),
+                    (None, Some(steps)) => self.run_steps(steps),
+                    (None, None) => {
+                        self.handle_error(SqlError::new(1339, "Case not found for CASE statement"))
+                    }
+                }
             }
-            Step::Leave(label) => Ok(Flow::Leave(label.clone())),
-            Step::Iterate(label) => Ok(Flow::Iterate(label.clone())),
-            Step::Return(piece) => match self.strictly(|run| run.value(piece)) {
-                Ok(value) => Ok(Flow::Return(value)),
-                Err(error) => self.handle(error),
+            ProgramStatement::Loop { label, condition, body, until } => {
+                self.run_loop(label.as_deref(), condition.as_ref(), body, until.as_ref())
+            }
+            ProgramStatement::Leave(label) => Ok(ProgramFlow::Leave(label.clone())),
+            ProgramStatement::Iterate(label) => Ok(ProgramFlow::Iterate(label.clone())),
+            ProgramStatement::Return(piece) => match self.with_strict_mode(|run| run.evaluate(piece)) {
+                Ok(value) => Ok(ProgramFlow::Return(value)),
+                Err(error) => self.handle_error(error),
             },
-            leaf => match self.leaf(leaf) {
+            leaf => match self.run_simple_step(leaf) {
                 Ok(()) => match self.last_warning() {
-                    Some(warning) if matches!(leaf, Step::Sql(_)) => match self.handler_of(&warning, true) {
-                        Some(handler) => self.run_handler(handler, warning, Level::Warning),
-                        None => Ok(Flow::Next),
-                    },
-                    _ => Ok(Flow::Next),
+                    Some(warning) if matches!(leaf, ProgramStatement::Sql(_)) => {
+                        match self.find_handler(&warning, true) {
+                            Some(handler) => self.run_handler(handler, warning, WarningLevel::Warning),
+                            None => Ok(ProgramFlow::Next),
+                        }
+                    }
+                    _ => Ok(ProgramFlow::Next),
                 },
-                Err(error) => self.handle(error),
+                Err(error) => self.handle_error(error),
             },
         }
     }
 
-    /// What follows from the first condition that holds; `None`: none does. Behind one that fails nothing does.
-    fn arm(&mut self, arms: &'p [(Piece, Vec<Step>)]) -> SqlResult<Option<Flow>> {
+    /// Runs the first branch whose condition is true, or returns `None` if there is none. If a condition
+    /// fails, no later branch runs.
+    fn run_first_matching_branch(
+        &mut self,
+        arms: &'p [(SqlFragment, Vec<ProgramStatement>)],
+    ) -> SqlResult<Option<ProgramFlow>> {
         for (condition, steps) in arms {
-            match self.test(condition) {
-                Ok(true) => return self.steps(steps).map(Some),
+            match self.evaluate_condition(condition) {
+                Ok(true) => return self.run_steps(steps).map(Some),
                 Ok(false) => {}
-                Err(error) => return self.handle(error).map(Some),
+                Err(error) => return self.handle_error(error).map(Some),
             }
         }
         Ok(None)
     }
 
-    /// Gives variables of a block their first value.
-    fn declare(&mut self, places: &[usize], default: Option<&Piece>) -> SqlResult<()> {
+    /// Initializes the declared variables of a block.
+    fn declare(&mut self, slots: &[usize], default: Option<&SqlFragment>) -> SqlResult<()> {
         let value = match default {
-            Some(default) => self.strictly(|run| run.value(default))?,
+            Some(default) => self.with_strict_mode(|run| run.evaluate(default))?,
             None => Value::Null,
         };
-        places.iter().try_for_each(|place| self.assign(*place, value.clone()))
+        slots.iter().try_for_each(|slot| self.assign(*slot, value.clone()))
     }
 
-    fn block(&mut self, block: &'p Block) -> SqlResult<Flow> {
-        for (places, default) in &block.variables {
-            if let Err(error) = self.declare(places, default.as_ref()) {
-                // The block's own handlers come later.
-                match self.handle(error)? {
-                    Flow::Next => {}
+    fn run_block(&mut self, block: &'p Block) -> SqlResult<ProgramFlow> {
+        for (slots, default) in &block.variables {
+            if let Err(error) = self.declare(slots, default.as_ref()) {
+                // The block's own handlers are not active yet.
+                match self.handle_error(error)? {
+                    ProgramFlow::Next => {}
                     other => return Ok(other),
                 }
             }
         }
         let depth = self.active.len();
         self.active.push(&block.handlers);
-        let flow = self.steps(&block.body);
+        let flow = self.run_steps(&block.body);
         self.active.truncate(depth);
         for cursor in &block.cursors {
             self.cursors[*cursor] = None;
         }
         match flow? {
-            Flow::Exit(of) if of == depth => Ok(Flow::Next),
-            Flow::Leave(label) if block.label.as_ref() == Some(&label) => Ok(Flow::Next),
+            ProgramFlow::Exit(of) if of == depth => Ok(ProgramFlow::Next),
+            ProgramFlow::Leave(label) if block.label.as_ref() == Some(&label) => Ok(ProgramFlow::Next),
             other => Ok(other),
         }
     }
 
-    fn repeat(
+    fn run_loop(
         &mut self,
         label: Option<&str>,
-        condition: Option<&'p Piece>,
-        body: &'p [Step],
-        until: Option<&'p Piece>,
-    ) -> SqlResult<Flow> {
+        condition: Option<&'p SqlFragment>,
+        body: &'p [ProgramStatement],
+        until: Option<&'p SqlFragment>,
+    ) -> SqlResult<ProgramFlow> {
         loop {
-            match condition.map_or(Ok(true), |condition| self.test(condition)) {
+            match condition.map_or(Ok(true), |condition| self.evaluate_condition(condition)) {
                 Ok(true) => {}
-                Ok(false) => return Ok(Flow::Next),
-                Err(error) => return self.handle(error),
+                Ok(false) => return Ok(ProgramFlow::Next),
+                Err(error) => return self.handle_error(error),
             }
-            match self.steps(body)? {
-                Flow::Next => {}
-                Flow::Iterate(of) if label == Some(&of) => {}
-                Flow::Leave(of) if label == Some(&of) => return Ok(Flow::Next),
+            match self.run_steps(body)? {
+                ProgramFlow::Next => {}
+                ProgramFlow::Iterate(of) if label == Some(&of) => {}
+                ProgramFlow::Leave(of) if label == Some(&of) => return Ok(ProgramFlow::Next),
                 other => return Ok(other),
             }
-            match until.map_or(Ok(false), |until| self.test(until)) {
+            match until.map_or(Ok(false), |until| self.evaluate_condition(until)) {
                 Ok(false) => {}
-                Ok(true) => return Ok(Flow::Next),
-                Err(error) => return self.handle(error),
+                Ok(true) => return Ok(ProgramFlow::Next),
+                Err(error) => return self.handle_error(error),
             }
         }
     }
 
-    /// The handler that names an error best, of the innermost block that has one, and how deep that is.
-    fn handler_of(&self, error: &SqlError, warning: bool) -> Option<(usize, &'p Handler)> {
-        let best = |handlers: &'p [Handler]| {
-            let fit = |handler: &&'p Handler| {
-                handler.conditions.iter().filter_map(|condition| condition.fits(error, warning)).max()
+    /// Returns the most specific matching handler of the innermost block that has one, with that block's
+    /// depth.
+    fn find_handler(&self, error: &SqlError, warning: bool) -> Option<(usize, &'p ConditionHandler)> {
+        let best = |handlers: &'p [ConditionHandler]| {
+            let fit = |handler: &&'p ConditionHandler| {
+                handler
+                    .conditions
+                    .iter()
+                    .filter_map(|condition| condition.match_priority(error, warning))
+                    .max()
             };
             handlers.iter().filter(|handler| fit(handler).is_some()).max_by_key(fit)
         };
         (0..self.active.len()).rev().find_map(|depth| Some((depth, best(self.active[depth])?)))
     }
 
-    /// The last warning of a statement, as handlers know it.
+    /// Returns the statement's last warning as a condition for handlers.
     fn last_warning(&self) -> Option<SqlError> {
         if self.active.iter().all(|handlers| handlers.is_empty()) {
             return None;
         }
         let session = self.runner.context().session.lock();
         // MySQL does not warn of such a SET, so programs do not expect their handlers to run for it.
-        let handled = |warning: &&Warning| warning.level == Level::Warning && warning.code != NO_EFFECT;
+        let handled =
+            |warning: &&Warning| warning.level == WarningLevel::Warning && warning.code != NO_EFFECT_WARNING;
         let warning = session.warnings.iter().rfind(handled)?;
-        let Warning { code, sqlstate, message, given, .. } = warning.clone();
-        Some(SqlError { sqlstate, given, ..SqlError::new(code, message) })
+        let Warning { code, sqlstate, message, condition_items: given, .. } = warning.clone();
+        Some(SqlError { sqlstate, condition_items: given, ..SqlError::new(code, message) })
     }
 
-    /// What is no error to nobody: a handler's, or else a warning.
+    /// Raises a non-error condition: passes it to a handler if there is one, and otherwise records a warning.
     fn raise(&mut self, condition: SqlError) -> SqlResult<()> {
-        if self.handler_of(&condition, false).is_some() {
+        if self.find_handler(&condition, false).is_some() {
             return Err(condition);
         }
-        self.runner.context().session.lock().note(Level::Warning, &condition);
+        self.runner.context().session.lock().add_condition(WarningLevel::Warning, &condition);
         Ok(())
     }
 
-    /// Gives an error to its handler.
-    fn handle(&mut self, error: SqlError) -> SqlResult<Flow> {
-        let Some(handler) = self.handler_of(&error, false).filter(|_| error.again().is_none()) else {
+    /// Runs the handler for an error, or returns the error if there is none.
+    fn handle_error(&mut self, error: SqlError) -> SqlResult<ProgramFlow> {
+        let Some(handler) = self.find_handler(&error, false).filter(|_| error.retry_reason().is_none())
+        else {
             return Err(error);
         };
-        let level = level_of(&error);
+        let level = condition_level(&error);
         self.run_handler(handler, error, level)
     }
 
     fn run_handler(
         &mut self,
-        (depth, handler): (usize, &'p Handler),
+        (depth, handler): (usize, &'p ConditionHandler),
         error: SqlError,
-        level: Level,
-    ) -> SqlResult<Flow> {
+        level: WarningLevel,
+    ) -> SqlResult<ProgramFlow> {
         {
             let mut session = self.runner.context().session.lock();
-            session.forget_warnings();
-            session.note(level, &error);
+            session.clear_warnings();
+            session.add_condition(level, &error);
         }
-        // What fails in a handler is for the blocks around its own.
+        // Errors inside a handler go to the handlers of the enclosing blocks.
         let inner = self.active.split_off(depth);
         self.handled.push(error);
-        let flow = self.step(&handler.step);
+        let flow = self.run_step(&handler.step);
         self.handled.pop();
         self.active.extend(inner);
         match flow? {
-            Flow::Next if handler.exits => Ok(Flow::Exit(depth)),
+            ProgramFlow::Next if handler.exits => Ok(ProgramFlow::Exit(depth)),
             other => Ok(other),
         }
     }
 
-    fn leaf(&mut self, step: &'p Step) -> SqlResult<()> {
+    fn run_simple_step(&mut self, step: &'p ProgramStatement) -> SqlResult<()> {
         let not_open = || SqlError::new(1326, "Cursor is not open");
         match step {
-            Step::Open(cursor) => self.open(*cursor),
-            Step::Fetch(cursor, places) => {
+            ProgramStatement::Open(cursor) => self.open_cursor(*cursor),
+            ProgramStatement::Fetch(cursor, slots) => {
                 let tasks = self.cursors[*cursor].as_mut().ok_or_else(not_open)?;
                 let row = tasks.next()?.ok_or_else(no_data)?.values;
-                if row.len() != places.len() {
+                if row.len() != slots.len() {
                     return Err(SqlError::new(1328, "Incorrect number of FETCH variables"));
                 }
-                places.iter().zip(row).try_for_each(|(place, value)| self.assign(*place, value))
+                slots.iter().zip(row).try_for_each(|(slot, value)| self.assign(*slot, value))
             }
-            Step::Close(cursor) => match self.cursors[*cursor].take() {
+            ProgramStatement::Close(cursor) => match self.cursors[*cursor].take() {
                 Some(_) => Ok(()),
                 None => Err(not_open()),
             },
-            Step::Signal(signal) => self.signal(signal),
-            Step::Resignal(signal) => self.resignal(signal.as_ref()),
-            Step::Sql(piece) => self.sql(piece),
-            _ => Err(SqlError::internal("a step with others inside")),
+            ProgramStatement::Signal(signal) => self.signal(signal),
+            ProgramStatement::Resignal(signal) => self.resignal(signal.as_ref()),
+            ProgramStatement::Sql(piece) => self.run_sql(piece),
+            _ => Err(SqlError::internal("expected a simple statement, found a compound one")),
         }
     }
 
-    fn open(&mut self, cursor: usize) -> SqlResult<()> {
+    fn open_cursor(&mut self, cursor: usize) -> SqlResult<()> {
         if self.cursors[cursor].is_some() {
             return Err(SqlError::new(1325, "Cursor is already open"));
         }
         let program = self.program;
-        self.attempt(&program.cursors[cursor], |run, statement| {
+        self.run_with_retry(&program.cursors[cursor], |run, statement| {
             let Statement::Query(query) = statement else {
                 return Err(SqlError::new(1322, "Cursor statement must be a SELECT"));
             };
-            let mut work = Work::default();
-            run.runner.read(query, bound(run.locals), &mut |row| work.push(0, &[], row))?;
-            run.cursors[cursor] = Some(work.into_tasks());
+            let mut work = RowBuffer::default();
+            run.runner.read(query, bind_locals(run.locals), &mut |row| work.push(0, &[], row))?;
+            run.cursors[cursor] = Some(work.into_reader());
             Ok(())
         })
     }
 
-    /// Carries a piece of SQL out, and begins it again where a table has changed before it has changed anything.
-    fn attempt<T>(
+    /// Executes a statement, retrying if a table changed before the statement had any effect.
+    fn run_with_retry<T>(
         &mut self,
-        piece: &Piece,
-        carry_out: impl Fn(&mut Self, &Statement) -> SqlResult<T>,
+        piece: &SqlFragment,
+        execute: impl Fn(&mut Self, &Statement) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let mut tries = 0;
         {
             let mut session = self.runner.context().session.lock();
-            session.count_warnings();
-            session.begin_attempts();
+            session.save_warning_counts();
+            session.begin_retry_scope();
         }
         let result = loop {
             let plan = self.runner.translate(self.program, piece);
-            let failed = match plan.and_then(|plan| carry_out(self, &plan.statement)) {
+            let failed = match plan.and_then(|plan| execute(self, &plan.statement)) {
                 Err(failed) => failed,
                 done => break done,
             };
-            match failed.again() {
-                Some(why) if tries < TRIES_MAX => {
+            match failed.retry_reason() {
+                Some(reason) if tries < MAX_ATTEMPTS => {
                     tries += 1;
-                    piece.forget_plan();
+                    piece.invalidate_plan();
                     self.runner.context().session.lock().undo_attempt();
-                    if let Err(error) = self.runner.prepare_again(why) {
+                    if let Err(error) = self.runner.prepare_retry(reason) {
                         break Err(error);
                     }
                 }
-                _ => break Err(failed.for_good()),
+                _ => break Err(failed.without_retry()),
             }
         };
-        self.runner.context().session.lock().end_attempts();
+        self.runner.context().session.lock().end_retry_scope();
         result
     }
 
-    fn sql(&mut self, piece: &Piece) -> SqlResult<()> {
-        self.attempt(piece, |run, statement| {
+    fn run_sql(&mut self, piece: &SqlFragment) -> SqlResult<()> {
+        self.run_with_retry(piece, |run, statement| {
             if !statement.is_diagnostic() {
-                run.runner.context().session.lock().forget_warnings();
+                run.runner.context().session.lock().clear_warnings();
             }
-            run.carry_out(statement)
+            run.execute_statement(statement)
         })
     }
 
-    fn carry_out(&mut self, statement: &Statement) -> SqlResult<()> {
+    fn execute_statement(&mut self, statement: &Statement) -> SqlResult<()> {
         match statement {
-            Statement::Diagnostics(asked) => {
-                let condition = asked.condition.as_ref().map(|number| self.one_value(number)).transpose()?;
+            Statement::GetDiagnostics(request) => {
+                let condition =
+                    request.condition.as_ref().map(|number| self.one_value(number)).transpose()?;
                 let handled = self.handled.last();
-                let answers =
-                    answers(asked, condition.as_ref(), handled, &mut self.runner.context().session.lock())?;
+                let answers = get_diagnostics(
+                    request,
+                    condition.as_ref(),
+                    handled,
+                    &mut self.runner.context().session.lock(),
+                )?;
                 answers.into_iter().try_for_each(|(target, value)| self.set(&target, value))
             }
             Statement::SelectInto(query, targets) => {
                 let mut found: Option<Vec<Value>> = None;
-                self.strictly(|run| {
-                    run.runner.read(query, bound(run.locals), &mut |row| match found.replace(row.to_vec()) {
+                self.with_strict_mode(|run| {
+                    run.runner.read(query, bind_locals(run.locals), &mut |row| match found
+                        .replace(row.to_vec())
+                    {
                         None => Ok(()),
-                        Some(_) => Err(SqlError::several_rows()),
+                        Some(_) => Err(SqlError::too_many_rows()),
                     })
                 })?;
                 self.runner.context().session.lock().row_count = found.is_some().into();
@@ -487,24 +522,24 @@ impl<'p> Run<'p, '_> {
             }
             Statement::Set(items) => {
                 let before = (items.len() > 1).then(|| self.locals.clone());
-                let mut lasts = false;
+                let mut has_side_effects = false;
                 for item in items {
                     if let Err(error) = self.set_item(item) {
-                        let error = if lasts { error.for_good() } else { error };
-                        if let Some(before) = before.filter(|_| error.again().is_some()) {
+                        let error = if has_side_effects { error.without_retry() } else { error };
+                        if let Some(before) = before.filter(|_| error.retry_reason().is_some()) {
                             *self.locals = before;
                         }
                         return Err(error);
                     }
-                    lasts |= item.lasts();
+                    has_side_effects |= item.has_irreversible_effects();
                 }
                 Ok(())
             }
-            Statement::Call(one) => {
-                let outs = call(one, bound(self.locals), self.runner)?;
+            Statement::CallProcedure(one) => {
+                let outs = call(one, bind_locals(self.locals), self.runner)?;
                 outs.into_iter().try_for_each(|(target, value)| self.set(&target, value))
             }
-            other => self.runner.run(other, bound(self.locals)),
+            other => self.runner.run(other, bind_locals(self.locals)),
         }
     }
 
@@ -514,65 +549,68 @@ impl<'p> Run<'p, '_> {
                 let value = match value {
                     SetValue::Constant(value) => value.clone(),
                     SetValue::Default => Value::Null,
-                    SetValue::Expression(query) => self.strictly(|run| run.one_value(query))?,
+                    SetValue::Expression(query) => self.with_strict_mode(|run| run.one_value(query))?,
                 };
                 self.set(target, value)
             }
-            other => self.runner.run(&Statement::Set(vec![other.clone()]), bound(self.locals)),
+            other => self.runner.run(&Statement::Set(vec![other.clone()]), bind_locals(self.locals)),
         }
     }
 
-    fn set(&mut self, target: &Target, value: Value) -> SqlResult<()> {
+    fn set(&mut self, target: &AssignmentTarget, value: Value) -> SqlResult<()> {
         match target {
-            Target::Local(place) => self.assign(*place, value),
-            Target::Parameter(_) => Err(SqlError::internal("no variable of a program")),
-            Target::User(name) => {
+            AssignmentTarget::Local(slot) => self.assign(*slot, value),
+            AssignmentTarget::Parameter(_) => {
+                Err(SqlError::internal("a statement parameter cannot be assigned inside a stored program"))
+            }
+            AssignmentTarget::User(name) => {
                 let item = SetItem::User { name: name.clone(), value: SetValue::Constant(value) };
-                self.runner.run(&Statement::Set(vec![item]), bound(self.locals))
+                self.runner.run(&Statement::Set(vec![item]), bind_locals(self.locals))
             }
         }
     }
 
-    fn assign(&mut self, place: usize, value: Value) -> SqlResult<()> {
-        self.locals[place] = self.program.fitted(place, value, self.runner.context())?;
+    fn assign(&mut self, slot: usize, value: Value) -> SqlResult<()> {
+        self.locals[slot] = self.program.convert_for_variable(slot, value, self.runner.context())?;
         Ok(())
     }
 
     fn one_value(&mut self, query: &Query) -> SqlResult<Value> {
         let mut found = Value::Null;
-        self.runner.read(query, bound(self.locals), &mut |row| {
+        self.runner.read(query, bind_locals(self.locals), &mut |row| {
             found = row.first().cloned().unwrap_or(Value::Null);
             Ok(())
         })?;
         Ok(found)
     }
 
-    /// The value of an expression.
-    fn value(&mut self, piece: &Piece) -> SqlResult<Value> {
-        self.attempt(piece, |run, statement| match statement {
+    /// Evaluates an expression.
+    fn evaluate(&mut self, piece: &SqlFragment) -> SqlResult<Value> {
+        self.run_with_retry(piece, |run, statement| match statement {
             Statement::Query(query) => run.one_value(query),
-            _ => Err(SqlError::internal("no expression")),
+            _ => Err(SqlError::internal("expected an expression in a stored program")),
         })
     }
 
-    /// What is read for a variable of the program: in strict mode it fails where a statement alone would warn.
-    fn strictly<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
+    /// Evaluates a value for a program variable. In strict mode, conditions that would be warnings become
+    /// errors.
+    fn with_strict_mode<T>(&mut self, read: impl FnOnce(&mut Self) -> SqlResult<T>) -> SqlResult<T> {
         let strict = self.program.sql_mode.contains("STRICT_");
-        let around = std::mem::replace(&mut self.runner.context().session.lock().strict_change, strict);
+        let outer = std::mem::replace(&mut self.runner.context().session.lock().strict_dml, strict);
         let result = read(self);
         let mut session = self.runner.context().session.lock();
-        session.strict_change = around;
+        session.strict_dml = outer;
         match session.error.take_if(|_| strict) {
             Some(error) => Err(error),
             None => result,
         }
     }
 
-    fn test(&mut self, piece: &Piece) -> SqlResult<bool> {
-        Ok(is_true(&self.value(piece)?))
+    fn evaluate_condition(&mut self, piece: &SqlFragment) -> SqlResult<bool> {
+        Ok(is_true(&self.evaluate(piece)?))
     }
 }
 
-fn level_of(condition: &SqlError) -> Level {
-    if condition.sqlstate.starts_with("01") { Level::Warning } else { Level::Error }
+fn condition_level(condition: &SqlError) -> WarningLevel {
+    if condition.sqlstate.starts_with("01") { WarningLevel::Warning } else { WarningLevel::Error }
 }

@@ -1,7 +1,7 @@
-//! The catalog as statements see it, with the cache of definitions that an instance's sessions share.
+//! The catalog as statements see it, backed by a cache that all sessions of an instance share.
 
-mod builtin;
-mod definitions;
+mod builtin_routines;
+mod table_cache;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,34 +10,36 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_locks::RwLock;
-use node_sql_catalog::accounts::{Accounts, Privileges, Rights, Who};
-use node_sql_catalog::catalog::{Catalog, Child, Counts, DatabaseDef, Routine, TableDef, TableState};
+use node_sql_catalog::accounts::{AccountName, Accounts, EffectivePrivileges, Privileges};
+use node_sql_catalog::catalog::{
+    Catalog, DatabaseDef, ReferencingForeignKey, Routine, TableDef, TableState, TableStats,
+};
 use node_sql_catalog::catalog_rows::{
     accounts_range, all_events_range, all_tables_range, database_key, databases_range, decode, routine_key,
-    routines_ranges, scan_all, stamp_of, table_key, tables_range,
+    routines_ranges, scan_all, table_key, table_stamp, tables_range,
 };
-use node_sql_catalog::context::{Context, Instance};
+use node_sql_catalog::context::{InstanceState, SessionContext};
 use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::program::{Compiled, Program};
-use node_sql_catalog::schedule::Scheduled;
-use node_sql_catalog::store::{
-    Freshness, Isolation, Key, KeyRange, OpenTransaction, ReadMode, Store, StoreTxn, TxnOptions,
+use node_sql_catalog::event_schedule::EventDef;
+use node_sql_catalog::row_store::{
+    Freshness, Isolation, Key, KeyRange, OpenTransaction, ReadMode, RowStore, StoreTxn, TxnOptions,
 };
+use node_sql_catalog::stored_program::{CompiledRoutine, StoredProgram};
 use node_sql_frontend::system_tables;
-use node_sql_frontend::{compile, compile_trigger};
+use node_sql_frontend::{compile_routine, compile_trigger};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 use serde::Deserialize;
 
-use crate::events::{run_key, time_of_run};
-use crate::numbers::largest;
-use definitions::Definitions;
+use crate::auto_increment::largest_used;
+use crate::events::{decode_last_run, last_run_key};
+use table_cache::TableDefinitionCache;
 
-/// A database of tables that are computed.
-fn computed_database(name: &str) -> Option<DatabaseDef> {
+/// Returns the definition of a system database, if `name` is one.
+fn system_database(name: &str) -> Option<DatabaseDef> {
     let name = if name.eq_ignore_ascii_case("information_schema") { "information_schema" } else { name };
-    if !system_tables::databases().any(|known| known == name) {
+    if !system_tables::databases().any(|cached| cached == name) {
         return None;
     }
     let collation = match name {
@@ -47,95 +49,95 @@ fn computed_database(name: &str) -> Option<DatabaseDef> {
     Some(DatabaseDef { name: name.to_owned(), collation: collation.unwrap_or_default() })
 }
 
-type Children = Arc<Vec<Child>>;
+type ReferencingKeys = Arc<Vec<ReferencingForeignKey>>;
 
-/// What was read in a version of the catalog, beside the definitions of tables.
+/// Cached catalog objects other than tables, valid for one catalog version.
 #[derive(Default)]
-struct Known {
+struct CachedObjects {
     version: u64,
     databases: Option<Vec<DatabaseDef>>,
-    routines: HashMap<Key, Arc<Compiled>>,
-    /// Foreign keys by the table that they name; all of them or none are known.
-    children: Option<HashMap<(String, String), Children>>,
-    /// By number and version of the table.
-    triggers: HashMap<u64, Arc<Vec<Program>>>,
+    routines: HashMap<Key, Arc<CompiledRoutine>>,
+    /// Foreign keys by parent table. They are loaded all at once.
+    children: Option<HashMap<(String, String), ReferencingKeys>>,
+    /// Compiled triggers, by table id and version.
+    triggers: HashMap<u64, Arc<Vec<StoredProgram>>>,
     accounts: Option<Arc<Accounts>>,
-    events: Option<Arc<Vec<Scheduled>>>,
-    /// Of accounts with these of their roles.
-    rights: HashMap<(Who, Vec<Who>), Arc<Rights>>,
+    events: Option<Arc<Vec<EventDef>>>,
+    /// Effective privileges, by account and active roles.
+    privileges: HashMap<(AccountName, Vec<AccountName>), Arc<EffectivePrivileges>>,
 }
 
-/// What an instance's sessions know of the catalog together.
+/// The catalog cache shared by all sessions of an instance.
 pub(crate) struct SchemaCache {
-    store: Arc<dyn Store>,
-    instance: Arc<Instance>,
-    known: RwLock<Known>,
-    tables: Definitions,
+    store: Arc<dyn RowStore>,
+    instance: Arc<InstanceState>,
+    cached: RwLock<CachedObjects>,
+    tables: TableDefinitionCache,
 }
 
 impl SchemaCache {
-    pub(crate) fn new(store: Arc<dyn Store>, instance: Arc<Instance>) -> Self {
-        Self { store, instance, known: RwLock::default(), tables: Definitions::default() }
+    pub(crate) fn new(store: Arc<dyn RowStore>, instance: Arc<InstanceState>) -> Self {
+        Self { store, instance, cached: RwLock::default(), tables: TableDefinitionCache::default() }
     }
-    /// To be called once the administrator has changed.
-    pub(crate) fn forget_accounts(&self) {
-        let mut known = self.known.write();
-        known.accounts = None;
-        known.rights.clear();
+    /// Clears the cached accounts and privileges. Call this after the administrator account changes.
+    pub(crate) fn invalidate_accounts(&self) {
+        let mut cached = self.cached.write();
+        cached.accounts = None;
+        cached.privileges.clear();
     }
-    /// The catalog as somebody sees it who logs in.
+    /// Returns a catalog view for use before a session exists, such as during login.
     pub(crate) fn view_at_login(self: &Arc<Self>, freshness: Freshness) -> SchemaView {
         SchemaView {
             cache: self.clone(),
             freshness,
             killed: Arc::default(),
             temporary: HashMap::new(),
-            account: self.instance.administrator.now().who.clone(),
+            account: self.instance.administrator.current().name.clone(),
             roles: Vec::new(),
         }
     }
-    /// The catalog as a statement of the session sees it.
-    pub(crate) fn view(self: &Arc<Self>, context: &Context) -> SchemaView {
+    /// Returns the catalog view for a statement of the session.
+    pub(crate) fn view(self: &Arc<Self>, context: &SessionContext) -> SchemaView {
         let session = context.session.lock();
         SchemaView {
             cache: self.clone(),
             freshness: session.variables.consistency(false),
             killed: session.kill.flag(),
-            temporary: session.temporary.clone(),
+            temporary: session.temporary_tables.clone(),
             account: session.account.clone(),
             roles: session.roles.clone(),
         }
     }
 
-    /// Forgets what was known of another version of the catalog than the present one, which it gives.
+    /// Returns the current catalog version, and clears the cache if it belongs to another version.
     fn refresh(&self) -> u64 {
         let version = self.store.catalog_version();
-        if self.known.read().version != version {
-            let mut known = self.known.write();
-            if known.version != version {
-                *known = Known { version, ..Known::default() };
-                self.tables.forget_temporary();
+        if self.cached.read().version != version {
+            let mut cached = self.cached.write();
+            if cached.version != version {
+                *cached = CachedObjects { version, ..CachedObjects::default() };
+                self.tables.evict_temporary_tables();
             }
         }
         version
     }
 }
 
-/// The catalog as one statement sees it: computed tables, the cache, and the store behind it.
+/// The catalog as one statement sees it: system tables, the cache and the row store behind it.
 pub(crate) struct SchemaView {
     cache: Arc<SchemaCache>,
     freshness: Freshness,
     killed: Arc<AtomicBool>,
     /// The session's temporary tables.
     temporary: HashMap<(String, String), String>,
-    /// Whose session it is, and its active roles.
-    account: Who,
-    roles: Vec<Who>,
+    /// The session's account and active roles.
+    account: AccountName,
+    roles: Vec<AccountName>,
 }
 
 impl SchemaView {
-    /// With the tables that temporary ones hide.
-    pub(crate) fn of_all_sessions(self) -> Self {
+    /// Returns a view without the session's temporary tables, so that the tables they shadow are visible.
+    pub(crate) fn without_temporary_tables(self) -> Self {
         Self { temporary: HashMap::new(), ..self }
     }
 
@@ -155,7 +157,7 @@ impl SchemaView {
     fn row(&self, key: &Key) -> SqlResult<Option<Bytes>> {
         let row = self.begin(Freshness::Local)?.get(key, ReadMode::Snapshot)?;
         if row.is_none() && self.freshness == Freshness::Global {
-            // Another instance may have made it a moment ago.
+            // Another instance may have just created the row.
             return Ok(self.begin(Freshness::Global)?.get(key, ReadMode::Snapshot)?);
         }
         Ok(row)
@@ -170,22 +172,23 @@ impl SchemaView {
         rows.iter().map(|(_, row)| decode(row)).collect()
     }
 
-    /// The definitions of a range of tables, temporary ones of all sessions included.
-    fn definitions(&self, range: &KeyRange) -> SqlResult<Vec<Arc<TableDef>>> {
+    /// Returns the table definitions in a key range, including the temporary tables of all sessions.
+    fn table_cache(&self, range: &KeyRange) -> SqlResult<Vec<Arc<TableDef>>> {
         let rows = scan_all(&mut *self.begin(self.freshness)?, range, ReadMode::Snapshot)?;
         self.cache.tables.read_all(range, rows)
     }
 
-    /// What the catalog calls a temporary table of the session.
+    /// Returns the internal catalog name of one of the session's temporary tables.
     fn temporary(&self, database: &str, table: &str) -> Option<&String> {
-        // Most sessions have none, and this is asked for each table of each statement.
+        // Fast path: most sessions have no temporary tables, and this runs for every table of every
+        // statement.
         if self.temporary.is_empty() {
             return None;
         }
         self.temporary.get(&(database.to_owned(), table.to_owned()))
     }
 
-    /// What the catalog says of a name, whether or not the table has its rows.
+    /// Returns the stored definition of a table, even if CREATE TABLE ... SELECT is still filling it.
     fn stored_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         let version = self.cache.refresh();
         let key = table_key(database, table);
@@ -200,60 +203,62 @@ impl SchemaView {
         Ok(Some(found))
     }
 
-    /// What the session may do: what it has no right to is not listed.
-    fn own_rights(&self) -> SqlResult<Arc<Rights>> {
-        self.rights(&self.account, &self.roles)
+    /// Returns the session's privileges, which decide which objects are listed.
+    fn session_privileges(&self) -> SqlResult<Arc<EffectivePrivileges>> {
+        self.effective_privileges(&self.account, &self.roles)
     }
 
-    /// `lasting`: without temporary ones, which hide none then.
-    fn tables_of(&self, database: &str, lasting: bool) -> SqlResult<Vec<Arc<TableDef>>> {
+    /// Returns the tables of a database that the session may see. `permanent_only` ignores temporary tables.
+    fn visible_tables(&self, database: &str, permanent_only: bool) -> SqlResult<Vec<Arc<TableDef>>> {
         let computed = system_tables::tables(database);
-        let rights = self.own_rights()?;
+        let rights = self.session_privileges()?;
         if !computed.is_empty() {
-            let seen = |table: &&Arc<TableDef>| {
-                rights.is_all()
+            let visible = |table: &&Arc<TableDef>| {
+                rights.is_superuser()
                     || system_tables::is_public(&table.database, &table.name)
-                    || rights.sees_table(&table.database, &table.name)
+                    || rights.can_see_table(&table.database, &table.name)
             };
-            return Ok(computed.iter().filter(seen).cloned().collect());
+            return Ok(computed.iter().filter(visible).cloned().collect());
         }
-        let mut all = self.definitions(&tables_range(database))?;
-        // Temporary ones of this session hide others; those of other sessions are not seen.
+        let mut all = self.table_cache(&tables_range(database))?;
+        // This session's temporary tables shadow permanent ones; those of other sessions are hidden.
         let own = |stored: &String| self.temporary.values().any(|own| own == stored);
         all.retain(|table| match &table.temporary {
-            Some(stored) => !lasting && own(stored),
+            Some(stored) => !permanent_only && own(stored),
             None if table.state == TableState::Unfilled => false,
-            None => lasting || self.temporary(database, &table.name).is_none(),
+            None => permanent_only || self.temporary(database, &table.name).is_none(),
         });
         if !self.temporary.is_empty() {
             all.sort_by(|a, b| a.name.cmp(&b.name));
         }
-        if !rights.is_all() {
-            all.retain(|table| table.temporary.is_some() || rights.sees_table(database, &table.name));
+        if !rights.is_superuser() {
+            all.retain(|table| table.temporary.is_some() || rights.can_see_table(database, &table.name));
         }
         Ok(all)
     }
 
-    /// Looks up a program's definer, which `check` may refuse. (A change of accounts changes the catalog's version.)
-    fn find_definer(
+    /// Resolves a program's definer and records any error from `check`. The result can be cached, because
+    /// account changes bump the catalog version.
+    fn resolve_definer(
         &self,
-        program: &mut Program,
-        check: impl FnOnce(&Rights, String) -> Option<SqlError>,
+        program: &mut StoredProgram,
+        check: impl FnOnce(&EffectivePrivileges, String) -> Option<SqlError>,
     ) -> SqlResult<()> {
-        let Some(definer) = program.definer.as_ref().filter(|definer| **definer != Who::default()) else {
+        let Some(definer) = program.definer.as_ref().filter(|definer| **definer != AccountName::default())
+        else {
             return Ok(());
         };
-        program.refusal = match self.accounts()?.get(definer) {
+        program.definer_error = match self.accounts()?.get(definer) {
             Some(account) => {
                 program.definer_roles.clone_from(&account.default_roles);
-                check(&*self.rights(definer, &account.default_roles)?, definer.grantee())
+                check(&*self.effective_privileges(definer, &account.default_roles)?, definer.grantee())
             }
             None => Some(SqlError::unknown_definer(definer.grantee())),
         };
         Ok(())
     }
 
-    /// The stored routines of every database, whether or not the session may see them.
+    /// Returns the stored routines of all databases, regardless of the session's privileges.
     fn stored_routines(&self) -> SqlResult<Vec<Routine>> {
         let mut all = Vec::new();
         for database in self.load_all::<DatabaseDef>(&databases_range())? {
@@ -264,140 +269,145 @@ impl SchemaView {
         Ok(all)
     }
 
-    /// Lets others know what was read in a version of the catalog.
-    fn keep(&self, version: u64, change: impl FnOnce(&mut Known)) {
-        let mut known = self.cache.known.write();
-        // What was read may already be older than what others have put there.
-        if known.version == version && self.cache.store.catalog_version() == version {
-            change(&mut known);
+    /// Updates the shared cache with data that was read at catalog version `version`.
+    fn update_cache(&self, version: u64, change: impl FnOnce(&mut CachedObjects)) {
+        let mut cached = self.cache.cached.write();
+        // Skip the update if the catalog has changed since the data was read.
+        if cached.version == version && self.cache.store.catalog_version() == version {
+            change(&mut cached);
         }
     }
 }
 
 impl Catalog for SchemaView {
-    fn counts(&self, table: &TableDef) -> SqlResult<Counts> {
+    fn table_stats(&self, table: &TableDef) -> SqlResult<TableStats> {
         if table.id == 0 || table.view.is_some() {
-            return Ok(Counts::default());
+            return Ok(TableStats::default());
         }
         let store = &self.cache.store;
         let rows = store.estimate_rows(&index_range(table.id, ROW_INDEX));
-        let statistics = self.cache.instance.statistics.of(table, &**store).with_rows(rows);
-        let changed_micros = self.cache.instance.performance.tables.lock().changed(table.id);
-        let counts = Counts { statistics, next: None, changed_micros };
+        let statistics = self.cache.instance.statistics.get(table, &**store).with_rows(rows);
+        let changed_micros = self.cache.instance.performance.table_io.lock().last_modified(table.id);
+        let counts =
+            TableStats { statistics, next_auto_increment: None, last_modified_micros: changed_micros };
         let Some(column) = table.auto_increment_column() else { return Ok(counts) };
-        store.auto_increment_since(table.id, table.renumbered);
+        store.reset_auto_increment_if_altered(table.id, table.auto_increment_resets);
         let last = match store.last_auto_increment(table.id) {
             Some(last) => last.max(table.auto_increment.unwrap_or(1) - 1),
-            None => largest(table, column, &mut *self.begin(Freshness::Local)?, ReadMode::Snapshot)?,
+            None => largest_used(table, column, &mut *self.begin(Freshness::Local)?, ReadMode::Snapshot)?,
         };
-        Ok(Counts { next: (last > 0).then(|| last.saturating_add(1)), ..counts })
+        Ok(TableStats { next_auto_increment: (last > 0).then(|| last.saturating_add(1)), ..counts })
     }
     fn table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
-        self.lasting_table(database, self.temporary(database, table).map_or(table, String::as_str))
+        self.permanent_table(database, self.temporary(database, table).map_or(table, String::as_str))
     }
 
-    fn lasting_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
+    fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>> {
         if let Some(computed) = system_tables::table(database, table) {
             return Ok(Some(computed));
         }
         let found = self.stored_table(database, table)?;
         let is_here = |table: &TableDef| {
             let name = (table.database.clone(), table.name.clone());
-            self.cache.instance.filling.lock().contains(&name)
+            self.cache.instance.tables_being_filled.lock().contains(&name)
         };
         Ok(found.filter(|table| table.state != TableState::Unfilled || is_here(table)))
     }
 
     fn tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
-        self.tables_of(database, false)
+        self.visible_tables(database, false)
     }
 
-    fn lasting_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
-        self.tables_of(database, true)
+    fn permanent_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
+        self.visible_tables(database, true)
     }
 
     fn open_transactions(&self) -> Vec<OpenTransaction> {
         self.cache.store.open_transactions()
     }
 
-    fn row_of(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>> {
+    fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>> {
         self.row(key)?.map(|row| decode_row(table, &row)).transpose()
     }
 
     fn accounts(&self) -> SqlResult<Arc<Accounts>> {
         let version = self.cache.refresh();
-        if let Some(accounts) = &self.cache.known.read().accounts {
+        if let Some(accounts) = &self.cache.cached.read().accounts {
             return Ok(accounts.clone());
         }
-        let administrator = self.cache.instance.administrator.now();
+        let administrator = self.cache.instance.administrator.current();
         let accounts = Arc::new(Accounts::new(self.load_all(&accounts_range())?, &administrator));
-        self.keep(version, |known| {
-            if self.cache.instance.administrator.is_still(&administrator) {
-                known.accounts = Some(accounts.clone());
+        self.update_cache(version, |cached| {
+            if self.cache.instance.administrator.is_current(&administrator) {
+                cached.accounts = Some(accounts.clone());
             }
         });
         Ok(accounts)
     }
 
-    fn rights(&self, who: &Who, roles: &[Who]) -> SqlResult<Arc<Rights>> {
-        // The instance itself.
-        if *who == Who::default() {
-            return Ok(Arc::new(Rights::all()));
+    fn effective_privileges(
+        &self,
+        who: &AccountName,
+        roles: &[AccountName],
+    ) -> SqlResult<Arc<EffectivePrivileges>> {
+        // The default account is the instance itself, which has all privileges.
+        if *who == AccountName::default() {
+            return Ok(Arc::new(EffectivePrivileges::all()));
         }
         let version = self.cache.refresh();
         let key = (who.clone(), roles.to_vec());
-        if let Some(rights) = self.cache.known.read().rights.get(&key) {
+        if let Some(rights) = self.cache.cached.read().privileges.get(&key) {
             return Ok(rights.clone());
         }
-        let administrator = self.cache.instance.administrator.now();
-        let rights = Arc::new(self.accounts()?.rights(who, roles));
-        self.keep(version, |known| {
-            if self.cache.instance.administrator.is_still(&administrator) {
-                known.rights.insert(key, rights.clone());
+        let administrator = self.cache.instance.administrator.current();
+        let rights = Arc::new(self.accounts()?.effective_privileges(who, roles));
+        self.update_cache(version, |cached| {
+            if self.cache.instance.administrator.is_current(&administrator) {
+                cached.privileges.insert(key, rights.clone());
             }
         });
         Ok(rights)
     }
 
-    fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<Compiled>>> {
-        if let Some(builtin) = builtin::routine(database, name, function) {
-            return Ok(Some(builtin));
+    fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<CompiledRoutine>>> {
+        if let Some(builtin_routines) = builtin_routines::routine(database, name, function) {
+            return Ok(Some(builtin_routines));
         }
         let version = self.cache.refresh();
         let key = routine_key(database, name, function);
-        if let Some(found) = self.cache.known.read().routines.get(&key) {
+        if let Some(found) = self.cache.cached.read().routines.get(&key) {
             return Ok(Some(found.clone()));
         }
         let Some(routine) = self.load::<Routine>(&key)? else { return Ok(None) };
-        let mut compiled = compile(routine)?;
-        self.find_definer(&mut compiled.program, |rights, definer| {
-            let allowed = rights.on_routine(database, name, function).has(Privileges::EXECUTE);
+        let mut compiled = compile_routine(routine)?;
+        self.resolve_definer(&mut compiled.program, |rights, definer| {
+            let allowed = rights.on_routine(database, name, function).contains(Privileges::EXECUTE);
             (!allowed).then(|| SqlError::procaccess_denied_error("execute", definer, database, name))
         })?;
         let compiled = Arc::new(compiled);
-        self.keep(version, |known| {
-            known.routines.insert(key, compiled.clone());
+        self.update_cache(version, |cached| {
+            cached.routines.insert(key, compiled.clone());
         });
         Ok(Some(compiled))
     }
 
     fn routines(&self) -> SqlResult<Vec<Routine>> {
         let mut all = self.stored_routines()?;
-        all.extend(system_tables::databases().flat_map(builtin::routines));
+        all.extend(system_tables::databases().flat_map(builtin_routines::routines));
         all.sort_by(|a, b| (&a.database, &a.name).cmp(&(&b.database, &b.name)));
-        let rights = self.own_rights()?;
-        all.retain(|routine| rights.sees_routine(&self.account, routine));
+        let rights = self.session_privileges()?;
+        all.retain(|routine| rights.can_see_routine(&self.account, routine));
         Ok(all)
     }
 
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>> {
-        self.definitions(&tables_range(database))
+        self.table_cache(&tables_range(database))
     }
 
-    fn definers(&self) -> SqlResult<HashMap<Who, &'static str>> {
+    fn definers(&self) -> SqlResult<HashMap<AccountName, &'static str>> {
         let mut all = HashMap::new();
-        let mut add = |definer: &str, kind| _ = all.insert(Who::of_definer(definer), kind);
-        for table in self.definitions(&all_tables_range())? {
+        let mut add = |definer: &str, kind| _ = all.insert(AccountName::from_definer(definer), kind);
+        for table in self.table_cache(&all_tables_range())? {
             table.view.iter().for_each(|view| add(&view.definer, "a view"));
             table.triggers.iter().for_each(|trigger| add(&trigger.definer, "a trigger"));
         }
@@ -406,92 +416,92 @@ impl Catalog for SchemaView {
         Ok(all)
     }
 
-    fn events(&self) -> SqlResult<Arc<Vec<Scheduled>>> {
+    fn events(&self) -> SqlResult<Arc<Vec<EventDef>>> {
         let version = self.cache.refresh();
-        if let Some(events) = &self.cache.known.read().events {
+        if let Some(events) = &self.cache.cached.read().events {
             return Ok(events.clone());
         }
         let events = Arc::new(self.load_all(&all_events_range())?);
-        self.keep(version, |known| known.events = Some(events.clone()));
+        self.update_cache(version, |cached| cached.events = Some(events.clone()));
         Ok(events)
     }
 
-    fn last_run(&self, event: &Scheduled) -> SqlResult<Option<i64>> {
-        let key = run_key(&event.database, &event.name);
-        Ok(self.begin(self.freshness)?.get(&key, ReadMode::Snapshot)?.as_deref().and_then(time_of_run))
+    fn last_run(&self, event: &EventDef) -> SqlResult<Option<i64>> {
+        let key = last_run_key(&event.database, &event.name);
+        Ok(self.begin(self.freshness)?.get(&key, ReadMode::Snapshot)?.as_deref().and_then(decode_last_run))
     }
 
-    fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<Program>>> {
+    fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<StoredProgram>>> {
         let version = self.cache.refresh();
-        let stamp = stamp_of(table);
-        if let Some(found) = self.cache.known.read().triggers.get(&stamp) {
+        let stamp = table_stamp(table);
+        if let Some(found) = self.cache.cached.read().triggers.get(&stamp) {
             return Ok(found.clone());
         }
         let programs = table.triggers.iter().map(|trigger| {
             let mut program = compile_trigger(table, trigger)?;
-            self.find_definer(&mut program, |rights, definer| {
-                let allowed = rights.on_table(&table.database, &table.name).has(Privileges::TRIGGER);
+            self.resolve_definer(&mut program, |rights, definer| {
+                let allowed = rights.on_table(&table.database, &table.name).contains(Privileges::TRIGGER);
                 (!allowed).then(|| SqlError::command_denied("TRIGGER", definer, &table.name))
             })?;
             Ok(program)
         });
-        let programs = Arc::new(programs.collect::<SqlResult<Vec<Program>>>()?);
-        self.keep(version, |known| {
-            known.triggers.insert(stamp, programs.clone());
+        let programs = Arc::new(programs.collect::<SqlResult<Vec<StoredProgram>>>()?);
+        self.update_cache(version, |cached| {
+            cached.triggers.insert(stamp, programs.clone());
         });
         Ok(programs)
     }
 
-    fn children(&self, table: &TableDef) -> SqlResult<Arc<Vec<Child>>> {
+    fn referencing_foreign_keys(&self, table: &TableDef) -> SqlResult<Arc<Vec<ReferencingForeignKey>>> {
         if table.temporary.is_some() {
             return Ok(Arc::default());
         }
         let version = self.cache.refresh();
         let name = (table.database.clone(), table.name.clone());
-        if let Some(all) = &self.cache.known.read().children {
+        if let Some(all) = &self.cache.cached.read().children {
             return Ok(all.get(&name).cloned().unwrap_or_default());
         }
-        let mut all: HashMap<(String, String), Vec<Child>> = HashMap::new();
-        for table in self.definitions(&all_tables_range())? {
+        let mut all: HashMap<(String, String), Vec<ReferencingForeignKey>> = HashMap::new();
+        for table in self.table_cache(&all_tables_range())? {
             for (key, foreign) in table.foreign_keys.iter().enumerate() {
                 let parent = (foreign.parent_database.clone(), foreign.parent_table.clone());
-                all.entry(parent).or_default().push(Child { table: table.clone(), key });
+                all.entry(parent).or_default().push(ReferencingForeignKey { table: table.clone(), key });
             }
         }
-        // In this order they are followed, and the first that forbids a change is named.
+        // This order decides how cascades run and which constraint an error names.
         all.values_mut().for_each(|keys| {
             keys.sort_by(|a, b| (&a.table.database, &a.key().name).cmp(&(&b.table.database, &b.key().name)));
         });
         let all: HashMap<_, _> = all.into_iter().map(|(name, keys)| (name, Arc::new(keys))).collect();
         let found = all.get(&name).cloned().unwrap_or_default();
-        self.keep(version, |known| known.children = Some(all));
+        self.update_cache(version, |cached| cached.children = Some(all));
         Ok(found)
     }
 
     fn databases(&self) -> SqlResult<Vec<DatabaseDef>> {
         let version = self.cache.refresh();
-        let known = self.cache.known.read().databases.clone();
-        let rights = self.own_rights()?;
-        let seen = |mut all: Vec<DatabaseDef>| {
-            all.retain(|it| rights.is_all() || rights.sees_database(&it.name));
+        let cached = self.cache.cached.read().databases.clone();
+        let rights = self.session_privileges()?;
+        let visible = |mut all: Vec<DatabaseDef>| {
+            all.retain(|it| rights.is_superuser() || rights.can_see_database(&it.name));
             all
         };
-        if let (Some(all), Freshness::Local) = (known, self.freshness) {
-            return Ok(seen(all));
+        if let (Some(all), Freshness::Local) = (cached, self.freshness) {
+            return Ok(visible(all));
         }
         let mut all: Vec<DatabaseDef> = self.load_all(&databases_range())?;
         for name in system_tables::databases() {
             if !all.iter().any(|d| d.name == name) {
-                all.extend(computed_database(name));
+                all.extend(system_database(name));
             }
         }
         all.sort_by(|a, b| a.name.cmp(&b.name));
-        self.keep(version, |known| known.databases = Some(all.clone()));
-        Ok(seen(all))
+        self.update_cache(version, |cached| cached.databases = Some(all.clone()));
+        Ok(visible(all))
     }
 
     fn database(&self, name: &str) -> SqlResult<Option<DatabaseDef>> {
-        match computed_database(name) {
+        match system_database(name) {
             Some(computed) => Ok(Some(computed)),
             None => self.load(&database_key(name)),
         }

@@ -1,29 +1,33 @@
-//! SHOW statements that are computed rather than queried: CREATE TABLE, warnings, grants.
+//! SHOW statements that are computed directly rather than translated to a query, such as SHOW CREATE TABLE,
+//! SHOW WARNINGS and SHOW GRANTS.
 
 use std::fmt::Write as _;
 
-use node_sql_catalog::accounts::{Account, Privileges, Who};
+use node_sql_catalog::accounts::{Account, AccountName, Privileges};
 use node_sql_catalog::catalog::{
-    Catalog, Check, ColumnDef, Default, ForeignKey, IndexDef, MadeWith, Mode, Parameter, TableDef, View,
+    Catalog, CheckConstraint, ColumnDef, ColumnDefault, CreationContext, ForeignKey, IndexDef, ParameterMode,
+    RoutineParameter, TableDef, View,
 };
-use node_sql_catalog::context::{Context, Level};
-use node_sql_catalog::plan::{RoleChoice, Show};
-use node_sql_catalog::schedule::{Schedule, Status};
-use node_sql_frontend::{option_place, shown_expression};
+use node_sql_catalog::context::{SessionContext, WarningLevel};
+use node_sql_catalog::event_schedule::{EventStatus, Schedule};
+use node_sql_catalog::plan::{RoleSelection, Show};
+use node_sql_frontend::{canonical_expression_text, table_option_order};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_keyword;
-use node_sql_types::literals::{hex_text, quoted, text};
+use node_sql_types::literals::{quote_identifier, quote_string, upper_hex};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-use crate::ddl::chosen;
-use crate::information_schema::{Viewer, event_name, innodb_status, moment, surroundings};
+use crate::ddl::resolve_roles;
+use crate::information_schema::{
+    ViewerPrivileges, charset_cells, datetime_from_seconds, event_name, innodb_status,
+};
 
-fn texts(names: &[&str]) -> Vec<ColumnMeta> {
+fn varchar_columns(names: &[&str]) -> Vec<ColumnMeta> {
     names.iter().map(|n| ColumnMeta::expression(*n, ColumnType::varchar(256))).collect()
 }
 
-/// Behind a name `#` says that it is an INT, `##` a BIGINT.
+/// Describes a column of an always empty result. A trailing `#` in the name means INT, and `##` means BIGINT.
 fn empty_column(name: &str) -> ColumnMeta {
     let ty = match name.matches('#').count() {
         0 => ColumnType::varchar(256),
@@ -33,7 +37,7 @@ fn empty_column(name: &str) -> ColumnMeta {
     ColumnMeta::expression(name.trim_end_matches('#'), ty)
 }
 
-/// The columns of the result, known before it runs.
+/// Returns the result columns of a SHOW statement without running it.
 pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
     match show {
         Show::CreateTable { .. } => vec![
@@ -45,7 +49,7 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
                 "PROCEDURE" => ("Procedure", "Create Procedure"),
                 "FUNCTION" => ("Function", "Create Function"),
                 "EVENT" => {
-                    return texts(&[
+                    return varchar_columns(&[
                         "Event",
                         "sql_mode",
                         "time_zone",
@@ -57,7 +61,7 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
                 }
                 _ => ("Trigger", "SQL Original Statement"),
             };
-            let mut columns = texts(&[
+            let mut columns = varchar_columns(&[
                 first,
                 "sql_mode",
                 third,
@@ -70,9 +74,9 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             }
             columns
         }
-        Show::CreateDatabase { .. } => texts(&["Database", "Create Database"]),
-        Show::InnodbStatus => texts(&["Type", "Name", "Status"]),
-        Show::Volume => texts(&["Variable_name", "Value"]),
+        Show::CreateDatabase { .. } => varchar_columns(&["Database", "Create Database"]),
+        Show::InnodbStatus => varchar_columns(&["Type", "Name", "Status"]),
+        Show::Volume => varchar_columns(&["Variable_name", "Value"]),
         Show::Warnings { .. } => vec![
             ColumnMeta::expression("Level", ColumnType::varchar(7)),
             ColumnMeta::expression("Code", ColumnType::INT_UNSIGNED),
@@ -82,46 +86,53 @@ pub(crate) fn columns(show: &Show) -> Vec<ColumnMeta> {
             let name = if *errors_only { "@@session.error_count" } else { "@@session.warning_count" };
             vec![ColumnMeta::expression(name, ColumnType::BIGINT_UNSIGNED)]
         }
-        Show::Grants { .. } => texts(&["Grants"]),
-        Show::CreateUser { .. } => texts(&["CREATE USER"]),
+        Show::Grants { .. } => varchar_columns(&["Grants"]),
+        Show::CreateUser { .. } => varchar_columns(&["CREATE USER"]),
         Show::Maintenance { .. } => {
-            let mut columns = texts(&["Table", "Op", "Msg_type", "Msg_text"]);
+            let mut columns = varchar_columns(&["Table", "Op", "Msg_type", "Msg_text"]);
             columns[3].ty = ColumnType::long_text();
             columns
         }
-        Show::Help(asked) => texts(crate::help::answer(asked).0),
+        Show::Help(topic) => varchar_columns(crate::help::search_help(topic).0),
         Show::Profiles => vec![
             ColumnMeta::expression("Query_ID", ColumnType::INT),
             ColumnMeta::expression("Duration", ColumnType::DOUBLE),
             ColumnMeta::expression("Query", ColumnType::varchar(300)),
         ],
         Show::Empty(names, _) => names.split_whitespace().map(empty_column).collect(),
-        Show::Rows { columns: names, .. } => texts(names),
+        Show::Rows { columns: names, .. } => varchar_columns(names),
     }
 }
 
-/// Computes the rows.
+/// Runs a SHOW statement and returns its columns and rows.
 ///
 /// # Errors
 ///
-/// 1146 and 1049 for what has gone since the statement was translated.
+/// Fails with 1146 or 1049 if the object was dropped after the statement was translated.
 pub(crate) fn run(
     show: &Show,
     catalog: &dyn Catalog,
-    ctx: &Context,
+    ctx: &SessionContext,
 ) -> SqlResult<(Vec<ColumnMeta>, Vec<Vec<Value>>)> {
     let rows = match show {
         Show::CreateTable { database, table, view } => {
             let found =
-                if *view { catalog.lasting_table(database, table) } else { catalog.table(database, table) };
+                if *view { catalog.permanent_table(database, table) } else { catalog.table(database, table) };
             let Some(found) = found? else {
                 return Err(SqlError::no_such_table(database, table));
             };
             match &found.view {
                 Some(view) => return Ok(create_view(&found, view, ctx)),
                 None => {
-                    let sql = create_table(&found, catalog.counts(&found)?.next, has_mode(ctx, "ANSI"));
-                    vec![vec![found.name.as_str().into(), Quoting::of(ctx).apply(sql).into()]]
+                    let sql = create_table(
+                        &found,
+                        catalog.table_stats(&found)?.next_auto_increment,
+                        has_mode(ctx, "ANSI"),
+                    );
+                    vec![vec![
+                        found.name.as_str().into(),
+                        IdentifierQuoting::for_session(ctx).apply(sql).into(),
+                    ]]
                 }
             }
         }
@@ -135,15 +146,17 @@ pub(crate) fn run(
             };
             let sql = format!(
                 "CREATE DATABASE {condition}{} /*!40100 DEFAULT CHARACTER SET {}{collation} */ /*!80016 DEFAULT ENCRYPTION='N' */",
-                quoted(name),
+                quote_identifier(name),
                 info.charset
             );
-            vec![vec![name.as_str().into(), Quoting::of(ctx).apply(sql).into()]]
+            vec![vec![name.as_str().into(), IdentifierQuoting::for_session(ctx).apply(sql).into()]]
         }
         Show::CreateProgram { kind, database, name } => vec![match *kind {
             "EVENT" => create_event(database, name, catalog, ctx)?,
             "TRIGGER" => create_trigger(database, name, catalog)?,
-            _ => create_routine(kind, database, name, catalog, &Viewer::of(catalog, ctx)?)?,
+            _ => {
+                create_routine(kind, database, name, catalog, &ViewerPrivileges::for_session(catalog, ctx)?)?
+            }
         }],
         Show::InnodbStatus => vec![vec!["InnoDB".into(), "".into(), innodb_status(catalog, ctx).into()]],
         Show::Volume => {
@@ -153,34 +166,39 @@ pub(crate) fn run(
         Show::Warnings { errors_only, limit } => warnings(*errors_only, *limit, ctx),
         Show::WarningCount { errors_only } => {
             let session = ctx.session.lock();
-            let errors = session.warnings.iter().filter(|w| w.level == Level::Error).count() as u64;
+            let errors = session.warnings.iter().filter(|w| w.level == WarningLevel::Error).count() as u64;
             vec![vec![Value::UInt(if *errors_only { errors } else { session.warning_count })]]
         }
-        Show::Grants { who, using } => {
+        Show::Grants { account: who, using } => {
             let mut account = account(who.as_ref(), catalog, ctx)?;
-            for role in &chosen(&RoleChoice::These(using.clone()), &account)? {
+            for role in &resolve_roles(&RoleSelection::Listed(using.clone()), &account)? {
                 let found = catalog.accounts()?.get(role).cloned().unwrap_or_default();
                 found.grants.iter().for_each(|grant| account.grant(&grant.on, grant.privileges));
             }
             let rows = account.show_grants().into_iter().map(|line| vec![line.into()]).collect();
-            let heading = format!("Grants for {}", account.who);
-            return Ok((texts(&[&heading]), rows));
+            let heading = format!("Grants for {}", account.name);
+            return Ok((varchar_columns(&[&heading]), rows));
         }
-        Show::CreateUser { who } => {
-            let as_hex = ctx.session.lock().variables.is_on("print_identified_with_as_hex");
+        Show::CreateUser { account: who } => {
+            let as_hex = ctx.session.lock().variables.is_enabled("print_identified_with_as_hex");
             let account = account(who.as_ref(), catalog, ctx).map_err(|_| {
-                let name = who.as_ref().map(Who::grantee).unwrap_or_default();
+                let name = who.as_ref().map(AccountName::grantee).unwrap_or_default();
                 SqlError::new(1396, format!("Operation SHOW CREATE USER failed for {name}"))
             })?;
-            let heading = format!("CREATE USER for {}", account.who);
-            let sees_hash =
-                Viewer::of(catalog, ctx)?.rights.on_table("mysql", "user").has(Privileges::SELECT);
-            return Ok((texts(&[&heading]), vec![vec![create_user(&account, as_hex, sees_hash).into()]]));
+            let heading = format!("CREATE USER for {}", account.name);
+            let sees_hash = ViewerPrivileges::for_session(catalog, ctx)?
+                .privileges
+                .on_table("mysql", "user")
+                .contains(Privileges::SELECT);
+            return Ok((
+                varchar_columns(&[&heading]),
+                vec![vec![create_user(&account, as_hex, sees_hash).into()]],
+            ));
         }
         Show::Profiles => ctx.session.lock().profiles.rows(),
-        Show::Help(asked) => {
+        Show::Help(topic) => {
             let row = |row: Vec<String>| row.into_iter().map(Value::Text).collect();
-            crate::help::answer(asked).1.into_iter().map(row).collect()
+            crate::help::search_help(topic).1.into_iter().map(row).collect()
         }
         Show::Empty(..) => Vec::new(),
         Show::Rows { rows, .. } | Show::Maintenance { rows, .. } => {
@@ -193,112 +211,125 @@ pub(crate) fn run(
     Ok((columns(show), rows))
 }
 
-/// How the statement begins that makes a program.
-fn definition(kind: &str, definer: &str, name: &str, ansi: bool) -> String {
-    let begin = format!("CREATE DEFINER={} {kind} {}", Who::of_definer(definer).quoted(), quoted(name));
-    Quoting { ansi, always: true }.apply(begin)
+/// Returns the `CREATE DEFINER=...` prefix of a stored program's definition.
+fn create_program_prefix(kind: &str, definer: &str, name: &str, ansi: bool) -> String {
+    let begin = format!(
+        "CREATE DEFINER={} {kind} {}",
+        AccountName::from_definer(definer).quoted(),
+        quote_identifier(name)
+    );
+    IdentifierQuoting { ansi, always: true }.apply(begin)
 }
 
-fn program_row(said: &[&str], made_with: &MadeWith) -> Vec<Value> {
-    said.iter().map(|&said| said.into()).chain(surroundings(made_with)).collect()
+fn program_row(values: &[&str], made_with: &CreationContext) -> Vec<Value> {
+    values.iter().map(|&values| values.into()).chain(charset_cells(made_with)).collect()
 }
 
-fn create_event(database: &str, name: &str, catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Value>> {
+fn create_event(
+    database: &str,
+    name: &str,
+    catalog: &dyn Catalog,
+    ctx: &SessionContext,
+) -> SqlResult<Vec<Value>> {
     let events = catalog.events()?;
     let found =
         events.iter().find(|it| it.database == database && it.name.to_lowercase() == name.to_lowercase());
     let event = found.ok_or_else(|| SqlError::unknown_event(name))?;
-    let at = |seconds: i64| text(&event.shown(seconds));
+    let at = |seconds: i64| quote_string(&event.format_local_time(seconds));
     let schedule = match &event.schedule {
         Schedule::Once(time) => format!("AT {}", at(*time)),
         Schedule::Every { unit, starts, ends, .. } => {
             let ends = ends.map_or(String::new(), |ends| format!(" ENDS {}", at(ends)));
-            format!("EVERY {} {unit} STARTS {}{ends}", event.amount().unwrap_or_default(), at(*starts))
+            format!(
+                "EVERY {} {unit} STARTS {}{ends}",
+                event.interval_value_sql().unwrap_or_default(),
+                at(*starts)
+            )
         }
     };
     let status = match event.status {
-        Status::Enabled => "ENABLE",
-        Status::Disabled => "DISABLE",
-        Status::Elsewhere => "DISABLE ON SLAVE",
+        EventStatus::Enabled => "ENABLE",
+        EventStatus::Disabled => "DISABLE",
+        EventStatus::DisabledOnReplica => "DISABLE ON SLAVE",
     };
     let comment = match event.comment.as_str() {
         "" => String::new(),
-        comment => format!(" COMMENT {}", text(comment)),
+        comment => format!(" COMMENT {}", quote_string(comment)),
     };
     let sql = format!(
         "{} ON SCHEDULE {schedule} ON COMPLETION {}PRESERVE {status}{comment} DO {}",
-        definition("EVENT", &event.definer, &event.name, is_ansi(ctx)),
+        create_program_prefix("EVENT", &event.definer, &event.name, is_ansi(ctx)),
         if event.preserve { "" } else { "NOT " },
         event.body
     );
-    Ok(program_row(&[&event.name, &event.sql_mode, &event.zone, &sql], &event.made_with))
+    Ok(program_row(&[&event.name, &event.sql_mode, &event.zone, &sql], &event.creation_context))
 }
 
-/// An account that must be there.
-fn account(who: Option<&Who>, catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Account> {
+/// Looks up an account, by default the session's. Fails with 1141 if it does not exist.
+fn account(who: Option<&AccountName>, catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Account> {
     let who = who.cloned().unwrap_or_else(|| ctx.session.lock().account.clone());
     let found = catalog.accounts()?.get(&who).cloned();
     found.ok_or_else(|| {
-        let Who { user, host } = who;
+        let AccountName { user, host } = who;
         SqlError::new(1141, format!("There is no such grant defined for user '{user}' on host '{host}'"))
     })
 }
 
 fn create_user(account: &Account, as_hex: bool, sees_hash: bool) -> String {
     let credential = &account.credential;
-    let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.who.quoted(), credential.plugin());
-    match credential.text() {
+    let mut sql = format!("CREATE USER {} IDENTIFIED WITH '{}'", account.name.quoted(), credential.plugin());
+    match credential.auth_string() {
         none if none.is_empty() => {}
         _ if !sees_hash => sql.push_str(" AS '<secret>'"),
-        hash if as_hex => _ = write!(sql, " AS 0x{}", hex_text(hash.as_bytes())),
-        hash => _ = write!(sql, " AS {}", text(&hash)),
+        hash if as_hex => _ = write!(sql, " AS 0x{}", upper_hex(hash.as_bytes())),
+        hash => _ = write!(sql, " AS {}", quote_string(&hash)),
     }
     if !account.default_roles.is_empty() {
-        let roles: Vec<String> = account.default_roles.iter().map(Who::quoted).collect();
+        let roles: Vec<String> = account.default_roles.iter().map(AccountName::quoted).collect();
         let _ = write!(sql, " DEFAULT ROLE {}", roles.join(","));
     }
     let require = if account.requires_tls { "SSL" } else { "NONE" };
-    let expire = match account.rules.password_days {
+    let expire = match account.policy.password_days {
         _ if account.expired => String::new(),
         None => " DEFAULT".to_owned(),
         Some(0) => " NEVER".to_owned(),
         Some(days) => format!(" INTERVAL {days} DAY"),
     };
-    let limits = account.rules.shown_limits();
+    let limits = account.policy.resource_limits_sql();
     let lock = if account.locked { "LOCK" } else { "UNLOCK" };
     let _ = write!(sql, " REQUIRE {require}{limits} PASSWORD EXPIRE{expire} ACCOUNT {lock}");
     let history =
         " PASSWORD HISTORY DEFAULT PASSWORD REUSE INTERVAL DEFAULT PASSWORD REQUIRE CURRENT DEFAULT";
     sql.push_str(history);
-    sql.push_str(&account.rules.shown_attempts());
+    sql.push_str(&account.policy.failed_login_sql());
     if let Some(attribute) = &account.attribute {
-        let _ = write!(sql, " ATTRIBUTE {}", text(attribute));
+        let _ = write!(sql, " ATTRIBUTE {}", quote_string(attribute));
     }
     sql
 }
 
-fn warnings(errors_only: bool, limit: Option<(u64, u64)>, ctx: &Context) -> Vec<Vec<Value>> {
+fn warnings(errors_only: bool, limit: Option<(u64, u64)>, ctx: &SessionContext) -> Vec<Vec<Value>> {
     let session = ctx.session.lock();
     let (offset, count) = limit.unwrap_or((0, u64::MAX));
     let size = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
     session
         .warnings
         .iter()
-        .filter(|w| !errors_only || w.level == Level::Error)
+        .filter(|w| !errors_only || w.level == WarningLevel::Error)
         .skip(size(offset))
         .take(size(count))
         .map(|w| {
             let level = match w.level {
-                Level::Note => "Note",
-                Level::Warning => "Warning",
-                Level::Error => "Error",
+                WarningLevel::Note => "Note",
+                WarningLevel::Warning => "Warning",
+                WarningLevel::Error => "Error",
             };
             vec![level.into(), Value::Int(i64::from(w.code)), w.message.as_str().into()]
         })
         .collect()
 }
 
-/// `CURRENT_TIMESTAMP` with the digits of a column's type.
+/// Formats `CURRENT_TIMESTAMP` with the fractional precision of `ty`.
 pub(crate) fn current_timestamp(ty: &ColumnType) -> String {
     match ty.decimals() {
         0 | 31 => "CURRENT_TIMESTAMP".to_owned(),
@@ -306,8 +337,8 @@ pub(crate) fn current_timestamp(ty: &ColumnType) -> String {
     }
 }
 
-/// What a function gives, with its character set.
-fn returned(ty: &ColumnType) -> String {
+/// Formats a function's return type, including its character set.
+fn format_return_type(ty: &ColumnType) -> String {
     let Some(info) = ty.collation().map(Collation::info) else { return ty.to_string() };
     let collation = if info.default { String::new() } else { format!(" COLLATE {}", info.name) };
     format!("{ty} CHARSET {}{collation}", info.charset)
@@ -321,63 +352,64 @@ fn create_trigger(database: &str, name: &str, catalog: &dyn Catalog) -> SqlResul
     let (table, trigger) = found.ok_or_else(SqlError::no_such_trigger)?;
     let sql = format!(
         "{} {} {} ON {} FOR EACH ROW {}",
-        definition("TRIGGER", &trigger.definer, &trigger.name, has_ansi_quotes(&trigger.sql_mode)),
+        create_program_prefix("TRIGGER", &trigger.definer, &trigger.name, has_ansi_quotes(&trigger.sql_mode)),
         if trigger.before { "BEFORE" } else { "AFTER" },
         event_name(trigger.event),
-        quoted(&table.name),
+        quote_identifier(&table.name),
         trigger.body
     );
-    let mut row = program_row(&[&trigger.name, &trigger.sql_mode, &sql], &trigger.made_with);
-    row.push(moment(trigger.created));
+    let mut row = program_row(&[&trigger.name, &trigger.sql_mode, &sql], &trigger.creation_context);
+    row.push(datetime_from_seconds(trigger.created));
     Ok(row)
 }
 
-/// A procedure or function.
+/// Returns the SHOW CREATE row of a procedure or function.
 fn create_routine(
     kind: &str,
     database: &str,
     name: &str,
     catalog: &dyn Catalog,
-    viewer: &Viewer,
+    viewer: &ViewerPrivileges,
 ) -> SqlResult<Vec<Value>> {
     let found = catalog.routine(database, name, kind == "FUNCTION")?;
     let found = found.ok_or_else(|| SqlError::does_not_exist(kind, name))?;
     let routine = &found.routine;
-    let parameter = |it: &Parameter| {
+    let parameter = |it: &RoutineParameter| {
         let mode = match it.mode {
             _ if routine.returns.is_some() => "",
-            Mode::In => "IN ",
-            Mode::Out => "OUT ",
-            Mode::InOut => "INOUT ",
+            ParameterMode::In => "IN ",
+            ParameterMode::Out => "OUT ",
+            ParameterMode::InOut => "INOUT ",
         };
-        format!("{mode}{} {}", quoted(&it.name), it.ty)
+        format!("{mode}{} {}", quote_identifier(&it.name), it.ty)
     };
-    let parameters = match &routine.written {
+    let parameters = match &routine.parameters_sql {
         Some(written) => written.clone(),
         None => routine.parameters.iter().map(parameter).collect::<Vec<_>>().join(", "),
     };
-    let returns = routine.returns.as_ref().map_or(String::new(), |ty| format!(" RETURNS {}", returned(ty)));
+    let returns =
+        routine.returns.as_ref().map_or(String::new(), |ty| format!(" RETURNS {}", format_return_type(ty)));
     let characteristics = match routine.characteristics.trim() {
         "" => String::new(),
-        said => format!("\n    {said}"),
+        values => format!("\n    {values}"),
     };
     let sql = format!(
         "{}({parameters}){returns}{characteristics}\n{}",
-        definition(kind, &routine.definer, &routine.name, has_ansi_quotes(&routine.sql_mode)),
+        create_program_prefix(kind, &routine.definer, &routine.name, has_ansi_quotes(&routine.sql_mode)),
         routine.body
     );
-    let mut row = program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.made_with);
-    if !viewer.sees_body(routine) {
+    let mut row = program_row(&[&routine.name, &routine.sql_mode, &sql], &routine.creation_context);
+    if !viewer.can_see_routine_body(routine) {
         row[2] = Value::Null;
     }
     Ok(row)
 }
 
-fn has_mode(ctx: &Context, name: &str) -> bool {
+fn has_mode(ctx: &SessionContext, name: &str) -> bool {
     ctx.session.lock().variables.sql_mode().split(',').any(|mode| mode == name)
 }
 
-fn is_ansi(ctx: &Context) -> bool {
+fn is_ansi(ctx: &SessionContext) -> bool {
     has_mode(ctx, "ANSI_QUOTES")
 }
 
@@ -385,22 +417,22 @@ fn has_ansi_quotes(sql_mode: &str) -> bool {
     sql_mode.split(',').any(|mode| mode == "ANSI_QUOTES")
 }
 
-/// How names are shown.
+/// How identifiers are quoted in SHOW CREATE output.
 #[derive(Clone, Copy)]
-struct Quoting {
-    /// In double quotes.
+struct IdentifierQuoting {
+    /// Use double quotes (`ANSI_QUOTES`).
     ansi: bool,
-    /// Also those that need none.
+    /// Quote every identifier, even if it needs no quotes.
     always: bool,
 }
 
-impl Quoting {
-    fn of(ctx: &Context) -> Self {
-        let always = ctx.session.lock().variables.is_on("sql_quote_show_create");
+impl IdentifierQuoting {
+    fn for_session(ctx: &SessionContext) -> Self {
+        let always = ctx.session.lock().variables.is_enabled("sql_quote_show_create");
         Self { ansi: is_ansi(ctx), always }
     }
 
-    /// To a text that has its names in backticks; strings stay as they are.
+    /// Requotes the backtick-quoted identifiers in `sql`. String literals are unchanged.
     fn apply(self, sql: String) -> String {
         if self.always && !self.ansi {
             return sql;
@@ -429,18 +461,18 @@ impl Quoting {
         match self.ansi {
             _ if !self.always && is_word && !is_keyword(&name) => name,
             true => format!("\"{}\"", name.replace('"', "\"\"")),
-            false => quoted(&name),
+            false => quote_identifier(&name),
         }
     }
 }
 
-/// A view's query as it is written in a database: there its tables are named without it.
-fn in_database(query: &str, database: &str) -> String {
-    let before = format!("{}.", quoted(database));
+/// Removes the `database` qualifier from the table names in a view's query.
+fn strip_database_qualifier(query: &str, database: &str) -> String {
+    let before = format!("{}.", quote_identifier(database));
     let (mut text, mut rest, mut in_string) = (String::with_capacity(query.len()), query, false);
     while let Some(letter) = rest.chars().next() {
         if !in_string && let Some(name) = rest.strip_prefix(&before).filter(|name| name.starts_with('`')) {
-            // A function keeps it.
+            // Function names keep their qualifier.
             let letters = name[1..].replace("``", "__");
             if !letters.split_once('`').is_some_and(|(_, after)| after.starts_with('(')) {
                 rest = name;
@@ -456,55 +488,59 @@ fn in_database(query: &str, database: &str) -> String {
     text
 }
 
-/// The CREATE VIEW that makes the view again.
-fn create_view(table: &TableDef, view: &View, ctx: &Context) -> (Vec<ColumnMeta>, Vec<Vec<Value>>) {
+/// Returns the result of SHOW CREATE VIEW.
+fn create_view(table: &TableDef, view: &View, ctx: &SessionContext) -> (Vec<ColumnMeta>, Vec<Vec<Value>>) {
     let columns = match view.columns.as_slice() {
         [] => String::new(),
-        names => format!(" ({})", names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(",")),
+        names => {
+            format!(" ({})", names.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(","))
+        }
     };
     let check = view.check.map_or(String::new(), |check| format!(" WITH {} CHECK OPTION", check.name()));
     let current = ctx.session.lock().database.clone().unwrap_or_default();
-    let mut name = quoted(&table.name);
+    let mut name = quote_identifier(&table.name);
     if table.database != current {
-        name = format!("{}.{name}", quoted(&table.database));
+        name = format!("{}.{name}", quote_identifier(&table.database));
     }
-    // What is MySQL's own.
+    // MySQL-specific options, which ANSI mode omits.
     let options = format!(
         "ALGORITHM={} DEFINER={} SQL SECURITY {} ",
         view.algorithm().name(),
-        Who::of_definer(&view.definer).quoted(),
+        AccountName::from_definer(&view.definer).quoted(),
         if view.invoker { "INVOKER" } else { "DEFINER" },
     );
     let options = if has_mode(ctx, "ANSI") { "" } else { &options };
-    let sql =
-        format!("CREATE {options}VIEW {name}{columns} AS {}{check}", in_database(&view.query, &current));
-    let sql = Quoting::of(ctx).apply(sql);
+    let sql = format!(
+        "CREATE {options}VIEW {name}{columns} AS {}{check}",
+        strip_database_qualifier(&view.query, &current)
+    );
+    let sql = IdentifierQuoting::for_session(ctx).apply(sql);
     let (charset, collation) =
-        (view.made_with.client.as_str().into(), view.made_with.connection.as_str().into());
+        (view.creation_context.client.as_str().into(), view.creation_context.connection.as_str().into());
     let names = ["View", "Create View", "character_set_client", "collation_connection"];
-    (texts(&names), vec![vec![table.name.as_str().into(), sql.into(), charset, collation]])
+    (varchar_columns(&names), vec![vec![table.name.as_str().into(), sql.into(), charset, collation]])
 }
 
-/// The CREATE TABLE that makes the table again, as MySQL 8.0 prints it: with the mode ANSI without what is MySQL's own.
+/// Formats a CREATE TABLE statement as MySQL 8.0 does. ANSI mode omits MySQL-specific options.
 fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
-    let own = table.columns.iter().filter(|column| column.of_index().is_none());
+    let own = table.columns.iter().filter(|column| column.functional_index_expression().is_none());
     let mut lines: Vec<String> = own.map(|c| column_line(table, c)).collect();
-    lines.extend(table.shown_indexes().into_iter().map(|i| index_line(table, i, ansi)));
+    lines.extend(table.indexes_in_display_order().into_iter().map(|i| index_line(table, i, ansi)));
     let mut foreign: Vec<&ForeignKey> = table.foreign_keys.iter().collect();
     foreign.sort_by_key(|key| key.name.to_lowercase());
-    let mut checks: Vec<&Check> = table.checks.iter().collect();
+    let mut checks: Vec<&CheckConstraint> = table.checks.iter().collect();
     checks.sort_by_key(|check| check.name.to_lowercase());
     lines.extend(foreign.into_iter().map(|key| foreign_line(table, key)));
     lines.extend(checks.into_iter().map(|check| {
         let enforced = if check.enforced { "" } else { " /*!80016 NOT ENFORCED */" };
         format!(
             "  CONSTRAINT {} CHECK ({}){enforced}",
-            quoted(&check.name),
-            shown_expression(&check.expression)
+            quote_identifier(&check.name),
+            canonical_expression_text(&check.expression)
         )
     }));
     let kind = if table.temporary.is_some() { "TEMPORARY TABLE" } else { "TABLE" };
-    let mut sql = format!("CREATE {kind} {} (\n{}\n)", quoted(&table.name), lines.join(",\n"));
+    let mut sql = format!("CREATE {kind} {} (\n{}\n)", quote_identifier(&table.name), lines.join(",\n"));
     if !ansi {
         let _ = write!(sql, " ENGINE=InnoDB");
         if let Some(next) = next {
@@ -512,18 +548,18 @@ fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
         }
         let info = table.collation.info();
         let _ = write!(sql, " DEFAULT CHARSET={}", info.charset);
-        // The newest default is shown all the same: older servers have another.
+        // Always show MySQL 8's default collation, because older servers have a different default.
         if !info.default || table.collation == Collation::default() {
             let _ = write!(sql, " COLLATE={}", info.name);
         }
     }
     let mut options: Vec<&(String, String)> = table.options.iter().collect();
-    options.sort_by_key(|(name, _)| option_place(name));
+    options.sort_by_key(|(name, _)| table_option_order(name));
     for (name, value) in options {
         let _ = write!(sql, " {name}={value}");
     }
     if !ansi && !table.comment.is_empty() {
-        let _ = write!(sql, " COMMENT={}", text(&table.comment));
+        let _ = write!(sql, " COMMENT={}", quote_string(&table.comment));
     }
     if let Some(partitioning) = &table.partitioning {
         let _ = write!(sql, "\n{partitioning}");
@@ -534,25 +570,25 @@ fn create_table(table: &TableDef, next: Option<u64>, ansi: bool) -> String {
 fn index_line(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
     let shown = |(n, ordinal): (usize, &usize)| {
         let order = if index.descending.get(n) == Some(&true) { " DESC" } else { "" };
-        if let Some(expression) = table.columns[*ordinal].of_index() {
-            return format!("({}){order}", shown_expression(expression));
+        if let Some(expression) = table.columns[*ordinal].functional_index_expression() {
+            return format!("({}){order}", canonical_expression_text(expression));
         }
         let prefix = index.prefixes.get(n).copied().flatten().map_or(String::new(), |p| format!("({p})"));
-        format!("{}{prefix}{order}", quoted(&table.columns[*ordinal].name))
+        format!("{}{prefix}{order}", quote_identifier(&table.columns[*ordinal].name))
     };
     let columns = index.columns.iter().enumerate().map(shown).collect::<Vec<_>>().join(",");
     let mut line = match (index.primary, index.unique) {
         (true, _) => format!("  PRIMARY KEY ({columns})"),
-        (_, true) => format!("  UNIQUE KEY {} ({columns})", quoted(&index.name)),
-        _ if index.fulltext => format!("  FULLTEXT KEY {} ({columns})", quoted(&index.name)),
-        _ if index.spatial => format!("  SPATIAL KEY {} ({columns})", quoted(&index.name)),
-        _ => format!("  KEY {} ({columns})", quoted(&index.name)),
+        (_, true) => format!("  UNIQUE KEY {} ({columns})", quote_identifier(&index.name)),
+        _ if index.fulltext => format!("  FULLTEXT KEY {} ({columns})", quote_identifier(&index.name)),
+        _ if index.spatial => format!("  SPATIAL KEY {} ({columns})", quote_identifier(&index.name)),
+        _ => format!("  KEY {} ({columns})", quote_identifier(&index.name)),
     };
     if index.btree && !ansi {
         line.push_str(" USING BTREE");
     }
     if !index.comment.is_empty() {
-        let _ = write!(line, " COMMENT {}", text(&index.comment));
+        let _ = write!(line, " COMMENT {}", quote_string(&index.comment));
     }
     if index.invisible {
         line.push_str(" /*!80000 INVISIBLE */");
@@ -564,12 +600,13 @@ fn index_line(table: &TableDef, index: &IndexDef, ansi: bool) -> String {
 }
 
 fn foreign_line(table: &TableDef, key: &ForeignKey) -> String {
-    let list = |names: &[String]| names.iter().map(|n| quoted(n)).collect::<Vec<_>>().join(", ");
-    let mut parent = quoted(&key.parent_table);
+    let list = |names: &[String]| names.iter().map(|n| quote_identifier(n)).collect::<Vec<_>>().join(", ");
+    let mut parent = quote_identifier(&key.parent_table);
     if key.parent_database != table.database {
-        parent = format!("{}.{parent}", quoted(&key.parent_database));
+        parent = format!("{}.{parent}", quote_identifier(&key.parent_database));
     }
-    let (name, columns, referenced) = (quoted(&key.name), list(&key.columns), list(&key.parent_columns));
+    let (name, columns, referenced) =
+        (quote_identifier(&key.name), list(&key.columns), list(&key.parent_columns));
     let mut line = format!("  CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {parent} ({referenced})");
     for (event, action) in [("DELETE", &key.on_delete), ("UPDATE", &key.on_update)] {
         if action != "NO ACTION" {
@@ -580,19 +617,19 @@ fn foreign_line(table: &TableDef, key: &ForeignKey) -> String {
 }
 
 fn column_line(table: &TableDef, column: &ColumnDef) -> String {
-    let mut line = format!("  {} {}", quoted(&column.name), column.ty);
+    let mut line = format!("  {} {}", quote_identifier(&column.name), column.ty);
     if let Some(collation) = column.ty.collation() {
         let (info, other) = (collation.info(), collation != table.collation);
-        if other || column.own_collation {
+        if other || column.explicit_collation {
             let _ = write!(line, " CHARACTER SET {}", info.charset);
         }
-        if !info.default || column.own_collation || other && collation == Collation::default() {
+        if !info.default || column.explicit_collation || other && collation == Collation::default() {
             let _ = write!(line, " COLLATE {}", info.name);
         }
     }
     if let Some(by) = &column.generated {
         let kind = if by.stored { "STORED" } else { "VIRTUAL" };
-        let _ = write!(line, " GENERATED ALWAYS AS ({}) {kind}", shown_expression(&by.expression));
+        let _ = write!(line, " GENERATED ALWAYS AS ({}) {kind}", canonical_expression_text(&by.expression));
     }
     if !column.nullable {
         line.push_str(" NOT NULL");
@@ -605,19 +642,21 @@ fn column_line(table: &TableDef, column: &ColumnDef) -> String {
     let large = matches!(column.ty, ColumnType::Text { .. } | ColumnType::Blob(_));
     let default = match &column.default {
         _ if column.generated.is_some() => None,
-        Some(Default::Null) if column.nullable && !large => Some("NULL".to_owned()),
-        Some(Default::Literal(value)) if matches!(column.ty, ColumnType::Bit(_)) => {
+        Some(ColumnDefault::Null) if column.nullable && !large => Some("NULL".to_owned()),
+        Some(ColumnDefault::Literal(value)) if matches!(column.ty, ColumnType::Bit(_)) => {
             Some(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0)))
         }
-        Some(Default::Literal(value)) => Some(match column.ty {
+        Some(ColumnDefault::Literal(value)) => Some(match column.ty {
             ColumnType::Binary(length) => {
                 let missing = (length as usize).saturating_sub(value.len());
-                text(&format!("{value}{}", "\0".repeat(missing)))
+                quote_string(&format!("{value}{}", "\0".repeat(missing)))
             }
-            _ => text(value),
+            _ => quote_string(value),
         }),
-        Some(Default::CurrentTimestamp) => Some(current_timestamp(&column.ty)),
-        Some(Default::Expression(expression)) => Some(format!("({})", shown_expression(expression))),
+        Some(ColumnDefault::CurrentTimestamp) => Some(current_timestamp(&column.ty)),
+        Some(ColumnDefault::Expression(expression)) => {
+            Some(format!("({})", canonical_expression_text(expression)))
+        }
         _ => None,
     };
     if let Some(default) = default {
@@ -633,7 +672,7 @@ fn column_line(table: &TableDef, column: &ColumnDef) -> String {
         line.push_str(" /*!80023 INVISIBLE */");
     }
     if !column.comment.is_empty() {
-        let _ = write!(line, " COMMENT {}", text(&column.comment));
+        let _ = write!(line, " COMMENT {}", quote_string(&column.comment));
     }
     line
 }

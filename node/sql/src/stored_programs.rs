@@ -1,53 +1,53 @@
-//! Stored functions and triggers: programs that run within a statement, in its transaction.
+//! Execution of stored functions and triggers, which run inside a statement and its transaction.
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::Who;
+use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::context::Context;
-use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, Transaction, Translated};
-use node_sql_catalog::program::{Compiled, Piece, Program};
-use node_sql_catalog::store::Mark;
-use node_sql_catalog::variables::SetTo;
-use node_sql_frontend::{TranslateContext, translate_piece};
-use node_sql_types::error::{Again, SqlError, SqlResult};
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::plan::{Query, SetItem, SetValue, Statement, StatementPlan, Transaction};
+use node_sql_catalog::row_store::Savepoint;
+use node_sql_catalog::stored_program::{CompiledRoutine, SqlFragment, StoredProgram};
+use node_sql_catalog::variables::AssignedValue;
+use node_sql_frontend::{TranslateContext, translate_program_statement};
+use node_sql_types::error::{RetryReason, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-use crate::change::Change;
-use crate::connection::{BindValues, Engine, with_running, with_translation};
+use crate::connection::{BindValues, QueryEngine, with_current_engine, with_translation};
 use crate::definer_context::DefinerContext;
-use crate::interpreter::{Runner, calls_of, run};
+use crate::dml::DmlExecutor;
+use crate::interpreter::{StatementRunner, recursion_depth, run};
 use crate::rows::with_txn;
 use crate::schema::SchemaView;
 
-/// Carries out the SQL of functions and triggers.
+/// Executes the SQL statements of stored functions and triggers.
 pub(crate) struct NestedRunner<'a> {
-    engine: &'a Engine,
+    engine: &'a QueryEngine,
     view: &'a SchemaView,
-    /// Those that it has made: it sees no others.
-    savepoints: Vec<(String, Mark)>,
+    /// The savepoints that the program has created. It cannot see others.
+    savepoints: Vec<(String, Savepoint)>,
 }
 
 impl Drop for NestedRunner<'_> {
     fn drop(&mut self) {
-        self.engine.context.session.lock().variables.program_ends();
+        self.engine.context.session.lock().variables.exit_program();
     }
 }
 
 impl<'a> NestedRunner<'a> {
-    pub(crate) fn new(engine: &'a Engine, view: &'a SchemaView) -> Self {
-        engine.context.session.lock().variables.function_begins();
+    pub(crate) fn new(engine: &'a QueryEngine, view: &'a SchemaView) -> Self {
+        engine.context.session.lock().variables.enter_function();
         Self { engine, view, savepoints: Vec::new() }
     }
 
     fn set(&self, item: &SetItem, values: BindValues<'_>) -> SqlResult<()> {
-        // `None`: DEFAULT.
-        let given = |value: &SetValue| -> SqlResult<Option<Value>> {
+        // Evaluates an assigned value; `None` means DEFAULT.
+        let evaluate = |value: &SetValue| -> SqlResult<Option<Value>> {
             Ok(match value {
                 SetValue::Constant(value) => Some(value.clone()),
                 SetValue::Default => None,
                 SetValue::Expression(query) => {
-                    let row = self.engine.one_row(query, values, true)?;
+                    let row = self.engine.query_one_row(query, values, true)?;
                     Some(row.into_iter().next().unwrap_or(Value::Null))
                 }
             })
@@ -56,10 +56,10 @@ impl<'a> NestedRunner<'a> {
         match item {
             SetItem::User { name, value } => {
                 let decimal = value.is_decimal();
-                let value = given(value)?.unwrap_or(Value::Null);
+                let value = evaluate(value)?.unwrap_or(Value::Null);
                 session().set_user_variable(name, value, decimal)
             }
-            // The statement around has begun as the session was.
+            // The calling statement has already started under the current autocommit setting.
             SetItem::Variable { name, .. } if name.eq_ignore_ascii_case("autocommit") => {
                 Err(SqlError::sp_cant_set_autocommit())
             }
@@ -68,40 +68,40 @@ impl<'a> NestedRunner<'a> {
                 Err(SqlError::new(1695, text))
             }
             SetItem::Variable { scope, name, value } => {
-                let value = given(value)?.map_or(SetTo::Default, SetTo::Value);
+                let value = evaluate(value)?.map_or(AssignedValue::Default, AssignedValue::Value);
                 session().set_variable(*scope, name, value)
             }
             SetItem::Names { charset, collation, literals } => {
                 session().variables.set_names(charset.as_deref(), collation.as_deref(), *literals)
             }
-            // A program's variables are assigned by it.
+            // The interpreter assigns a stored program's local variables.
             SetItem::Local { .. } => Ok(()),
         }
     }
 
     fn savepoint(&mut self, transaction: &Transaction) -> SqlResult<()> {
-        let place = |name: &str| {
-            let place = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
-            place.ok_or_else(|| SqlError::does_not_exist("SAVEPOINT", name))
+        let position = |name: &str| {
+            let position = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
+            position.ok_or_else(|| SqlError::does_not_exist("SAVEPOINT", name))
         };
         match transaction {
             Transaction::Savepoint(name) => {
-                let mark = with_txn(&self.engine.slot, |txn| Ok(txn.mark()))?;
+                let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
                 self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
                 self.savepoints.push((name.clone(), mark));
             }
             Transaction::RollbackTo(name) => {
-                let place = place(name)?;
-                let mark = self.savepoints[place].1;
-                self.savepoints.truncate(place + 1);
+                let position = position(name)?;
+                let mark = self.savepoints[position].1;
+                self.savepoints.truncate(position + 1);
                 with_txn(&self.engine.slot, |txn| {
                     txn.rollback_to(mark);
                     Ok(())
                 })?;
             }
             Transaction::Release(name) => {
-                let place = place(name)?;
-                self.savepoints.truncate(place);
+                let position = position(name)?;
+                self.savepoints.truncate(position);
             }
             _ => return Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         }
@@ -109,52 +109,56 @@ impl<'a> NestedRunner<'a> {
     }
 }
 
-/// Calls a function from an expression that is being evaluated. In a view, `invoker` is the view's definer.
+/// Calls a stored function from an expression. In a view, `invoker` is the view's definer.
 pub(crate) fn call_function(
     database: &str,
     name: &str,
     invoker: Option<&str>,
     mut values: Vec<Value>,
 ) -> SqlResult<Value> {
-    let called = with_running(|engine| {
-        let view = engine.view();
+    let called = with_current_engine(|engine| {
+        let view = engine.schema_view();
         let found = view.routine(database, name, true)?;
         let found =
             found.ok_or_else(|| SqlError::does_not_exist("FUNCTION", format!("{database}.{name}")))?;
-        if calls_of(&found.program) > 0 {
+        if recursion_depth(&found.program) > 0 {
             let text = "Recursive stored functions and triggers are not allowed.";
             return Err(SqlError::new(1424, text));
         }
-        for (place, value) in values.iter_mut().enumerate() {
-            *value = found.program.fitted(place, std::mem::replace(value, Value::Null), &engine.context)?;
+        for (position, value) in values.iter_mut().enumerate() {
+            *value = found.program.convert_for_variable(
+                position,
+                std::mem::replace(value, Value::Null),
+                &engine.context,
+            )?;
         }
-        let _invoker = match invoker.map(Who::of_definer) {
-            Some(who) => {
-                let roles = view.accounts()?.get(&who).map(|account| account.default_roles.clone());
-                let roles = roles.ok_or_else(|| SqlError::unknown_definer(who.grantee()))?;
-                Some(DefinerContext::enter(&engine.context, who, roles))
+        let _invoker = match invoker.map(AccountName::from_definer) {
+            Some(definer) => {
+                let roles = view.accounts()?.get(&definer).map(|account| account.default_roles.clone());
+                let roles = roles.ok_or_else(|| SqlError::unknown_definer(definer.grantee()))?;
+                Some(DefinerContext::enter(&engine.context, definer, roles))
             }
             None => None,
         };
         let value = run(&found.program, &mut values, &mut NestedRunner::new(engine, &view))?;
         let ended = || SqlError::new(1321, format!("FUNCTION {name} ended without RETURN"));
-        found.returned(value.ok_or_else(ended)?, &engine.context)
+        found.convert_return_value(value.ok_or_else(ended)?, &engine.context)
     });
-    called.unwrap_or_else(|| Err(SqlError::internal("a function is called outside a statement")))
+    called.unwrap_or_else(|| Err(SqlError::internal("a stored function was called outside a statement")))
 }
 
-/// 1442: the statement around would meet its own changes.
-fn already_used(table: &TableDef) -> SqlError {
-    let why = "in stored function/trigger because it is already used by statement which invoked this stored function/trigger.";
-    SqlError::new(1442, format!("Can't update table '{}' {why}", table.name))
+/// Returns error 1442: the calling statement already uses the table.
+fn table_in_use_error(table: &TableDef) -> SqlError {
+    let reason = "in stored function/trigger because it is already used by statement which invoked this stored function/trigger.";
+    SqlError::new(1442, format!("Can't update table '{}' {reason}", table.name))
 }
 
-impl Runner for NestedRunner<'_> {
-    fn translate(&mut self, program: &Program, piece: &Piece) -> SqlResult<Arc<Translated>> {
-        let version = self.engine.context.shared_version(self.engine.store.catalog_version());
-        piece.planned(version, || {
+impl StatementRunner for NestedRunner<'_> {
+    fn translate(&mut self, program: &StoredProgram, piece: &SqlFragment) -> SqlResult<Arc<StatementPlan>> {
+        let version = self.engine.context.plan_cache_version(self.engine.store.catalog_version());
+        piece.get_or_translate(version, || {
             with_translation(&self.engine.context, self.view, |ctx| {
-                translate_piece(program, piece, &TranslateContext { nested: true, ..*ctx })
+                translate_program_statement(program, piece, &TranslateContext { nested: true, ..*ctx })
             })
         })
     }
@@ -162,9 +166,9 @@ impl Runner for NestedRunner<'_> {
         &mut self,
         query: &Query,
         values: BindValues<'_>,
-        each: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        self.engine.query(query, values, true, each)
+        self.engine.query(query, values, true, on_row)
     }
     fn run(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<()> {
         match statement {
@@ -178,13 +182,13 @@ impl Runner for NestedRunner<'_> {
                 if self.engine.slot.lock().read_only && changed.iter().any(|t| t.temporary.is_none()) {
                     return Err(SqlError::read_only_transaction());
                 }
-                if let Some(table) = changed.into_iter().find(|table| self.engine.is_used(table.id)) {
-                    return Err(already_used(table));
+                if let Some(table) = changed.into_iter().find(|table| self.engine.is_table_in_use(table.id)) {
+                    return Err(table_in_use_error(table));
                 }
-                let mark = with_txn(&self.engine.slot, |txn| Ok(txn.mark()))?;
-                let changed = Change::new(self.engine, self.view, values).carry_out(statement);
+                let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
+                let changed = DmlExecutor::new(self.engine, self.view, values).execute(statement);
                 if changed.is_err() {
-                    // A handler may go on from here.
+                    // Roll back the failed statement, because a handler may continue the program.
                     with_txn(&self.engine.slot, |txn| {
                         txn.rollback_to(mark);
                         Ok(())
@@ -198,31 +202,31 @@ impl Runner for NestedRunner<'_> {
                 Err(SqlError::new(1415, "Not allowed to return a result set from a function"))
             }
             Statement::Transaction(transaction) => self.savepoint(transaction),
-            // A procedure may have them, until something else calls it.
+            // Dynamic SQL is allowed in a procedure, but not when a function or trigger calls it.
             Statement::Prepare { .. } | Statement::Execute { .. } | Statement::Deallocate(_) => {
-                Err(SqlError::not_within("Dynamic SQL"))
+                Err(SqlError::not_allowed_in_function_or_trigger("Dynamic SQL"))
             }
-            Statement::Flush { .. } => Err(SqlError::not_within("FLUSH")),
+            Statement::Flush { .. } => Err(SqlError::not_allowed_in_function_or_trigger("FLUSH")),
             _ => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
         }
     }
-    fn prepare_again(&mut self, why: Again) -> SqlResult<()> {
-        match why {
-            // The statement around is undone, and waits.
-            Again::Free(table) => Err(SqlError::being_changed(table)),
-            Again::Planned | Again::Locking => Ok(()),
+    fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
+        match reason {
+            // The calling statement must roll back and wait for the schema change.
+            RetryReason::TableInDdl(table) => Err(SqlError::ddl_wait_timeout(table)),
+            RetryReason::StalePlan | RetryReason::RowChanged => Ok(()),
         }
     }
-    fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<Compiled>> {
+    fn procedure(&mut self, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
         procedure(self.view, database, name)
     }
-    fn context(&self) -> &Context {
+    fn context(&self) -> &SessionContext {
         &self.engine.context
     }
 }
 
-/// A procedure that must be there.
-pub(crate) fn procedure(view: &SchemaView, database: &str, name: &str) -> SqlResult<Arc<Compiled>> {
+/// Looks up a procedure. Fails with 1305 if it does not exist.
+pub(crate) fn procedure(view: &SchemaView, database: &str, name: &str) -> SqlResult<Arc<CompiledRoutine>> {
     let found = view.routine(database, name, false)?;
     found.ok_or_else(|| SqlError::does_not_exist("PROCEDURE", format!("{database}.{name}")))
 }

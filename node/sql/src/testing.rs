@@ -1,5 +1,5 @@
-//! A small row store in memory, for this crate's tests: versions, snapshots, row locks with deadlocks and
-//! timeouts, checks at commit, marks. One process, nothing durable.
+//! A small in-memory row store for this crate's tests, with versions, snapshots, row locks (including
+//! deadlocks and timeouts), commit-time checks and savepoints. It is single-process and not durable.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use node_core::locks::{Acquired, LockMode, LockTable, Owner};
-use node_core::storable::{KEY_BYTES_MAX, takes_key};
+use node_core::locks::{AcquireResult, LockMode, LockOwner, LockTable};
+use node_core::storable::{KEY_BYTES_MAX, is_key_storable};
 use node_locks::{Condvar, Mutex, RwLock};
-use node_sql_catalog::catalog_rows::after;
-use node_sql_catalog::store::{
-    Isolation, Key, KeyRange, LockWait, Mark, ReadMode, Store, StoreError, StoreTxn, TxnOptions,
+use node_sql_catalog::catalog_rows::key_after;
+use node_sql_catalog::row_store::{
+    Isolation, Key, KeyRange, LockWait, ReadMode, RowStore, Savepoint, StoreError, StoreTxn, TxnOptions,
 };
 
 type Versions = BTreeMap<Key, Vec<(u64, Option<Bytes>)>>;
@@ -23,7 +23,7 @@ fn bounds(range: &KeyRange) -> (Bound<Key>, Bound<Key>) {
 }
 
 #[derive(Default)]
-struct Inner {
+struct MemoryStoreState {
     versions: RwLock<Versions>,
     now: AtomicU64,
     commits: Mutex<()>,
@@ -35,44 +35,46 @@ struct Inner {
     renumbered: Mutex<HashMap<u32, Option<u64>>>,
     catalog_version: AtomicU64,
     read_only: AtomicBool,
-    /// How often transactions have asked for rows.
+    /// Number of `get` and `scan` calls.
     reads: AtomicU64,
-    /// What the next commits say, the last one first, and whether they say so after having committed.
+    /// Errors to inject into the next commits, last one first. The flag means that the commit succeeds before
+    /// the error is returned.
     failures: Mutex<Vec<(StoreError, bool)>>,
-    /// How many more commits there are before the writer is dead.
-    lives: Mutex<Option<usize>>,
+    /// Number of commits left before the simulated writer crashes.
+    commits_until_crash: Mutex<Option<usize>>,
 }
 
-/// The store.
+/// An in-memory implementation of the row store.
 #[derive(Clone, Default)]
-pub(crate) struct MemoryStore(Arc<Inner>);
+pub(crate) struct MemoryStore(Arc<MemoryStoreState>);
 
 impl MemoryStore {
     pub(crate) fn set_writable(&self, writable: bool) {
         self.0.read_only.store(!writable, Ordering::SeqCst);
     }
-    /// The next so many commits with writes lose their votes.
-    pub(crate) fn lose_votes(&self, count: usize) {
+    /// Makes the next `count` writing commits fail with a conflict.
+    pub(crate) fn inject_conflicts(&self, count: usize) {
         let lost = StoreError::Conflict { detail: "a lost vote".to_owned() };
         self.0.failures.lock().extend(std::iter::repeat_n((lost, false), count));
     }
-    /// The next commit fails with this, `done` after all has been written.
+    /// Makes the next commit fail with `error`. With `done`, its writes are applied first.
     pub(crate) fn fail_next_commit(&self, error: StoreError, done: bool) {
         self.0.failures.lock().push((error, done));
     }
-    /// Another instance writes, which has given out no AUTO_INCREMENT values yet.
-    pub(crate) fn forget_numbers(&self) {
+    /// Clears the AUTO_INCREMENT counters, as on a new writer.
+    pub(crate) fn reset_auto_increment(&self) {
         self.0.counters.lock().clear();
     }
-    /// The writer dies after so many commits: none that follows succeeds. `None`: another one has come.
-    pub(crate) fn die_after(&self, commits: Option<usize>) {
-        *self.0.lives.lock() = commits;
+    /// Simulates a writer crash after this many commits; all later commits fail. `None` simulates a new
+    /// writer.
+    pub(crate) fn crash_after(&self, commits: Option<usize>) {
+        *self.0.commits_until_crash.lock() = commits;
     }
-    /// How often transactions have asked for rows.
+    /// Returns the number of `get` and `scan` calls.
     pub(crate) fn reads(&self) -> u64 {
         self.0.reads.load(Ordering::SeqCst)
     }
-    /// How many keys of a range have a value now.
+    /// Returns the number of live keys in a range.
     pub(crate) fn count(&self, range: &KeyRange) -> usize {
         let versions = self.0.versions.read();
         versions
@@ -80,7 +82,7 @@ impl MemoryStore {
             .filter(|(_, chain)| chain.last().is_some_and(|(_, value)| value.is_some()))
             .count()
     }
-    /// Waits until so many keys of a range have a value: what is dropped goes in the background.
+    /// Waits until a range has `count` live keys. Dropped data is deleted in the background.
     pub(crate) fn wait_for(&self, range: &KeyRange, count: usize) {
         let end = Instant::now() + Duration::from_secs(20);
         while self.count(range) != count {
@@ -88,17 +90,17 @@ impl MemoryStore {
             std::thread::yield_now();
         }
     }
-    /// True if some transaction waits for a lock.
-    pub(crate) fn somebody_waits(&self) -> bool {
+    /// Returns whether any transaction is waiting for a lock.
+    pub(crate) fn has_lock_waiters(&self) -> bool {
         self.0.locks.lock().waiting() > 0
     }
 }
 
-impl Store for MemoryStore {
+impl RowStore for MemoryStore {
     fn begin(&self, options: TxnOptions) -> Box<dyn StoreTxn> {
         Box::new(MemoryTxn {
             store: self.0.clone(),
-            owner: Owner(self.0.next_txn.fetch_add(1, Ordering::SeqCst)),
+            owner: LockOwner(self.0.next_txn.fetch_add(1, Ordering::SeqCst)),
             options,
             snapshot: None,
             peeked: None,
@@ -107,10 +109,10 @@ impl Store for MemoryStore {
             checks: HashMap::new(),
         })
     }
-    fn prepared(&self, _: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
+    fn prepared_transactions(&self, _: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
         Ok(self.0.prepared.lock().keys().cloned().collect())
     }
-    fn end_prepared(&self, name: &[u8], commit: bool, _: TxnOptions) -> Result<bool, StoreError> {
+    fn finish_prepared(&self, name: &[u8], commit: bool, _: TxnOptions) -> Result<bool, StoreError> {
         let Some(txn) = self.0.prepared.lock().remove(name) else { return Ok(false) };
         if commit {
             Box::new(txn).commit()?
@@ -119,10 +121,10 @@ impl Store for MemoryStore {
         }
         Ok(true)
     }
-    fn writable(&self) -> bool {
+    fn is_writable(&self) -> bool {
         !self.0.read_only.load(Ordering::SeqCst)
     }
-    fn auto_increment(
+    fn reserve_auto_increment(
         &self,
         table: u32,
         count: u64,
@@ -139,17 +141,17 @@ impl Store for MemoryStore {
         *next = next.saturating_add(count);
         Ok(first)
     }
-    fn auto_increment_at_least(&self, table: u32, value: u64) {
+    fn advance_auto_increment(&self, table: u32, value: u64) {
         if let Some(next) = self.0.counters.lock().get_mut(&table) {
             *next = (*next).max(value.saturating_add(1));
         }
     }
-    fn auto_increment_since(&self, table: u32, renumbered: Option<u64>) {
+    fn reset_auto_increment_if_altered(&self, table: u32, renumbered: Option<u64>) {
         if self.0.renumbered.lock().insert(table, renumbered).is_some_and(|known| known < renumbered) {
             self.0.counters.lock().remove(&table);
         }
     }
-    fn auto_increment_back(&self, table: u32, first: u64, count: u64) {
+    fn release_auto_increment(&self, table: u32, first: u64, count: u64) {
         if let Some(next) = self.0.counters.lock().get_mut(&table)
             && *next == first.saturating_add(count)
         {
@@ -168,7 +170,7 @@ impl Store for MemoryStore {
     fn estimate_rows(&self, range: &KeyRange) -> Option<u64> {
         Some(self.count(range) as u64)
     }
-    fn some_keys(&self, range: &KeyRange) -> Vec<Key> {
+    fn sample_keys(&self, range: &KeyRange) -> Vec<Key> {
         let step = self.count(range).div_ceil(16).max(1);
         let versions = self.0.versions.read();
         let is_there = |(_, chain): &(&Key, &Vec<(u64, Option<Bytes>)>)| {
@@ -179,8 +181,8 @@ impl Store for MemoryStore {
 }
 
 struct MemoryTxn {
-    store: Arc<Inner>,
-    owner: Owner,
+    store: Arc<MemoryStoreState>,
+    owner: LockOwner,
     options: TxnOptions,
     snapshot: Option<u64>,
     peeked: Option<u64>,
@@ -217,28 +219,28 @@ impl MemoryTxn {
         versions.get(key).and_then(|chain| at(chain, time)).and_then(|(_, value)| value.clone())
     }
 
-    /// Asks for locks until they are granted.
-    fn ask(
+    /// Repeats a lock request until it is granted or fails.
+    fn wait_for_lock(
         &self,
         wait: LockWait,
-        request: &mut dyn FnMut(&mut LockTable) -> Acquired,
+        request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
     ) -> Result<(), StoreError> {
         let wait = match wait {
-            LockWait::Up(length) => length,
-            LockWait::No => Duration::ZERO,
+            LockWait::UpTo(length) => length,
+            LockWait::NoWait => Duration::ZERO,
         };
         let until = Instant::now() + wait;
         let mut locks = self.store.locks.lock();
         loop {
             match request(&mut locks) {
-                Acquired::Granted => return Ok(()),
-                Acquired::Deadlock => return Err(StoreError::Deadlock),
-                Acquired::Waiting => {}
+                AcquireResult::Granted => return Ok(()),
+                AcquireResult::Deadlock => return Err(StoreError::Deadlock),
+                AcquireResult::Waiting => {}
             }
             let killed = self.options.killed.load(Ordering::SeqCst);
             let over = killed || Instant::now() >= until;
             if !over {
-                // Short turns, so that a kill is seen: nobody notifies this condition for it.
+                // Wake up periodically, because a kill does not notify this condition variable.
                 let turn = until.min(Instant::now() + Duration::from_millis(20));
                 locks = self.store.freed.wait_until(locks, turn).0;
             }
@@ -256,11 +258,11 @@ impl MemoryTxn {
             return Ok(());
         }
         let keep = self.options.isolation == Isolation::RepeatableRead;
-        self.ask(wait, &mut |locks| locks.enter(self.owner, (start, end), keep))
+        self.wait_for_lock(wait, &mut |locks| locks.lock_range(self.owner, (start, end), keep))
     }
 
     fn acquire(&self, key: &Key, mode: LockMode, wait: LockWait) -> Result<(), StoreError> {
-        self.ask(wait, &mut |locks| locks.acquire(self.owner, key, mode))?;
+        self.wait_for_lock(wait, &mut |locks| locks.acquire(self.owner, key, mode))?;
         let newest = self.version(key, u64::MAX);
         if self.options.snapshot_isolation && self.snapshot.is_some_and(|snapshot| newest > snapshot) {
             return Err(StoreError::Conflict { detail: "a newer version".to_owned() });
@@ -269,13 +271,13 @@ impl MemoryTxn {
     }
 
     fn note_peek(&mut self, mode: ReadMode) {
-        if mode == ReadMode::Peek {
+        if mode == ReadMode::Optimistic {
             self.peeked.get_or_insert(self.store.now.load(Ordering::SeqCst));
         }
     }
 
     fn wait(&self) -> LockWait {
-        LockWait::Up(self.options.lock_wait)
+        LockWait::UpTo(self.options.lock_wait)
     }
 
     /// Locks a key that must not change until the commit.
@@ -288,7 +290,7 @@ impl MemoryTxn {
 
     fn lock_for(&mut self, key: &Key, mode: ReadMode) -> Result<(), StoreError> {
         match mode {
-            ReadMode::Update | ReadMode::Peeked => self.check_at_commit(key, LockMode::Exclusive),
+            ReadMode::Update | ReadMode::LockIfUnchanged => self.check_at_commit(key, LockMode::Exclusive),
             ReadMode::Share => self.check_at_commit(key, LockMode::Shared),
             _ => Ok(()),
         }
@@ -298,7 +300,7 @@ impl MemoryTxn {
         if self.store.read_only.load(Ordering::SeqCst) {
             return Err(StoreError::ReadOnly);
         }
-        if !takes_key(&key) {
+        if !is_key_storable(&key) {
             return value.map_or(Ok(()), |_| Err(StoreError::KeyTooLong { limit: KEY_BYTES_MAX }));
         }
         let mode = if value.is_some() { LockMode::Insert } else { LockMode::Exclusive };
@@ -321,7 +323,7 @@ impl MemoryTxn {
     fn apply(&mut self) -> Result<(), StoreError> {
         let store = self.store.clone();
         let _turn = store.commits.lock();
-        match &mut *store.lives.lock() {
+        match &mut *store.commits_until_crash.lock() {
             Some(0) => return Err(StoreError::Unavailable { reason: "the writer is dead".to_owned() }),
             Some(left) => *left -= 1,
             None => {}
@@ -376,11 +378,11 @@ impl StoreTxn for MemoryTxn {
         let time = self.time(mode);
         let row = self.read(key, time);
         let newest = self.version(key, u64::MAX);
-        if mode == ReadMode::Peeked && self.peeked.is_some_and(|peeked| newest > peeked) {
-            return Err(StoreError::Moved);
+        if mode == ReadMode::LockIfUnchanged && self.peeked.is_some_and(|peeked| newest > peeked) {
+            return Err(StoreError::RowChanged);
         }
         if row.is_none() && matches!(mode, ReadMode::Share | ReadMode::Update) && *key >= catalog_end() {
-            self.enter(key, Some(&after(key)), self.wait())?;
+            self.enter(key, Some(&key_after(key)), self.wait())?;
             self.store.locks.lock().release_last(self.owner, key);
             self.checks.remove(key);
         }
@@ -395,13 +397,13 @@ impl StoreTxn for MemoryTxn {
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
         self.note_peek(mode);
         self.store.reads.fetch_add(1, Ordering::SeqCst);
-        if !matches!(mode, ReadMode::Snapshot | ReadMode::Present | ReadMode::Peek) {
-            let found = self.scan(range, reverse, limit, ReadMode::Present)?;
+        if !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic) {
+            let found = self.scan(range, reverse, limit, ReadMode::Latest)?;
             let last = found.last().filter(|_| found.len() == limit).map(|(key, _)| key);
-            let wait = if mode == ReadMode::KeepAtOnce { LockWait::No } else { self.wait() };
+            let wait = if mode == ReadMode::GapLockNoWait { LockWait::NoWait } else { self.wait() };
             match last {
                 Some(last) if reverse => self.enter(last, range.end.as_ref(), wait)?,
-                Some(last) => self.enter(&range.start, Some(&after(last)), wait)?,
+                Some(last) => self.enter(&range.start, Some(&key_after(last)), wait)?,
                 None => self.enter(&range.start, range.end.as_ref(), wait)?,
             }
         }
@@ -443,13 +445,13 @@ impl StoreTxn for MemoryTxn {
     fn delete(&mut self, key: Key) -> Result<(), StoreError> {
         self.write(key, None)
     }
-    fn check(&mut self, key: &Key) -> Result<(), StoreError> {
+    fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
         self.check_at_commit(key, LockMode::Shared)
     }
-    fn mark(&self) -> Mark {
-        Mark(self.undo.len())
+    fn savepoint(&self) -> Savepoint {
+        Savepoint(self.undo.len())
     }
-    fn rollback_to(&mut self, mark: Mark) {
+    fn rollback_to(&mut self, mark: Savepoint) {
         while self.undo.len() > mark.0 {
             let Some((key, before)) = self.undo.pop() else { break };
             match before {
@@ -475,7 +477,7 @@ impl StoreTxn for MemoryTxn {
     }
 }
 
-/// The first key above the catalog's: keys of table id 0 are below it.
+/// Returns the first key after the catalog, whose keys have table id 0.
 fn catalog_end() -> Key {
     Key::from_static(&[0, 0, 0, 1])
 }

@@ -1,5 +1,5 @@
-//! HTTP and HTTPS at one port: whoever begins with a handshake gets one. Probes and metrics need none; who sends a password
-//! has the node show its certificate first.
+//! Serves HTTP and HTTPS on one port by detecting a TLS handshake. Probes and metrics can use plain HTTP,
+//! while a client that sends a password verifies the node's certificate first.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,61 +19,61 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
 
-/// The first byte of a handshake, and of no request.
-const HANDSHAKE: u8 = 0x16;
-/// How long a connection may take to say what it is.
-const BEGINNING: Duration = Duration::from_secs(5);
-/// Connections that have not said so yet.
-const BEGINNINGS_MAX: usize = 64;
+/// The first byte of a TLS handshake. No HTTP request starts with it.
+const TLS_HANDSHAKE_BYTE: u8 = 0x16;
+/// Timeout for a connection to send its first byte and complete any TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of connections whose protocol detection or handshake is in progress.
+const MAX_PENDING_HANDSHAKES: usize = 64;
 
-pub(super) struct Listening {
+pub(super) struct OptionalTlsListener {
     local: io::Result<SocketAddr>,
-    begun: mpsc::Receiver<(Stream, SocketAddr)>,
+    established: mpsc::Receiver<(MaybeTlsStream, SocketAddr)>,
     _accepting: AbortOnDropHandle<()>,
 }
 
-impl Listening {
-    pub(super) fn start(mut listener: TcpListener, certificates: Arc<Certificates>) -> Listening {
+impl OptionalTlsListener {
+    pub(super) fn start(mut listener: TcpListener, certificates: Arc<Certificates>) -> OptionalTlsListener {
         let local = listener.local_addr();
-        let (begun_in, begun) = mpsc::channel(1);
+        let (established_sender, established) = mpsc::channel(1);
         let accepting = tokio::spawn(async move {
-            let mut beginning = JoinSet::new();
+            let mut handshakes = JoinSet::new();
             loop {
                 tokio::select! {
-                    (socket, remote) = Listener::accept(&mut listener), if beginning.len() < BEGINNINGS_MAX => {
-                        let (certificates, begun) = (certificates.clone(), begun_in.clone());
-                        beginning.spawn(async move {
-                            // Whoever says nothing, or cannot, is gone.
-                            if let Ok(Ok(stream)) = timeout(BEGINNING, begin(socket, &certificates)).await {
-                                let _ = begun.send((stream, remote)).await;
+                    (socket, remote) = Listener::accept(&mut listener), if handshakes.len() < MAX_PENDING_HANDSHAKES => {
+                        let (certificates, established) = (certificates.clone(), established_sender.clone());
+                        handshakes.spawn(async move {
+                            // Drop connections that stay silent or fail the handshake.
+                            if let Ok(Ok(stream)) = timeout(HANDSHAKE_TIMEOUT, detect_and_handshake(socket, &certificates)).await {
+                                let _ = established.send((stream, remote)).await;
                             }
                         });
                     }
-                    Some(_) = beginning.join_next() => {}
+                    Some(_) = handshakes.join_next() => {}
                 }
             }
         });
-        Listening { local, begun, _accepting: AbortOnDropHandle::new(accepting) }
+        OptionalTlsListener { local, established, _accepting: AbortOnDropHandle::new(accepting) }
     }
 }
 
-async fn begin(socket: TcpStream, certificates: &Certificates) -> io::Result<Stream> {
+async fn detect_and_handshake(socket: TcpStream, certificates: &Certificates) -> io::Result<MaybeTlsStream> {
     let mut first = [0];
-    if socket.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {
-        return Ok(Stream::Plain(socket));
+    if socket.peek(&mut first).await? == 1 && first[0] != TLS_HANDSHAKE_BYTE {
+        return Ok(MaybeTlsStream::Plain(socket));
     }
-    let acceptor = TlsAcceptor::from(certificates.open_server());
-    acceptor.accept(socket).await.map(|stream| Stream::Encrypted(Box::new(stream)))
+    let acceptor = TlsAcceptor::from(certificates.server_config_without_client_auth());
+    acceptor.accept(socket).await.map(|stream| MaybeTlsStream::Encrypted(Box::new(stream)))
 }
 
-impl Listener for Listening {
-    type Io = Stream;
+impl Listener for OptionalTlsListener {
+    type Io = MaybeTlsStream;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Stream, SocketAddr) {
-        match self.begun.recv().await {
-            Some(begun) => begun,
-            // The task that accepts lives as long as this.
+    async fn accept(&mut self) -> (MaybeTlsStream, SocketAddr) {
+        match self.established.recv().await {
+            Some(established) => established,
+            // Unreachable in practice: the accept task lives as long as this listener.
             None => std::future::pending().await,
         }
     }
@@ -82,37 +82,37 @@ impl Listener for Listening {
     }
 }
 
-pub(super) enum Stream {
+pub(super) enum MaybeTlsStream {
     Plain(TcpStream),
     Encrypted(Box<TlsStream<TcpStream>>),
 }
 
-impl AsyncRead for Stream {
+impl AsyncRead for MaybeTlsStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, to: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(socket) => Pin::new(socket).poll_read(cx, to),
-            Stream::Encrypted(stream) => Pin::new(stream).poll_read(cx, to),
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_read(cx, to),
+            MaybeTlsStream::Encrypted(stream) => Pin::new(stream).poll_read(cx, to),
         }
     }
 }
 
-impl AsyncWrite for Stream {
+impl AsyncWrite for MaybeTlsStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, from: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Stream::Plain(socket) => Pin::new(socket).poll_write(cx, from),
-            Stream::Encrypted(stream) => Pin::new(stream).poll_write(cx, from),
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_write(cx, from),
+            MaybeTlsStream::Encrypted(stream) => Pin::new(stream).poll_write(cx, from),
         }
     }
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(socket) => Pin::new(socket).poll_flush(cx),
-            Stream::Encrypted(stream) => Pin::new(stream).poll_flush(cx),
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_flush(cx),
+            MaybeTlsStream::Encrypted(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Stream::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
-            Stream::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),
+            MaybeTlsStream::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
+            MaybeTlsStream::Encrypted(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `POST /v1/settings`: what an instance goes by, changed while it runs.
+//! `POST /v1/settings`: changes an instance's parameters and promotion tier while it runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,40 +9,41 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use crds::node_api::{Settings, SettingsStatus};
-use node_instance::server::ParameterSet;
+use node_instance::server::ParameterUpdate;
 
-use super::{Node, unknown};
+use super::{HttpState, unauthorized};
 
-/// Gives a parameter a value, or its default; `None` before there is a server.
-pub(crate) type SetParameter = Box<dyn Fn(&str, Option<&str>) -> Option<ParameterSet> + Send + Sync>;
+/// Sets a parameter to a value or to its default. Returns `None` if the server has not started yet.
+pub(crate) type SetParameterFn = Box<dyn Fn(&str, Option<&str>) -> Option<ParameterUpdate> + Send + Sync>;
 /// Lists the parameters that have no effect, each with a warning.
-pub(crate) type ListIneffective = Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>;
+pub(crate) type ListIneffectiveFn = Box<dyn Fn() -> BTreeMap<String, String> + Send + Sync>;
 /// Sets the promotion tier.
-pub(crate) type SetTier = Box<dyn Fn(u8) + Send + Sync>;
+pub(crate) type SetTierFn = Box<dyn Fn(u8) + Send + Sync>;
 
-/// The settings of an instance, and how they are changed.
-pub(crate) struct Kept {
-    begun: Settings,
-    /// Held while they are changed: that takes statements, and the status is told meanwhile.
-    changing: Mutex<()>,
+/// Holds an instance's settings and applies changes to them.
+pub(crate) struct SettingsManager {
+    initial: Settings,
+    /// Serializes changes. It is separate from `status`, which must stay readable while a change runs SQL
+    /// statements.
+    change_lock: Mutex<()>,
     status: Mutex<SettingsStatus>,
-    set_parameter: SetParameter,
-    ineffective: ListIneffective,
-    set_tier: SetTier,
+    set_parameter: SetParameterFn,
+    ineffective: ListIneffectiveFn,
+    set_tier: SetTierFn,
 }
 
-impl Kept {
-    /// `begun`: those that it was started with.
+impl SettingsManager {
+    /// Creates the manager. `initial` holds the settings that the instance was started with.
     pub(crate) fn new(
-        begun: Settings,
-        set_parameter: SetParameter,
-        ineffective: ListIneffective,
-        set_tier: SetTier,
-    ) -> Kept {
-        let status = SettingsStatus { told: begun.clone(), ..SettingsStatus::default() };
-        Kept {
-            begun,
-            changing: Mutex::default(),
+        initial: Settings,
+        set_parameter: SetParameterFn,
+        ineffective: ListIneffectiveFn,
+        set_tier: SetTierFn,
+    ) -> SettingsManager {
+        let status = SettingsStatus { told: initial.clone(), ..SettingsStatus::default() };
+        SettingsManager {
+            initial,
+            change_lock: Mutex::default(),
             status: Mutex::new(status),
             set_parameter,
             ineffective,
@@ -50,14 +51,15 @@ impl Kept {
         }
     }
 
-    pub(super) fn now(&self) -> SettingsStatus {
+    pub(super) fn current(&self) -> SettingsStatus {
         SettingsStatus { ineffective: (self.ineffective)(), ..lock(&self.status).clone() }
     }
 
-    /// Changes what differs. `None`: there is no server yet, and nothing has changed.
-    fn change(&self, to: Settings) -> Option<SettingsStatus> {
-        let _changing = lock(&self.changing);
-        let status = self.now();
+    /// Applies the settings that differ. Returns `None`, and changes nothing, if the server has not started
+    /// yet.
+    fn apply(&self, to: Settings) -> Option<SettingsStatus> {
+        let _changing = lock(&self.change_lock);
+        let status = self.current();
         let before = &status.told.parameters;
         let names: BTreeSet<&String> = before.keys().chain(to.parameters.keys()).collect();
         let changed = names.into_iter().filter(|name| before.get(*name) != to.parameters.get(*name));
@@ -66,13 +68,14 @@ impl Kept {
             refused.remove(name);
             at_restart.remove(name);
             match (self.set_parameter)(name, to.parameters.get(name).map(String::as_str))? {
-                ParameterSet::Now => {}
-                // Back at what it was started with.
-                ParameterSet::AtRestart if self.begun.parameters.get(name) == to.parameters.get(name) => {}
-                ParameterSet::AtRestart => _ = at_restart.insert(name.clone()),
-                // What is unknown has no default either.
-                ParameterSet::Refused(_) if !to.parameters.contains_key(name) => {}
-                ParameterSet::Refused(why) => _ = refused.insert(name.clone(), why),
+                ParameterUpdate::Applied => {}
+                // The parameter is back at its startup value, so no restart is needed.
+                ParameterUpdate::AtRestart
+                    if self.initial.parameters.get(name) == to.parameters.get(name) => {}
+                ParameterUpdate::AtRestart => _ = at_restart.insert(name.clone()),
+                // Ignore the failure to reset an unknown parameter, which has no default.
+                ParameterUpdate::Refused(_) if !to.parameters.contains_key(name) => {}
+                ParameterUpdate::Refused(reason) => _ = refused.insert(name.clone(), reason),
             }
         }
         if status.told.tier != to.tier {
@@ -84,26 +87,30 @@ impl Kept {
     }
 }
 
-/// What is in here is whole whenever somebody else can see it.
+/// Locks a mutex and ignores poisoning, because the protected value is always consistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) async fn change(State(node): State<Node>, headers: HeaderMap, body: Bytes) -> Response {
+pub(super) async fn update_settings(
+    State(node): State<HttpState>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     let Some(instance) = node.instance else {
-        return (StatusCode::NOT_FOUND, "a storage node has no settings\n").into_response();
+        return (StatusCode::NOT_FOUND, "only an instance has settings\n").into_response();
     };
-    if !instance.admits(&headers) {
-        return unknown();
+    if !instance.is_authorized(&headers) {
+        return unauthorized();
     }
     let settings: Settings = match serde_json::from_slice(&body) {
         Ok(settings) => settings,
         Err(error) => return (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
     };
-    // Each parameter is a statement.
-    match tokio::task::spawn_blocking(move || instance.settings.change(settings)).await {
+    // Setting a parameter runs a blocking SQL statement.
+    match tokio::task::spawn_blocking(move || instance.settings.apply(settings)).await {
         Ok(Some(status)) => Json(status).into_response(),
-        Ok(None) => (StatusCode::SERVICE_UNAVAILABLE, "the instance does not serve yet\n").into_response(),
+        Ok(None) => (StatusCode::SERVICE_UNAVAILABLE, "the instance is still starting\n").into_response(),
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }

@@ -4,21 +4,21 @@ use std::net::TcpStream;
 use crds::names::Component;
 use crds::node_api::{Role, Settings, SettingsStatus, basic_authorization};
 use crds::peers::{Authorities, peer_name};
-use node_instance::server::ParameterSet;
-use node_storage::certificates::Names;
+use node_instance::server::ParameterUpdate;
+use node_storage::certificates::CertificateNames;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 use super::*;
 
-struct Served {
+struct TestServer {
     address: SocketAddr,
     status: watch::Sender<NodeStatus>,
     shutdown: CancellationToken,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-impl Drop for Served {
+impl Drop for TestServer {
     fn drop(&mut self) {
         self.shutdown.cancel();
         if let Some(thread) = self.thread.take() {
@@ -38,80 +38,97 @@ fn instance(ready: bool, epoch: u64) -> NodeStatus {
     })
 }
 
-/// A server that knows two variables, of which one is read at its start only.
-fn set(name: &str, value: Option<&str>) -> Option<ParameterSet> {
+/// Simulates a server with two variables, one of which requires a restart.
+fn set_test_parameter(name: &str, value: Option<&str>) -> Option<ParameterUpdate> {
     Some(match (name, value) {
-        ("max_connections", Some("many")) => ParameterSet::Refused("wrong value".to_owned()),
-        ("max_connections", _) => ParameterSet::Now,
-        ("port", _) => ParameterSet::AtRestart,
-        _ => ParameterSet::Refused("unknown".to_owned()),
+        ("max_connections", Some("many")) => ParameterUpdate::Refused("wrong value".to_owned()),
+        ("max_connections", _) => ParameterUpdate::Applied,
+        ("port", _) => ParameterUpdate::AtRestart,
+        _ => ParameterUpdate::Refused("unknown".to_owned()),
     })
 }
 
-fn serve(status: NodeStatus) -> Served {
+fn serve(status: NodeStatus) -> TestServer {
     serve_with(status, None)
 }
 
-fn serve_with(status: NodeStatus, certificates: Option<Arc<Certificates>>) -> Served {
+fn serve_with(status: NodeStatus, certificates: Option<Arc<Certificates>>) -> TestServer {
     serve_all(status, certificates, None)
 }
 
 fn serve_all(
     status: NodeStatus,
     certificates: Option<Arc<Certificates>>,
-    seeds: Option<Arc<Seeds>>,
-) -> Served {
+    base_backups: Option<Arc<BaseBackupApi>>,
+) -> TestServer {
     let (sender, receiver) = watch::channel(status);
     let shutdown = CancellationToken::new();
-    let resign: Resign = Arc::new(|request| request.to.as_deref() == Some("shop-1"));
+    let resign: StepDownFn = Arc::new(|request| request.to.as_deref() == Some("shop-1"));
     let login = watch::channel(basic_authorization(b"admin", b"secret")).1;
-    let next_write: NextWrite =
+    let next_write: NextWriteFn =
         Arc::new(|| Box::pin(async { Some(WriteFollowed { rows: 2, ..Default::default() }) }));
     let arrival = Arc::new(|position: &SeatPosition| (position.seq == 7).then_some(1.5));
     let conflicts = Arc::new(|after| vec![Conflict { number: after + 1, ..Default::default() }]);
-    let settings =
-        Arc::new(Kept::new(Settings::default(), Box::new(set), Box::new(Default::default), Box::new(|_| {})));
-    let instance = Some(Instance { resign, login, next_write, arrival, conflicts, settings });
-    let node = Node { status: receiver, figures: Arc::new(Vec::new), instance, seeds, archive: None };
+    let settings = Arc::new(SettingsManager::new(
+        Settings::default(),
+        Box::new(set_test_parameter),
+        Box::new(Default::default),
+        Box::new(|_| {}),
+    ));
+    let instance = Some(InstanceApi {
+        step_down: resign,
+        authorization: login,
+        next_write,
+        arrival,
+        conflicts,
+        settings,
+    });
+    let node = HttpState {
+        status: receiver,
+        role_metrics: Arc::new(Vec::new),
+        instance,
+        base_backups,
+        archive: None,
+    };
     let listener = StdListener::bind("127.0.0.1:0").expect("a port");
     let (address, thread) = start(listener, node, certificates, shutdown.clone()).expect("a server");
-    Served { address, status: sender, shutdown, thread: Some(thread) }
+    TestServer { address, status: sender, shutdown, thread: Some(thread) }
 }
 
-fn connect(served: &Served, request: &str) -> BufReader<TcpStream> {
-    let mut stream = TcpStream::connect(served.address).expect("connected");
+fn connect(server: &TestServer, request: &str) -> BufReader<TcpStream> {
+    let mut stream = TcpStream::connect(server.address).expect("connected");
     stream.set_read_timeout(Some(Duration::from_secs(10))).expect("a timeout");
     stream.write_all(request.as_bytes()).expect("written");
     BufReader::new(stream)
 }
 
-fn ask(served: &Served, request: &str) -> String {
+fn http_request(server: &TestServer, request: &str) -> String {
     let mut text = String::new();
-    connect(served, request).read_to_string(&mut text).expect("an answer");
+    connect(server, request).read_to_string(&mut text).expect("an answer");
     text
 }
 
 #[test]
-fn readyz_says_whether_the_node_serves() {
-    let served = serve(instance(false, 1));
-    assert!(ask(&served, "GET /livez HTTP/1.0\r\n\r\n").contains(" 200 "));
-    assert!(ask(&served, "GET /readyz HTTP/1.0\r\n\r\n").contains(" 503 "));
-    served.status.send_replace(instance(true, 1));
-    assert!(ask(&served, "GET /readyz HTTP/1.0\r\n\r\n").contains(" 200 "));
+fn readyz_reflects_readiness() {
+    let server = serve(instance(false, 1));
+    assert!(http_request(&server, "GET /livez HTTP/1.0\r\n\r\n").contains(" 200 "));
+    assert!(http_request(&server, "GET /readyz HTTP/1.0\r\n\r\n").contains(" 503 "));
+    server.status.send_replace(instance(true, 1));
+    assert!(http_request(&server, "GET /readyz HTTP/1.0\r\n\r\n").contains(" 200 "));
 }
 
 #[test]
 fn status_is_one_json_object() {
-    let served = serve(instance(true, 7));
-    let answer = ask(&served, "GET /v1/status HTTP/1.0\r\n\r\n");
+    let server = serve(instance(true, 7));
+    let answer = http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n");
     let body = answer.split("\r\n\r\n").nth(1).expect("a body");
     assert_eq!(serde_json::from_str::<NodeStatus>(body).expect("JSON"), instance(true, 7));
 }
 
 #[test]
-fn watched_status_sends_a_line_for_each_change_but_not_for_a_lag() {
-    let served = serve(instance(true, 1));
-    let mut reader = connect(&served, "GET /v1/status?watch HTTP/1.0\r\n\r\n");
+fn status_watch_reports_changes_but_ignores_lag() {
+    let server = serve(instance(true, 1));
+    let mut reader = connect(&server, "GET /v1/status?watch HTTP/1.0\r\n\r\n");
     let mut next = || loop {
         let mut line = String::new();
         assert!(reader.read_line(&mut line).expect("a line") > 0, "the connection stays open");
@@ -120,12 +137,12 @@ fn watched_status_sends_a_line_for_each_change_but_not_for_a_lag() {
         }
     };
     assert_eq!(next(), instance(true, 1));
-    served.status.send_modify(|status| {
+    server.status.send_modify(|status| {
         if let NodeStatus::Instance(instance) = status {
             instance.lag_ms = Some(3.0);
         }
     });
-    served.status.send_modify(|status| {
+    server.status.send_modify(|status| {
         if let NodeStatus::Instance(instance) = status {
             (instance.role, instance.epoch) = (Role::Writer, 2);
         }
@@ -135,11 +152,14 @@ fn watched_status_sends_a_line_for_each_change_but_not_for_a_lag() {
 }
 
 #[test]
-fn resigning_needs_the_administrators_password() {
-    let served = serve(instance(true, 1));
+fn step_down_requires_the_administrator_password() {
+    let server = serve(instance(true, 1));
     let post = |headers: &str, body: &str| {
         let length = body.len();
-        ask(&served, &format!("POST /v1/resign HTTP/1.0\r\n{headers}Content-Length: {length}\r\n\r\n{body}"))
+        http_request(
+            &server,
+            &format!("POST /v1/resign HTTP/1.0\r\n{headers}Content-Length: {length}\r\n\r\n{body}"),
+        )
     };
     assert!(post("", "").contains(" 401 "));
     // admin:secret
@@ -150,24 +170,24 @@ fn resigning_needs_the_administrators_password() {
 }
 
 #[test]
-fn a_snapshot_goes_where_somebody_has_made_room_for_it_and_nowhere_else() {
+fn snapshot_requires_an_existing_empty_directory() {
     let dir = tempfile::tempdir().expect("a folder");
     for made in ["empty", "full/of", "refused"] {
         std::fs::create_dir_all(dir.path().join(made)).expect("made");
     }
-    let (orders, mut ordered) = mpsc::unbounded_channel::<node_storage::SeedOrder>();
+    let (orders, mut ordered) = mpsc::unbounded_channel::<node_storage::BaseBackupRequest>();
     let maker = std::thread::spawn(move || {
         while let Some(order) = ordered.blocking_recv() {
             let refused = order.into.ends_with("refused");
             let answer = if refused { Err("there is no room".to_owned()) } else { Ok(()) };
-            order.answer.send(answer).expect("somebody waits");
+            order.reply.send(answer).expect("the request is waiting");
         }
     });
-    let seeds = Arc::new(Seeds { dir: dir.path().to_owned(), orders });
-    let served = serve_all(instance(true, 1), None, Some(seeds));
+    let base_backups = Arc::new(BaseBackupApi { dir: dir.path().to_owned(), requests: orders });
+    let server = serve_all(instance(true, 1), None, Some(base_backups));
     let post = |body: &str| {
         let length = body.len();
-        ask(&served, &format!("POST /v1/seed HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}"))
+        http_request(&server, &format!("POST /v1/seed HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{body}"))
     };
     assert!(post(r#"{"into":"empty"}"#).contains(" 201 "));
     let refused = post(r#"{"into":"refused"}"#);
@@ -175,46 +195,48 @@ fn a_snapshot_goes_where_somebody_has_made_room_for_it_and_nowhere_else() {
     for wrong in ["", ".", "..", "absent", "full", "full/of", "/tmp", "{"] {
         assert!(post(&format!(r#"{{"into":"{wrong}"}}"#)).contains(" 400 "), "{wrong}");
     }
-    drop(served);
+    drop(server);
     maker.join().expect("no panic");
     let unasked = serve(instance(true, 1));
-    assert!(ask(&unasked, "POST /v1/seed HTTP/1.0\r\n\r\n").contains(" 404 "));
+    assert!(http_request(&unasked, "POST /v1/seed HTTP/1.0\r\n\r\n").contains(" 404 "));
 }
 
 #[test]
 fn metrics_are_openmetrics_text() {
-    let served = serve(instance(true, 4));
-    let text = ask(&served, "GET /metrics HTTP/1.0\r\n\r\n");
+    let server = serve(instance(true, 4));
+    let text = http_request(&server, "GET /metrics HTTP/1.0\r\n\r\n");
     assert!(text.contains("borealis_node_ready 1"), "{text}");
     assert!(text.trim_end().ends_with("# EOF"), "{text}");
 }
 
 #[test]
-fn writes_are_followed_and_their_arrival_is_told() {
-    let served = serve(instance(true, 1));
-    assert!(ask(&served, "GET /v1/writes/next HTTP/1.0\r\n\r\n").contains(r#""rows":2"#));
-    let arrival =
-        |seq| ask(&served, &format!("GET /v1/writes/arrival?seat=0&epoch=1&seq={seq} HTTP/1.0\r\n\r\n"));
+fn write_trace_and_arrival_time_are_reported() {
+    let server = serve(instance(true, 1));
+    assert!(http_request(&server, "GET /v1/writes/next HTTP/1.0\r\n\r\n").contains(r#""rows":2"#));
+    let arrival = |seq| {
+        http_request(&server, &format!("GET /v1/writes/arrival?seat=0&epoch=1&seq={seq} HTTP/1.0\r\n\r\n"))
+    };
     assert!(arrival(7).ends_with("1.5"));
     assert!(arrival(8).contains(" 404 "));
 }
 
 #[test]
-fn conflicts_are_told_to_the_administrator_only() {
-    let served = serve(instance(true, 1));
-    let ask = |login: &str| ask(&served, &format!("GET /v1/conflicts?after=4 HTTP/1.0\r\n{login}\r\n"));
-    assert!(ask("").contains(" 401 "));
+fn conflicts_require_the_administrator_password() {
+    let server = serve(instance(true, 1));
+    let get_conflicts =
+        |login: &str| http_request(&server, &format!("GET /v1/conflicts?after=4 HTTP/1.0\r\n{login}\r\n"));
+    assert!(get_conflicts("").contains(" 401 "));
     let login = basic_authorization(b"admin", b"secret");
-    assert!(ask(&format!("Authorization: {login}\r\n")).contains("\"number\":5"));
+    assert!(get_conflicts(&format!("Authorization: {login}\r\n")).contains("\"number\":5"));
 }
 
 #[test]
-fn settings_change_as_far_as_they_can_without_a_restart() {
-    let served = serve(instance(true, 1));
+fn dynamic_settings_apply_without_a_restart() {
+    let server = serve(instance(true, 1));
     let login = basic_authorization(b"admin", b"secret");
     let post = |parameters: &[(&str, &str)], tier| {
         let parameters = parameters.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        let answer = ask(&served, &Settings { parameters, tier }.http("shop-0", &login));
+        let answer = http_request(&server, &Settings { parameters, tier }.http("shop-0", &login));
         let status = answer.split("\r\n\r\n").nth(1).map(serde_json::from_str::<SettingsStatus>);
         let status = status.expect("a body").expect("JSON");
         assert_eq!(status.told.tier, tier);
@@ -231,13 +253,13 @@ fn settings_change_as_far_as_they_can_without_a_restart() {
         "at restart: port; refused: max_connections"
     );
     assert_eq!(post(&[("max_connections", "300"), ("port", "1")], 0), "at restart: port; refused: ");
-    assert!(ask(&served, "GET /v1/status HTTP/1.0\r\n\r\n").contains(r#""at_restart":["port"]"#));
-    assert!(ask(&served, &Settings::default().http("shop-0", "")).contains(" 401 "));
+    assert!(http_request(&server, "GET /v1/status HTTP/1.0\r\n\r\n").contains(r#""at_restart":["port"]"#));
+    assert!(http_request(&server, &Settings::default().http("shop-0", "")).contains(" 401 "));
 }
 
-/// The operator believes an instance that shows a certificate of its cluster, and tells it the password then.
+/// The operator sends the password only to an instance that presents a certificate of its cluster.
 #[test]
-fn with_certificates_the_same_port_speaks_https_as_well() {
+fn same_port_serves_https_with_certificates() {
     let (dir, now) = (tempfile::tempdir().expect("a directory"), std::time::SystemTime::now());
     let authorities = Authorities::new("shop", now).expect("an authority");
     let made = authorities.issue("shop", Component::Instance, now).expect("a certificate");
@@ -246,14 +268,14 @@ fn with_certificates_the_same_port_speaks_https_as_well() {
         std::fs::write(dir.path().join(file), text).expect("a file");
     }
     let name = peer_name("shop", Component::Instance);
-    let names = Names::new(peer_name("shop", Component::Storage), name.clone()).expect("names");
+    let names = CertificateNames::new(peer_name("shop", Component::Storage), name.clone()).expect("names");
     let certificates = Certificates::read(dir.path(), names, true).expect("certificates");
-    let served = serve_with(instance(true, 1), Some(certificates.clone()));
-    let begun_late = TcpStream::connect(served.address).expect("it listens");
+    let server = serve_with(instance(true, 1), Some(certificates.clone()));
+    let begun_late = TcpStream::connect(server.address).expect("it listens");
 
-    let socket = TcpStream::connect(served.address).expect("it listens");
+    let socket = TcpStream::connect(server.address).expect("it listens");
     let name = ServerName::try_from(name).expect("a name");
-    let client = ClientConnection::new(certificates.client(), name).expect("a connection");
+    let client = ClientConnection::new(certificates.client_config(), name).expect("a connection");
     let mut encrypted = StreamOwned::new(client, socket);
     let body = r#"{"to":"shop-1"}"#;
     let login = basic_authorization(b"admin", b"secret");
@@ -265,7 +287,7 @@ fn with_certificates_the_same_port_speaks_https_as_well() {
     BufReader::new(encrypted).read_line(&mut answer).expect("answered");
     assert!(answer.contains("202"), "{answer}");
 
-    // Probes need no certificate, and none waits for whoever says nothing.
-    assert!(ask(&served, "GET /readyz HTTP/1.0\r\n\r\n").contains("200"));
+    // Probes need no certificate and are not blocked by a silent connection.
+    assert!(http_request(&server, "GET /readyz HTTP/1.0\r\n\r\n").contains("200"));
     drop(begun_late);
 }

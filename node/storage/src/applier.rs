@@ -1,4 +1,4 @@
-//! The thread that applies decided transactions to the rows, off the commit path and in batches.
+//! The applier thread, which applies decided transactions to the row store in batches, off the commit path.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -7,125 +7,130 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use node_core::feed::{item_bytes, record_bytes};
-use node_core::ids::{Key, RecordId, TxnId, Vector};
-use node_core::purge::Stage;
+use node_core::feed::{item_bytes, payload_bytes};
+use node_core::ids::{BulkPayloadId, Key, TxnId, VersionVector};
+use node_core::purge::PurgeStage;
 use node_core::wire::{FeedItem, RowVersions};
 use node_locks::{Condvar, Mutex};
 use rustix::process::setpriority_process;
 use tokio::sync::oneshot;
 
-use crate::disk::{self, Space};
-use crate::reads::chain;
-use crate::reclaim::{Conditions, Reclaimer};
-use crate::records::{RecordError, Records};
-use crate::rows::{FLUSH_BYTES, Files, Fix, Huge, RowWriter, RowsError, RowsHandle};
-use crate::shared::{Shared, Work};
-use crate::status::count;
+use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
+use crate::disk::{self, DiskSpace};
+use crate::reads::error_chain;
+use crate::reclaim::{ReclaimInputs, Reclaimer};
+use crate::rows::{
+    FLUSH_BYTES, HugeWriteProgress, RowRepair, RowStoreError, RowStoreFiles, RowStoreHandle, RowWriter,
+};
+use crate::shared::{StorageContext, StorageInput};
+use crate::status::add_to_counter;
 
-/// How long decided transactions gather, unless a read waits for them.
-const GATHER: Duration = Duration::from_millis(10);
-/// Items in one atomic change.
+/// How long decided transactions accumulate before they are applied, unless a read is waiting for them.
+const BATCH_DELAY: Duration = Duration::from_millis(10);
+/// Maximum number of feed items applied atomically.
 const BATCH_ITEMS_MAX: usize = 1024;
-/// Bytes of items in one atomic change, about.
+/// Approximate maximum size of the feed items applied atomically.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Tasks that may be queued: a copied block each.
+/// Maximum number of queued tasks during a full copy. Each holds one copied block.
 const TASKS_MAX: usize = 4;
-/// While more than this is queued the storage thread waits for the rows at each turn, the longer the more it is: whoever
-/// writes is slowed down, not stopped, until a huge transaction is written.
-const QUEUE_BYTES_SLOW: usize = 64 << 20;
-/// It goes no further while this much is queued.
+/// Above this queue size, the storage thread is delayed on every batch, in proportion to the excess. This
+/// throttles writers without stopping them while a huge transaction is written.
+const THROTTLE_THRESHOLD_BYTES: usize = 64 << 20;
+/// Above this queue size, the storage thread blocks.
 const QUEUE_BYTES_MAX: usize = 512 << 20;
-/// How long it waits just before that.
-const SLOW_MAX: Duration = Duration::from_millis(200);
-/// Rows that could not be written are opened again once this much is free (or a twentieth of a small disk).
-const REOPEN_BYTES: u64 = 16 << 20;
-/// How often they are opened again although there is room, if nobody knows why a write failed, before the node
-/// ends.
+/// The throttling delay when the queue is just below [`QUEUE_BYTES_MAX`].
+const THROTTLE_DELAY_MAX: Duration = Duration::from_millis(200);
+/// After a failed write, the row store is reopened once this much disk space is free (or 5 % of a small
+/// disk).
+const REOPEN_FREE_BYTES: u64 = 16 << 20;
+/// How many times the row store is reopened after an unexplained write failure, with disk space available,
+/// before the node exits.
 const REOPEN_TRIES_MAX: u32 = 3;
-/// Between one time and the next.
+/// Delay between attempts to reopen the row store.
 const REOPEN_PAUSE: Duration = Duration::from_secs(1);
-/// A huge transaction gives way to everything else until so much is queued behind it: whoever wants the rows of the present must not
-/// wait for all that somebody has loaded.
-const BEHIND_BYTES_MAX: usize = 64 << 20;
-/// Against 0 of all others: about a tenth of what they get.
-const ASIDE_NICE: i32 = 10;
-/// How soon a read that the transaction does not touch is let through.
-const LOOK_FOR_READS: Duration = Duration::from_millis(10);
-/// When reclaiming is tried again on a disk that is no member, or whose free space is unknown.
+/// A huge transaction is written at low priority until this much is queued behind it, so that linearizable
+/// reads do not wait for an entire bulk load.
+const LOW_PRIORITY_BACKLOG_BYTES: usize = 64 << 20;
+/// Nice value of the thread that writes a huge transaction. It gets about a tenth of the CPU time of a normal
+/// thread.
+const BACKGROUND_NICE: i32 = 10;
+/// While a huge transaction is written, waiting reads that it does not affect are released at this interval.
+const READ_RELEASE_INTERVAL: Duration = Duration::from_millis(10);
+/// Delay before space reclamation is retried if the node is not a member or its free space is unknown.
 const RECLAIM_RETRY: Duration = Duration::from_secs(1);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const STALLED_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What is done to the rows at once.
-pub(crate) enum Batch {
-    /// Decided transactions. True: all that came before is made durable, too.
+/// One unit of work for the applier thread.
+pub(crate) enum ApplyTask {
+    /// Apply decided transactions. If the flag is set, also make everything applied so far durable.
     Items(Vec<FeedItem>, bool),
-    /// Forget everything: the rows are as of this vector, and their content comes as copies.
-    Begin(Vector),
-    /// Copied rows.
-    Copy(Vec<RowVersions>),
-    /// Everything is copied, up to this vector: make it durable, and say so.
-    End(Vector),
-    /// Make rows what most storage nodes have, and say how many were not.
-    Repair(Vec<Fix>, oneshot::Sender<usize>),
-    /// Say which files the rows are, with everything that came before.
-    HandOut(oneshot::Sender<Result<Files, RowsError>>),
-    /// Move the rows on to this stage of purging.
-    Stage(Stage),
-    /// The time for the next step of [`Reclaimer`] has come.
+    /// Start a full copy: discard all rows and set the applied position to this version vector.
+    BeginCopy(VersionVector),
+    /// Insert rows copied from a peer.
+    CopyRows(Vec<RowVersions>),
+    /// Finish a full copy at this version vector, make it durable and notify the storage thread.
+    FinishCopy(VersionVector),
+    /// Replace rows that differ from the majority of storage nodes, and reply with their number.
+    Repair(Vec<RowRepair>, oneshot::Sender<usize>),
+    /// Flush the row store and reply with its files, for a base backup.
+    ExportFiles(oneshot::Sender<Result<RowStoreFiles, RowStoreError>>),
+    /// Advance the row store to this purge stage.
+    SetPurgeStage(PurgeStage),
+    /// Run the next step of the [`Reclaimer`].
     Reclaim,
 }
 
 #[derive(Default)]
-struct Queue {
-    /// Done before the items.
-    tasks: VecDeque<Batch>,
+struct ApplyQueueState {
+    /// Tasks, which take priority over `items`.
+    tasks: VecDeque<ApplyTask>,
     items: VecDeque<FeedItem>,
     bytes: usize,
-    /// Of the bulk records that they name.
-    records: usize,
-    /// Of those that were taken last.
-    taken: usize,
-    /// How many wait for a seed, which is to have all that there is.
-    seeds: usize,
-    /// What is queued is to be made durable.
+    /// Total size of the bulk payloads that `items` refer to.
+    bulk_bytes: usize,
+    /// Total size of the bulk payloads in the batch being applied.
+    applying_bulk_bytes: usize,
+    /// Number of base backups that are waiting for the queue to drain.
+    pending_backups: usize,
+    /// Whether the queued items must be made durable after they are applied.
     flush: bool,
-    hurry: bool,
+    skip_delay: bool,
     stopped: bool,
-    stuck: bool,
+    stalled: bool,
 }
 
-/// Decided transactions on their way into the rows.
+/// The queue of decided transactions and tasks for the applier thread.
 #[derive(Default)]
-pub(crate) struct RowsQueue {
-    queue: Mutex<Queue>,
+pub(crate) struct ApplyQueue {
+    queue: Mutex<ApplyQueueState>,
     changed: Condvar,
     drained: Condvar,
 }
 
-/// Somebody waits for a seed.
-pub(crate) struct SeedWanted<'a>(&'a RowsQueue);
+/// Keeps the applier at full speed while a base backup is pending.
+pub(crate) struct PendingBackupGuard<'a>(&'a ApplyQueue);
 
-impl Drop for SeedWanted<'_> {
+impl Drop for PendingBackupGuard<'_> {
     fn drop(&mut self) {
-        self.0.queue.lock().seeds -= 1;
+        self.0.queue.lock().pending_backups -= 1;
     }
 }
 
-/// How long the storage thread waits while so much is queued.
-fn patience(bytes: usize) -> Duration {
-    let over = bytes.saturating_sub(QUEUE_BYTES_SLOW) as f64 / (QUEUE_BYTES_MAX - QUEUE_BYTES_SLOW) as f64;
-    SLOW_MAX.mul_f64(over.min(1.0))
+/// Returns how long the storage thread is delayed when `bytes` are queued.
+fn throttle_delay(bytes: usize) -> Duration {
+    let over = bytes.saturating_sub(THROTTLE_THRESHOLD_BYTES) as f64
+        / (QUEUE_BYTES_MAX - THROTTLE_THRESHOLD_BYTES) as f64;
+    THROTTLE_DELAY_MAX.mul_f64(over.min(1.0))
 }
 
-impl RowsQueue {
-    /// Queues items; waits if much is queued.
+impl ApplyQueue {
+    /// Queues feed items, blocking the caller if the queue is too large.
     pub(crate) fn push(&self, items: impl Iterator<Item = FeedItem>) {
         let mut queue = self.queue.lock();
-        let until = Instant::now() + patience(queue.bytes);
-        let mut late = false;
-        while queue.bytes > QUEUE_BYTES_SLOW && !queue.stopped && !queue.stuck && !late {
-            (queue, late) = match queue.bytes > QUEUE_BYTES_MAX {
+        let until = Instant::now() + throttle_delay(queue.bytes);
+        let mut timed_out = false;
+        while queue.bytes > THROTTLE_THRESHOLD_BYTES && !queue.stopped && !queue.stalled && !timed_out {
+            (queue, timed_out) = match queue.bytes > QUEUE_BYTES_MAX {
                 true => (self.drained.wait(queue), false),
                 false => self.drained.wait_until(queue, until),
             };
@@ -133,124 +138,130 @@ impl RowsQueue {
         let was_empty = queue.items.is_empty();
         for item in items {
             queue.bytes += item_bytes(&item);
-            queue.records += record_bytes(&item);
+            queue.bulk_bytes += payload_bytes(&item);
             queue.items.push_back(item);
         }
         if was_empty {
             self.changed.notify_one();
         }
     }
-    /// Has everything queued so far made durable.
-    pub(crate) fn flush(&self) {
+    /// Requests that everything queued so far be made durable.
+    pub(crate) fn request_flush(&self) {
         self.queue.lock().flush = true;
         self.changed.notify_one();
     }
-    /// Queues what a disk that joins asks of the rows; waits while much of that is queued.
-    pub(crate) fn copy(&self, task: Batch) {
+    /// Queues a full copy task, blocking while [`TASKS_MAX`] tasks are queued.
+    pub(crate) fn push_copy_task(&self, task: ApplyTask) {
         let mut queue = self.queue.lock();
         while queue.tasks.len() >= TASKS_MAX && !queue.stopped {
             queue = self.drained.wait(queue);
         }
-        if let Batch::Begin(_) = task {
-            // What was decided before is not for the rows that come.
+        if let ApplyTask::BeginCopy(_) = task {
+            // Items decided before the copy must not be applied to the copied rows.
             queue.items.clear();
-            (queue.bytes, queue.records, queue.flush) = (0, 0, false);
+            (queue.bytes, queue.bulk_bytes, queue.flush) = (0, 0, false);
         }
         queue.tasks.push_back(task);
         self.changed.notify_one();
     }
-    /// Somebody waits for rows: do not gather.
-    pub(crate) fn hurry(&self) {
-        self.queue.lock().hurry = true;
+    /// Skips the batching delay, because a read is waiting.
+    pub(crate) fn expedite(&self) {
+        self.queue.lock().skip_delay = true;
         self.changed.notify_one();
     }
-    /// Somebody wants a seed: nothing gathers or gives way until he has it, or has left.
-    pub(crate) fn hurry_for_seed(&self) -> SeedWanted<'_> {
-        self.queue.lock().seeds += 1;
+    /// Disables the batching delay and low-priority writing until the returned guard is dropped.
+    pub(crate) fn expedite_for_backup(&self) -> PendingBackupGuard<'_> {
+        self.queue.lock().pending_backups += 1;
         self.changed.notify_one();
-        SeedWanted(self)
+        PendingBackupGuard(self)
     }
-    /// Whether a huge transaction may take its time.
-    fn may_wait(&self) -> bool {
+    /// Returns whether a huge transaction may be written at low priority.
+    fn allows_low_priority(&self) -> bool {
         let queue = self.queue.lock();
-        queue.seeds == 0 && queue.records <= BEHIND_BYTES_MAX
+        queue.pending_backups == 0 && queue.bulk_bytes <= LOW_PRIORITY_BACKLOG_BYTES
     }
-    /// Whether large transactions have been decided that are not in the rows yet.
-    pub(crate) fn is_behind(&self) -> bool {
+    /// Returns whether any decided bulk transaction has not been applied yet.
+    pub(crate) fn has_bulk_backlog(&self) -> bool {
         let queue = self.queue.lock();
-        queue.records > 0 || queue.taken > 0
+        queue.bulk_bytes > 0 || queue.applying_bulk_bytes > 0
     }
-    /// Has rows replaced that are wrong, and says how many were.
-    pub(crate) fn repair(&self, fixes: Vec<Fix>, answer: oneshot::Sender<usize>) {
-        self.queue.lock().tasks.push_back(Batch::Repair(fixes, answer));
+    /// Queues the replacement of incorrect rows. The number of replaced rows is sent to `reply`.
+    pub(crate) fn request_repair(&self, fixes: Vec<RowRepair>, reply: oneshot::Sender<usize>) {
+        self.queue.lock().tasks.push_back(ApplyTask::Repair(fixes, reply));
         self.changed.notify_one();
     }
-    /// Has the files of the rows named as they are now.
-    pub(crate) fn hand_out(&self, answer: oneshot::Sender<Result<Files, RowsError>>) {
-        self.queue.lock().tasks.push_back(Batch::HandOut(answer));
+    /// Queues a request for the current files of the row store.
+    pub(crate) fn request_files(&self, reply: oneshot::Sender<Result<RowStoreFiles, RowStoreError>>) {
+        self.queue.lock().tasks.push_back(ApplyTask::ExportFiles(reply));
         self.changed.notify_one();
     }
-    /// Has the rows moved on to a stage of purging, before any later task.
-    pub(crate) fn reach_stage(&self, stage: Stage) {
+    /// Queues a change of the purge stage, ahead of any task queued later.
+    pub(crate) fn request_purge_stage(&self, stage: PurgeStage) {
         let mut queue = self.queue.lock();
-        if !queue.tasks.iter().any(|task| matches!(task, Batch::Stage(queued) if *queued >= stage)) {
-            queue.tasks.push_back(Batch::Stage(stage));
+        if !queue
+            .tasks
+            .iter()
+            .any(|task| matches!(task, ApplyTask::SetPurgeStage(queued) if *queued >= stage))
+        {
+            queue.tasks.push_back(ApplyTask::SetPurgeStage(stage));
             self.changed.notify_one();
         }
     }
-    /// Lets the applier end when the queue is empty.
+    /// Tells the applier thread to exit once the queue is empty.
     pub(crate) fn stop(&self) {
         self.queue.lock().stopped = true;
         self.changed.notify_one();
         self.drained.notify_all();
     }
-    /// What is queued now or within [`LOOK_AGAIN`]; `None` once stopped.
-    fn take_soon(&self) -> Option<Vec<FeedItem>> {
+    /// Takes all queued items, waiting up to [`STALLED_POLL_INTERVAL`] for some. Returns `None` once the
+    /// queue is stopped.
+    fn poll_items(&self) -> Option<Vec<FeedItem>> {
         let mut queue = self.queue.lock();
         if queue.stopped {
             return None;
         }
         if queue.items.is_empty() {
-            queue = self.changed.wait_for(queue, LOOK_AGAIN).0;
+            queue = self.changed.wait_for(queue, STALLED_POLL_INTERVAL).0;
         }
-        (queue.bytes, queue.records) = (0, 0);
+        (queue.bytes, queue.bulk_bytes) = (0, 0);
         Some(std::mem::take(&mut queue.items).into())
     }
-    /// Puts back what [`RowsQueue::take_soon`] gave.
-    fn give_back(&self, items: Vec<FeedItem>) {
+    /// Puts items from [`ApplyQueue::poll_items`] back at the front of the queue.
+    fn requeue(&self, items: Vec<FeedItem>) {
         let mut queue = self.queue.lock();
         queue.bytes += items.iter().map(item_bytes).sum::<usize>();
-        queue.records += items.iter().map(record_bytes).sum::<usize>();
+        queue.bulk_bytes += items.iter().map(payload_bytes).sum::<usize>();
         items.into_iter().rev().for_each(|item| queue.items.push_front(item));
     }
-    /// The rows cannot be written: nobody waits for room in the queue, which then takes what was decided
-    /// already and is bounded by the storage node taking nothing new.
-    pub(crate) fn set_stuck(&self, stuck: bool) {
-        self.queue.lock().stuck = stuck;
+    /// Sets whether the row store is unwritable. While it is, pushes do not block. The queue stays bounded
+    /// because the storage node accepts no new proposals.
+    pub(crate) fn set_stalled(&self, stalled: bool) {
+        self.queue.lock().stalled = stalled;
         self.drained.notify_all();
     }
-    fn queued(&self) -> Vec<FeedItem> {
+    fn queued_items(&self) -> Vec<FeedItem> {
         self.queue.lock().items.iter().cloned().collect()
     }
     pub(crate) fn len(&self) -> usize {
         self.queue.lock().items.len()
     }
 
-    /// The next batch, after gathering unless it is `awaited`; a flush only behind everything that came
-    /// before it. [`Batch::Reclaim`] from `reclaim_at` on. `None` at the end.
-    fn take(&self, reclaim_at: Instant, awaited: impl Fn() -> bool) -> Option<Batch> {
+    /// Waits for the next task. Items accumulate for [`BATCH_DELAY`] unless `awaited` returns true, and a
+    /// flush follows all items queued before it. Returns [`ApplyTask::Reclaim`] once `reclaim_at` has passed,
+    /// and `None` when the queue is stopped and empty.
+    fn next_task(&self, reclaim_at: Instant, awaited: impl Fn() -> bool) -> Option<ApplyTask> {
         let mut queue = self.queue.lock();
-        queue.taken = 0;
+        queue.applying_bulk_bytes = 0;
         if !queue.stopped && reclaim_at <= Instant::now() {
-            return Some(Batch::Reclaim);
+            return Some(ApplyTask::Reclaim);
         }
         while queue.items.is_empty() && queue.tasks.is_empty() && !queue.flush {
             if queue.stopped {
                 return None;
             }
-            queue.hurry = false;
+            queue.skip_delay = false;
             if reclaim_at <= Instant::now() {
-                return Some(Batch::Reclaim);
+                return Some(ApplyTask::Reclaim);
             }
             queue = self.changed.wait_until(queue, reclaim_at).0;
         }
@@ -259,17 +270,17 @@ impl RowsQueue {
             self.drained.notify_all();
             return Some(task);
         }
-        if !queue.hurry
-            && queue.seeds == 0
+        if !queue.skip_delay
+            && queue.pending_backups == 0
             && !queue.stopped
             && queue.items.len() < BATCH_ITEMS_MAX
             && !awaited()
         {
-            // A wake-up before its time means that somebody is in a hurry, or nothing worse.
-            queue = self.changed.wait_for(queue, GATHER).0;
+            // An early wake-up either signals urgency or is spurious, which is harmless.
+            queue = self.changed.wait_for(queue, BATCH_DELAY).0;
         }
         let mut bytes = 0;
-        // Of large transactions: they are read when they are applied.
+        // Count bulk payload bytes too, because they are read when the batch is applied.
         let mut records = 0;
         let mut items = Vec::new();
         while items.len() < BATCH_ITEMS_MAX
@@ -277,298 +288,334 @@ impl RowsQueue {
             && let Some(item) = queue.items.pop_front()
         {
             bytes += item_bytes(&item);
-            records += record_bytes(&item);
+            records += payload_bytes(&item);
             items.push(item);
         }
-        (queue.bytes, queue.records, queue.taken) = (queue.bytes - bytes, queue.records - records, records);
+        (queue.bytes, queue.bulk_bytes, queue.applying_bulk_bytes) =
+            (queue.bytes - bytes, queue.bulk_bytes - records, records);
         let flush = queue.items.is_empty() && std::mem::take(&mut queue.flush);
         if queue.items.is_empty() {
-            queue.hurry = false;
+            queue.skip_delay = false;
         }
         drop(queue);
         self.drained.notify_all();
-        Some(Batch::Items(items, flush))
+        Some(ApplyTask::Items(items, flush))
     }
 }
 
-/// Applies what is queued until the queue is stopped and empty.
+/// Applies queued tasks until the queue is stopped and empty.
 ///
-/// A full disk does not end it: reads go on from the rows as they are, and what could not be written is
-/// applied once there is room, the store being opened again for it.
-pub(crate) fn run(shared: &Shared, rows: &RowsHandle, mut writer: RowWriter) -> Result<(), RowsError> {
+/// A full disk does not stop the thread. Reads continue from the existing rows, and once there is disk space,
+/// the row store is reopened and the failed writes are repeated.
+pub(crate) fn run(
+    shared: &StorageContext,
+    rows: &RowStoreHandle,
+    mut writer: RowWriter,
+) -> Result<(), RowStoreError> {
     let (mut reclaimer, mut reclaim_at) = (Reclaimer::default(), Instant::now());
-    while let Some(batch) = shared.rows_queue.take(reclaim_at, || shared.reads.anybody_waits()) {
+    while let Some(batch) = shared.apply_queue.next_task(reclaim_at, || shared.reads.has_waiting_reads()) {
         let mut tries = 0;
         loop {
             let done = match &batch {
-                Batch::Items(items, flush) => change(shared, &mut writer, items, *flush),
-                Batch::Begin(base) => writer.begin_copy(base),
-                Batch::Copy(rows) => writer.copy(rows),
-                Batch::End(reach) => writer.end_copy(reach),
-                Batch::Stage(stage) => writer.reach_stage(*stage),
-                Batch::Reclaim => reclaim(shared, &mut reclaimer, &mut writer)
+                ApplyTask::Items(items, flush) => apply_batch(shared, &mut writer, items, *flush),
+                ApplyTask::BeginCopy(base) => writer.begin_copy(base),
+                ApplyTask::CopyRows(rows) => writer.insert_copied_rows(rows),
+                ApplyTask::FinishCopy(reach) => writer.finish_copy(reach),
+                ApplyTask::SetPurgeStage(stage) => writer.advance_purge_stage(*stage),
+                ApplyTask::Reclaim => reclaim(shared, &mut reclaimer, &mut writer)
                     .map(|pause| reclaim_at = Instant::now() + pause),
-                Batch::Repair(..) | Batch::HandOut(_) => Ok(()),
+                ApplyTask::Repair(..) | ApplyTask::ExportFiles(_) => Ok(()),
             };
             match done {
                 Ok(()) => break,
-                Err(error) => match recover(shared, rows, writer, error, &batch, &mut tries)? {
-                    Some(again) => writer = again,
-                    // The log has what is missing: it is applied at the next start.
+                Err(error) => match reopen_after_failure(shared, rows, writer, error, &batch, &mut tries)? {
+                    Some(reopened) => writer = reopened,
+                    // The unapplied transactions are in the accept log and are replayed at the next start.
                     None => return Ok(()),
                 },
             }
         }
-        if !matches!(batch, Batch::Items(..)) {
-            // An older batch may have said more than a copy begins with.
+        if !matches!(batch, ApplyTask::Items(..)) {
+            // A full copy may have moved the applied position backwards, so publish it again.
             shared.reads.set_applied(writer.applied());
             *shared.applied.lock() = writer.applied().clone();
         }
         match batch {
-            Batch::End(_) => shared.inbox.push(Work::Copied),
-            Batch::Repair(fixes, answer) => match writer.repair(&fixes) {
-                // If nobody waits any more, the next pass sees that they are right.
-                Ok(repaired) => drop(answer.send(repaired)),
-                // Without an answer the pass tries again; a full disk shows again with the next change.
-                Err(error) => tracing::error!(error = %chain(&error), "rows cannot be repaired"),
+            ApplyTask::FinishCopy(_) => shared.inbox.push(StorageInput::CopyFinished),
+            ApplyTask::Repair(fixes, reply) => match writer.repair(&fixes) {
+                // If the scrubber has stopped waiting, its next pass finds the rows repaired.
+                Ok(repaired) => drop(reply.send(repaired)),
+                // Without a reply, the scrubber retries. A full disk is detected again by the next write.
+                Err(error) => tracing::error!(error = %error_chain(&error), "failed to repair rows"),
             },
-            // A full disk shows again with the next change.
-            Batch::HandOut(answer) => drop(answer.send(writer.hand_out())),
-            Batch::Stage(_) => {
-                tracing::info!(stage = ?writer.stage(), "purging of deleted rows");
-                *shared.stage.lock() = writer.stage();
+            // If the disk is full, the next write detects that again.
+            ApplyTask::ExportFiles(reply) => drop(reply.send(writer.capture_files())),
+            ApplyTask::SetPurgeStage(_) => {
+                tracing::info!(stage = ?writer.purge_stage(), "purge stage changed");
+                *shared.purge_stage.lock() = writer.purge_stage();
             }
-            Batch::Items(..) | Batch::Begin(_) | Batch::Copy(_) | Batch::Reclaim => {}
+            ApplyTask::Items(..) | ApplyTask::BeginCopy(_) | ApplyTask::CopyRows(_) | ApplyTask::Reclaim => {}
         }
         if tries > 0 {
-            tracing::info!("the rows can be written again");
-            shared.set_rows_stuck(None);
+            tracing::info!("the row store is writable again");
+            shared.set_stall_reason(None);
         }
     }
     match writer.persist() {
-        // The log has what is missing.
-        Err(error) if error.is_full() || error.is_poisoned() => {
-            tracing::warn!(error = %chain(&error), "the rows end without their newest changes");
+        // The unflushed transactions are still in the accept log.
+        Err(error) if error.is_disk_full() || error.is_poisoned() => {
+            tracing::warn!(error = %error_chain(&error), "failed to flush the row store at shutdown; the accept log will be replayed at the next start");
             Ok(())
         }
         result => result,
     }
 }
 
-fn change(shared: &Shared, writer: &mut RowWriter, items: &[FeedItem], flush: bool) -> Result<(), RowsError> {
-    take(shared, writer, items)?;
+fn apply_batch(
+    shared: &StorageContext,
+    writer: &mut RowWriter,
+    items: &[FeedItem],
+    flush: bool,
+) -> Result<(), RowStoreError> {
+    apply_and_release_reads(shared, writer, items)?;
     match flush {
         true => writer.persist()?,
-        false => writer.write_if_due()?,
+        false => writer.flush_if_due()?,
     }
     publish_durable(shared, writer);
     Ok(())
 }
 
-fn publish_durable(shared: &Shared, writer: &RowWriter) {
+fn publish_durable(shared: &StorageContext, writer: &RowWriter) {
     if *writer.durable() != *shared.durable.lock() {
-        shared.records.durable(writer.durable());
+        shared.bulk_payloads.mark_durable(writer.durable());
         *shared.durable.lock() = writer.durable().clone();
     }
 }
 
-/// Takes a step to give disk space back, and says when the next one is due.
+/// Runs one step of disk space reclamation and returns the delay until the next one.
 fn reclaim(
-    shared: &Shared,
+    shared: &StorageContext,
     reclaimer: &mut Reclaimer,
     writer: &mut RowWriter,
-) -> Result<Duration, RowsError> {
-    // The rows of a disk that is no member are about to be replaced, or are compared with those of a new volume's peers.
+) -> Result<Duration, RowStoreError> {
+    // Skip non-members: their rows are about to be replaced, or are being compared with peers to form a new
+    // volume.
     let space = disk::space(&shared.config.data_dir).ok().filter(|_| shared.is_member());
     let Some(space) = space else { return Ok(RECLAIM_RETRY) };
     let (low, delivered) = (shared.low.lock().clone(), shared.delivered.lock().clone());
     let (now, free_bytes, reserve_bytes) = (Instant::now(), space.free, space.reserve());
-    let conditions = Conditions { now, low, delivered, free_bytes, reserve_bytes };
-    let pause = reclaimer.step(writer, &shared.records, &conditions)?;
+    let conditions = ReclaimInputs { now, low, delivered, free_bytes, reserve_bytes };
+    let pause = reclaimer.step(writer, &shared.bulk_payloads, &conditions)?;
     publish_durable(shared, writer);
     Ok(pause)
 }
 
-/// Whether its changes go from their record straight to the store: they would fill memory.
+/// Returns whether a transaction is too large for the memtable and must be written directly to SSTables.
 pub(crate) fn is_huge(item: &FeedItem) -> bool {
-    record_bytes(item) > FLUSH_BYTES
+    payload_bytes(item) > FLUSH_BYTES
 }
 
-/// How huge transactions are written among other things.
-pub(crate) struct Pace<'a> {
-    /// Called again and again, with what is not applied yet.
-    pub(crate) meanwhile: &'a dyn Fn(&[FeedItem]),
-    /// Whether nobody waits for them.
-    pub(crate) may_wait: &'a dyn Fn() -> bool,
+/// Callbacks that control how a huge transaction shares the CPU with other work.
+pub(crate) struct HugeWriteHooks<'a> {
+    /// Called periodically during the write, with the items that are not applied yet.
+    pub(crate) on_progress: &'a dyn Fn(&[FeedItem]),
+    /// Returns whether the write may run at low priority.
+    pub(crate) allows_low_priority: &'a dyn Fn() -> bool,
 }
 
-/// Somebody waits for all of it, and for nothing else.
-pub(crate) const AWAITED: Pace<'static> = Pace { meanwhile: &|_: &[FeedItem]| (), may_wait: &|| false };
+/// Hooks for a caller that waits for the whole write and has no other work.
+pub(crate) const FOREGROUND: HugeWriteHooks<'static> =
+    HugeWriteHooks { on_progress: &|_: &[FeedItem]| (), allows_low_priority: &|| false };
 
-/// Applies items in order, in memory but for huge transactions.
-pub(crate) fn apply(
+/// Applies items in order: huge transactions directly to SSTables, all others to the memtable.
+pub(crate) fn apply_items(
     writer: &mut RowWriter,
-    records: &Records,
+    records: &BulkPayloadStore,
     items: &[FeedItem],
-    low: &Vector,
-    pace: &Pace<'_>,
-) -> Result<(), RowsError> {
-    let mut left = items;
-    let named = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if txn.bulk.is_some());
-    for items in items.chunk_by(|a, b| !named(a) && !named(b)) {
-        // One that names a record stands alone.
+    low: &VersionVector,
+    hooks: &HugeWriteHooks<'_>,
+) -> Result<(), RowStoreError> {
+    let mut remaining = items;
+    let has_bulk_payload = |item: &FeedItem| matches!(item, FeedItem::Commit(txn) if txn.bulk.is_some());
+    for items in items.chunk_by(|a, b| !has_bulk_payload(a) && !has_bulk_payload(b)) {
+        // A transaction with a bulk payload is always alone in its group.
         let huge = is_huge(&items[0]);
         if let [FeedItem::Commit(txn)] = items
             && let Some(bulk) = &txn.bulk
             && !writer.applied().sees(txn.id)
         {
             let written = match huge {
-                true => write_aside(writer, records, (txn.id, bulk.record), left, pace),
-                false => records.changes(bulk.record).map_err(RowsError::Record).and_then(|mut changes| {
-                    let mut next_part = || changes.next_part().map_err(RowsError::Record);
-                    writer.take_changes(txn.id, &mut next_part, low)
-                }),
+                true => write_huge_transaction(writer, records, (txn.id, bulk.record), remaining, hooks),
+                false => records.read_writes(bulk.record).map_err(RowStoreError::BulkPayload).and_then(
+                    |mut changes| {
+                        let mut next_part = || changes.next_batch().map_err(RowStoreError::BulkPayload);
+                        writer.stage_bulk_writes(txn.id, &mut next_part, low)
+                    },
+                ),
             };
             match written {
-                // It has the right checksum: it came so, and others have the same.
-                Err(RowsError::Record(RecordError::Decode { .. })) => {
-                    writer.aside().leave(txn.id, &Key::new())
+                // The payload's checksum is valid, so it was sent malformed and the other storage nodes have
+                // the same bytes.
+                Err(RowStoreError::BulkPayload(BulkPayloadError::Decode { .. })) => {
+                    writer.quarantine().add_unstorable(txn.id, &Key::new())
                 }
                 written => written?,
             }
         }
-        writer.take(items, low);
-        left = &left[items.len()..];
+        writer.apply(items, low);
+        remaining = &remaining[items.len()..];
         if huge {
-            // So that a restart does not write it again.
+            // Flush now, so that a restart does not write the huge transaction again.
             writer.persist()?;
         }
     }
     Ok(())
 }
 
-/// Writes a huge transaction. Unless somebody waits for it that gets less of the processor than votes, heartbeats and reads do
-/// where it is scarce: it takes seconds of work.
-fn write_aside(
+/// Writes a huge transaction, which takes seconds of CPU time. Unless it is urgent, it runs at a lower
+/// priority than votes, heartbeats and reads.
+fn write_huge_transaction(
     writer: &mut RowWriter,
-    records: &Records,
-    (txn, record): (TxnId, RecordId),
-    left: &[FeedItem],
-    pace: &Pace<'_>,
-) -> Result<(), RowsError> {
-    let begin = || beside(left, pace, || records.changes(record).map_err(RowsError::Record));
+    records: &BulkPayloadStore,
+    (txn, record): (TxnId, BulkPayloadId),
+    remaining: &[FeedItem],
+    hooks: &HugeWriteHooks<'_>,
+) -> Result<(), RowStoreError> {
+    let begin = || {
+        run_in_background(remaining, hooks, || {
+            records.read_writes(record).map_err(RowStoreError::BulkPayload)
+        })
+    };
     let (mut changes, mut last) = (begin()?, Key::new());
     loop {
-        let mut next_part = || changes.next_part().map_err(RowsError::Record);
-        match beside(left, pace, || writer.write_huge(txn, &mut last, &mut next_part))? {
-            Huge::Part => {}
-            Huge::Whole => return Ok(()),
-            Huge::Again => (changes, last) = (begin()?, Key::new()),
+        let mut next_part = || changes.next_batch().map_err(RowStoreError::BulkPayload);
+        match run_in_background(remaining, hooks, || writer.write_huge(txn, &mut last, &mut next_part))? {
+            HugeWriteProgress::Partial => {}
+            HugeWriteProgress::Complete => return Ok(()),
+            HugeWriteProgress::Restart => (changes, last) = (begin()?, Key::new()),
         }
     }
 }
 
-/// Does a part of it on a thread of its own, which may give way.
-fn beside<T: Send>(left: &[FeedItem], pace: &Pace<'_>, work: impl FnOnce() -> T + Send) -> T {
-    let gives_way = (pace.may_wait)();
-    // Closed when it is done.
+/// Runs `work` on a separate thread, at low priority if the hooks allow it, and waits for the result.
+fn run_in_background<T: Send>(
+    remaining: &[FeedItem],
+    hooks: &HugeWriteHooks<'_>,
+    work: impl FnOnce() -> T + Send,
+) -> T {
+    let low_priority = (hooks.allows_low_priority)();
+    // The channel closes when the work is finished.
     let (open, works) = mpsc::channel::<()>();
     thread::scope(|scope| {
         let work = move || {
-            // Of the thread, not the process. Where it is not allowed the thread is one of many.
-            if gives_way && let Err(error) = setpriority_process(None, ASIDE_NICE) {
-                tracing::debug!(%error, "a huge transaction is written at the priority of everything else");
+            // On Linux this affects only the calling thread. If it is not permitted, the thread keeps its
+            // normal priority.
+            if low_priority && let Err(error) = setpriority_process(None, BACKGROUND_NICE) {
+                tracing::debug!(%error, "cannot lower the thread priority; writing a huge transaction at normal priority");
             }
             let done = work();
             drop(open);
             done
         };
         let working = thread::Builder::new().name("huge rows".to_owned()).spawn_scoped(scope, work);
-        let working = working.expect("the system has threads left");
-        while works.recv_timeout(LOOK_FOR_READS) == Err(RecvTimeoutError::Timeout) {
-            (pace.meanwhile)(left);
+        let working = working.expect("failed to spawn a thread");
+        while works.recv_timeout(READ_RELEASE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            (hooks.on_progress)(remaining);
         }
         working.join().unwrap_or_else(|panic| resume_unwind(panic))
     })
 }
 
-/// Applies items, and starts the reads that waited for them.
-fn take(shared: &Shared, writer: &mut RowWriter, items: &[FeedItem]) -> Result<(), RowsError> {
+/// Applies items and releases the reads that were waiting for them.
+fn apply_and_release_reads(
+    shared: &StorageContext,
+    writer: &mut RowWriter,
+    items: &[FeedItem],
+) -> Result<(), RowStoreError> {
     let low = shared.low.lock().clone();
-    // A tenth of the time at most goes into reads that need not wait.
+    // Spend at most a tenth of the time on releasing unaffected reads.
     let next = Cell::new(Instant::now());
-    let meanwhile = |left: &[FeedItem]| {
+    let on_progress = |remaining: &[FeedItem]| {
         let begin = Instant::now();
         if begin >= next.get() {
-            let done = &items[..items.len() - left.len()];
-            shared.reads.pass(done, || left.iter().cloned().chain(shared.rows_queue.queued()).collect());
+            let done = &items[..items.len() - remaining.len()];
+            shared.reads.release_unaffected(done, || {
+                remaining.iter().cloned().chain(shared.apply_queue.queued_items()).collect()
+            });
             next.set(begin + begin.elapsed() * 10);
         }
     };
-    let pace = Pace { meanwhile: &meanwhile, may_wait: &|| shared.rows_queue.may_wait() };
-    apply(writer, &shared.records, items, &low, &pace)?;
+    let hooks = HugeWriteHooks {
+        on_progress: &on_progress,
+        allows_low_priority: &|| shared.apply_queue.allows_low_priority(),
+    };
+    apply_items(writer, &shared.bulk_payloads, items, &low, &hooks)?;
     if *writer.applied() != *shared.applied.lock() {
         shared.reads.set_applied(writer.applied());
         *shared.applied.lock() = writer.applied().clone();
         let txns = items.iter().filter(|item| matches!(item, FeedItem::Commit(_))).count();
-        count(&shared.counters.rows_transactions, txns as u64);
+        add_to_counter(&shared.counters.rows_transactions, txns as u64);
     }
     Ok(())
 }
 
-/// Opens the store again after a failed write, once there is room. `None`: the node stops meanwhile. An error: what
-/// failed, if it was not for want of room, or goes on failing although there is some.
-fn recover(
-    shared: &Shared,
-    rows: &RowsHandle,
+/// Reopens the row store after a failed write, once there is disk space. Returns `None` if the node stops
+/// first. Returns the write error if it was not caused by a full disk, or if it persists although there is
+/// space.
+fn reopen_after_failure(
+    shared: &StorageContext,
+    rows: &RowStoreHandle,
     writer: RowWriter,
-    mut error: RowsError,
-    batch: &Batch,
+    mut error: RowStoreError,
+    batch: &ApplyTask,
     tries: &mut u32,
-) -> Result<Option<RowWriter>, RowsError> {
+) -> Result<Option<RowWriter>, RowStoreError> {
     let mut writer = Some(writer);
-    // What came meanwhile and needs room, or is behind what does.
+    // Items that arrived in the meantime and need disk space, or that follow such an item.
     let mut waiting = Vec::new();
-    // It forgets what the rows include, and what is in memory.
-    let forgets = matches!(batch, Batch::Begin(_));
-    let behind = forgets || matches!(batch, Batch::Items(items, _) if items.iter().any(is_huge));
+    // Starting a full copy discards the applied position and the memtable.
+    let resets_rows = matches!(batch, ApplyTask::BeginCopy(_));
+    let must_hold_items =
+        resets_rows || matches!(batch, ApplyTask::Items(items, _) if items.iter().any(is_huge));
     loop {
-        let enough = |space: Space| space.free >= REOPEN_BYTES.min(space.total / 20);
-        let room = || disk::space(&shared.config.data_dir).map_or(true, enough);
+        let enough = |space: DiskSpace| space.free >= REOPEN_FREE_BYTES.min(space.total / 20);
+        let has_space = || disk::space(&shared.config.data_dir).map_or(true, enough);
         *tries += 1;
-        // A write in the background that failed tells nothing but that it did.
-        let for_room = error.is_full() || error.is_poisoned() && (!room() || *tries <= REOPEN_TRIES_MAX);
-        if !for_room {
+        // A failed background write does not report its cause, so assume that the disk was full.
+        let is_out_of_space =
+            error.is_disk_full() || error.is_poisoned() && (!has_space() || *tries <= REOPEN_TRIES_MAX);
+        if !is_out_of_space {
             return Err(error);
         }
-        let reason = shared.describe_full();
-        tracing::error!(error = %chain(&error), %reason, "the rows cannot be written: they wait for room");
-        shared.set_rows_stuck(Some(reason));
-        // At once the first time: somebody may have made room in the meantime.
+        let reason = shared.disk_full_message();
+        tracing::error!(error = %error_chain(&error), %reason, "cannot write to the row store; waiting for free disk space");
+        shared.set_stall_reason(Some(reason));
+        // Retry immediately the first time, because space may already have been freed.
         let pause = if *tries == 1 { Duration::ZERO } else { REOPEN_PAUSE };
         let end = Instant::now() + pause;
-        while Instant::now() < end || !room() {
-            let Some(items) = shared.rows_queue.take_soon() else { return Ok(None) };
+        while Instant::now() < end || !has_space() {
+            let Some(items) = shared.apply_queue.poll_items() else { return Ok(None) };
             waiting.extend(items);
-            // Memory has room: what is decided meanwhile is read, up to a huge transaction.
-            if let Some(writer) = writer.as_mut().filter(|_| !behind) {
+            // Keep applying to the memtable, up to the first huge transaction, so that reads see new commits.
+            if let Some(writer) = writer.as_mut().filter(|_| !must_hold_items) {
                 let small = waiting.iter().position(is_huge).unwrap_or(waiting.len());
-                take(shared, writer, &waiting[..small])?;
+                apply_and_release_reads(shared, writer, &waiting[..small])?;
                 waiting.drain(..small);
             }
         }
         match rows.reopen(writer.take()) {
             Ok(writer) => {
                 let had = shared.applied.lock().clone();
-                if !forgets && !writer.applied().covers(&had) {
+                if !resets_rows && !writer.applied().covers(&had) {
                     let found = writer.applied().clone();
-                    return Err(RowsError::Older { had: Box::new(had), found: Box::new(found) });
+                    return Err(RowStoreError::Regressed { had: Box::new(had), found: Box::new(found) });
                 }
-                count(&shared.counters.rows_reopened, 1);
-                shared.rows_queue.give_back(waiting);
+                add_to_counter(&shared.counters.rows_reopened, 1);
+                shared.apply_queue.requeue(waiting);
                 return Ok(Some(writer));
             }
-            Err(again) => error = again,
+            Err(reopen_error) => error = reopen_error,
         }
     }
 }
@@ -577,35 +624,35 @@ fn recover(
 mod tests {
     use std::sync::Arc;
 
-    use node_core::ids::{Epoch, Position, Seat, Seq, TxnId};
+    use node_core::ids::{Epoch, Seq, StreamPosition, TxnId, WriterSlot};
     use node_core::txn::{Txn, Write};
 
     use super::*;
 
     #[test]
-    fn what_was_decided_before_a_copy_begins_is_not_applied_to_it() {
-        let queue = RowsQueue::default();
-        let to = Position { epoch: Epoch(1), seq: Seq(1) };
-        queue.push([FeedItem::Advance { seat: Seat(0), to }].into_iter());
-        queue.copy(Batch::Begin(Vector::new()));
+    fn items_queued_before_a_full_copy_are_discarded() {
+        let queue = ApplyQueue::default();
+        let to = StreamPosition { epoch: Epoch(1), seq: Seq(1) };
+        queue.push([FeedItem::Advance { writer_slot: WriterSlot(0), to }].into_iter());
+        queue.push_copy_task(ApplyTask::BeginCopy(VersionVector::new()));
         let later = Instant::now() + Duration::from_secs(3600);
-        assert!(matches!(queue.take(later, || true), Some(Batch::Begin(_))));
+        assert!(matches!(queue.next_task(later, || true), Some(ApplyTask::BeginCopy(_))));
         queue.stop();
-        assert!(queue.take(later, || true).is_none());
+        assert!(queue.next_task(later, || true).is_none());
     }
 
     #[test]
-    fn who_writes_beside_a_huge_transaction_is_slowed_down_and_not_stopped() {
-        let queue = RowsQueue::default();
+    fn writers_are_throttled_but_not_blocked_by_a_huge_transaction() {
+        let queue = ApplyQueue::default();
         let item = |seq, bytes| {
             let value = Some(vec![0; bytes].into());
             let writes = vec![Write { key: "k".into(), base: None, value }];
-            let id = TxnId { seat: Seat(0), epoch: Epoch(1), seq: Seq(seq) };
-            let (deps, checks) = (Vector::new(), Vec::new());
+            let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
+            let (deps, checks) = (VersionVector::new(), Vec::new());
             FeedItem::Commit(Arc::new(Txn { id, deps, writes, checks, bulk: None }))
         };
-        queue.push([item(1, 2 * QUEUE_BYTES_SLOW)].into_iter());
-        // Nobody takes anything.
+        queue.push([item(1, 2 * THROTTLE_THRESHOLD_BYTES)].into_iter());
+        // No applier thread drains the queue in this test.
         queue.push([item(2, 1)].into_iter());
         assert_eq!(queue.len(), 2);
     }

@@ -1,55 +1,57 @@
-//! The archive role: follows the decided history of one storage node after the other, as a replica does, and records it with
-//! marks of time (`docs/rfcs/0013-archive.md`). Nobody waits for it: what it misses is a gap, and asks for a new seed.
+//! The archive role: subscribes to a storage node's feed, as a replica does, and writes it to the archive
+//! with a time index (`docs/rfcs/0013-archive.md`). No write waits for the archiver. If it misses part of the
+//! feed, it records a gap and requests a new base backup.
 //!
 //! ```text
-//! connect ─▶ what volume is it? ─▶ subscribe behind what is recorded ─▶ history, and each second a mark
-//!    ▲                                                                        │ silence, another volume, a full disk
+//! connect ─▶ get the volume ID ─▶ subscribe after the archived position ─▶ append, and index every second
+//!    ▲                                                                        │ timeout, new volume, full disk
 //!    └────────────────────────────────────────────────────────────────────────┘
 //! ```
 
-mod copied;
-mod seeding;
-mod serving;
+mod base_backups;
+mod cloned_volume;
+mod restore_server;
 mod snapshots;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_archive::{Archive, ArchiveError, Mark, Moment, Writer};
-use node_core::ids::Vector;
-use node_core::txn::Bulk;
+use node_archive::{Archive, ArchiveError, ArchiveWriter, RestorePoint, TimeIndexEntry};
+use node_core::ids::VersionVector;
+use node_core::txn::BulkPayloadRef;
 use node_core::wire::{FeedItem, Membership, Reply, Request};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{self, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
-use crate::carrier::{self, CarrierError, Receiver, Sender};
-use crate::certificates::{Certificates, Part};
-use crate::disk::{self, removed};
-use crate::reads::chain;
-use crate::rebuild::moment_of;
-use crate::records::RecordCopy;
-use crate::seed::now;
-use crate::transfer::{TransferError, greet};
-pub use copied::{CopiedError, leave_one};
-pub use snapshots::Snapshot;
+use crate::backup_transfer::{TransferError, connect_as_archive};
+use crate::base_backup::now;
+use crate::bulk_payloads::PayloadFileWriter;
+use crate::certificates::{Certificates, NodeRole};
+use crate::disk::{self, ignore_not_found};
+use crate::reads::error_chain;
+use crate::rebuild::base_backup_time;
+use crate::transport::{self, Receiver, Sender, TransportError};
+pub use cloned_volume::{ClonedVolumeError, extract_snapshot};
+pub use snapshots::SnapshotInfo;
 
-const MARK_EVERY: Duration = Duration::from_secs(1);
-/// How often it looks for what nobody needs any more.
-const PRUNE_EVERY: Duration = Duration::from_secs(60);
-/// Only complete chunks are copied: so long is a store behind, and where nothing has been written it may be a minute.
-const CHUNK_EVERY: Duration = Duration::from_secs(10);
-const IDLE_CHUNK_EVERY: Duration = Duration::from_secs(60);
-/// What is not copied yet stays for so long beyond its time.
-const UNCOPIED_STAYS: Duration = Duration::from_secs(24 * 3_600);
-/// A storage node that does not answer for so long is left for another one.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// How long the last mark may take when the role ends.
-const LAST_MARK: Duration = Duration::from_secs(1);
-const RETRY: Duration = Duration::from_millis(250);
-/// Room that is left to others on the disk, or a tenth of it if that is less.
+const TIME_INDEX_INTERVAL: Duration = Duration::from_secs(1);
+/// How often expired archive files are deleted.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
+/// Only complete chunks are uploaded, so this interval determines how far the object store lags behind. An
+/// idle volume uses the longer interval.
+const CHUNK_INTERVAL: Duration = Duration::from_secs(10);
+const IDLE_CHUNK_INTERVAL: Duration = Duration::from_secs(60);
+/// Files that have not been uploaded yet are kept this long beyond the retention window.
+const UPLOAD_GRACE_PERIOD: Duration = Duration::from_secs(24 * 3_600);
+/// The archiver switches to another storage node if it gets no response for this long.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time allowed for writing the final time index entry at shutdown.
+const FINAL_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Disk space that the archive leaves free for other processes, or a tenth of the disk if that is less.
 const RESERVE_BYTES: u64 = 2 << 30;
 
 #[derive(Clone, Debug)]
@@ -58,265 +60,285 @@ pub struct ArchiveConfig {
     /// `host:port` of every storage node.
     pub storage: Vec<String>,
     pub dir: PathBuf,
-    /// So long ago a moment can be reached, at least.
+    /// The retention window: the minimum time for which restore points are kept.
     pub window: Duration,
     pub certificates: Option<Arc<Certificates>>,
-    /// Somebody copies it into a store.
-    pub copying: Option<Copying>,
+    /// Set if the archive is uploaded to an object store.
+    pub uploader: Option<UploaderChannels>,
 }
 
-/// What an archive and whoever copies it tell each other.
+/// Channels between the archiver and the task that uploads the archive to an object store.
 #[derive(Clone, Debug)]
-pub struct Copying {
-    /// The volume whose history is written now.
+pub struct UploaderChannels {
+    /// The volume that is currently being archived.
     pub recording: watch::Sender<Option<u64>>,
-    /// Everything up to there has been copied.
-    pub copied: watch::Receiver<Option<Moment>>,
+    /// The point in time up to which the archive has been uploaded.
+    pub uploaded_until: watch::Receiver<Option<RestorePoint>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArchiveStatus {
-    /// It is following a storage node.
-    pub follows: bool,
-    /// From when to when every moment can be reached, the oldest first.
-    pub spans: Vec<(Moment, Moment)>,
-    /// The volume for whose archive somebody is to make a seed.
-    pub wants_seed: Option<u64>,
-    /// What is not as it should be, for a person.
-    pub trouble: Option<String>,
-    /// What it keeps by name, the oldest first.
-    pub snapshots: Vec<Snapshot>,
+    /// Whether the archiver is subscribed to a storage node.
+    pub subscribed: bool,
+    /// The time ranges in which every point is restorable, oldest first.
+    pub restorable_ranges: Vec<(RestorePoint, RestorePoint)>,
+    /// The volume whose archive needs a new base backup, if any.
+    pub needs_base_backup: Option<u64>,
+    /// A human-readable description of the current problem, if any.
+    pub last_error: Option<String>,
+    /// The named snapshots, oldest first.
+    pub snapshots: Vec<SnapshotInfo>,
 }
 
-/// Why a storage node is left.
+/// The reason why the archiver stopped following a storage node.
 #[derive(Debug, thiserror::Error)]
-enum Left {
+enum FollowError {
     #[error(transparent)]
-    Carrier(#[from] CarrierError),
+    Transport(#[from] TransportError),
     #[error("the connection is closed")]
-    Closed(#[from] carrier::Closed),
+    Closed(#[from] transport::ConnectionClosed),
     #[error(transparent)]
-    Ungreeted(#[from] TransferError),
-    #[error("it is not a member of a volume")]
-    Foreign,
-    #[error("it does not answer")]
-    Silent,
+    Handshake(#[from] TransferError),
+    #[error("the storage node is not a member of a volume")]
+    NotMember,
+    #[error("the storage node did not respond in time")]
+    Timeout,
     #[error(transparent)]
     Archive(#[from] ArchiveError),
-    #[error("there is no room")]
-    Full,
+    #[error("not enough disk space for the archive")]
+    DiskFull,
 }
 
-/// What an archive has that gives moments to others.
+/// The request sources of a standalone archive, which shares no disk with the storage nodes.
 #[derive(Debug)]
-pub struct Apart {
-    /// Where they ask.
+pub struct StandaloneArchive {
+    /// Accepts connections from nodes that bootstrap from a restore point.
     pub listener: TcpListener,
-    pub orders: mpsc::Receiver<ArchiveOrder>,
+    pub requests: mpsc::Receiver<ArchiveRequest>,
 }
 
-/// Somebody wants something of an archive.
+/// A command for the archive, with a channel for the result.
 #[derive(Debug)]
-pub struct ArchiveOrder {
-    pub wanted: Wanted,
-    /// Why it cannot be had, for a person.
-    pub answer: oneshot::Sender<Result<(), String>>,
+pub struct ArchiveRequest {
+    pub command: ArchiveCommand,
+    /// Receives the result, with a human-readable message on failure.
+    pub reply: oneshot::Sender<Result<(), String>>,
 }
 
-/// What an archive can be asked for. Once it is there, or gone, asking again changes nothing.
+/// An operation on the archive. All commands are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wanted {
-    /// It is to be ready when somebody begins from it.
-    Moment(Moment),
-    /// Everything that has been acknowledged by now is to stay, under a name that a file can have.
-    Snapshot(String),
-    /// The snapshot of that name is to go.
-    Removal(String),
+pub enum ArchiveCommand {
+    /// Build the base backup for a restore point, so that nodes can bootstrap from it.
+    PrepareRestore(RestorePoint),
+    /// Create a snapshot of all transactions acknowledged so far. The name must be a valid file name.
+    CreateSnapshot(String),
+    /// Delete the snapshot with this name.
+    DeleteSnapshot(String),
 }
 
-/// Where a moment is that has come from a store, for the disks of this cluster itself: the first ones that begin from it.
-const RECOVERED: &str = "recovered";
+/// Directory of a base backup restored from an object store, from which this cluster's own disks bootstrap.
+const RECOVERED_DIR: &str = "recovered";
 
-/// Which one, if there is one.
-pub fn recovered(dir: &Path) -> Option<Moment> {
-    moment_of(&dir.join(RECOVERED))
+/// Returns the point in time of the base backup restored from an object store, if there is one.
+pub fn recovered_restore_point(dir: &Path) -> Option<RestorePoint> {
+    base_backup_time(&dir.join(RECOVERED_DIR))
 }
 
-/// Runs until `stop`, keeping `status` up to date. `apart`: the archive has no disk in common with anybody. It sees to its own
-/// seeds, and gives moments to those who ask for them there.
+/// Runs the archiver until `stop` is cancelled, keeping `status` up to date. With `standalone`, the archive
+/// also creates its own base backups and serves restore points over the network.
 pub async fn run(
     config: ArchiveConfig,
-    apart: Option<Apart>,
+    standalone: Option<StandaloneArchive>,
     stop: CancellationToken,
     status: watch::Sender<ArchiveStatus>,
 ) -> Result<(), ArchiveError> {
     let io = |source| ArchiveError::Io { action: "use", path: config.dir.clone(), source };
     std::fs::create_dir_all(&config.dir).map_err(io)?;
-    let _alone = disk::take(&config.dir).map_err(io)?;
-    let Some(apart) = apart else { return record(config, status, None, &stop).await };
-    let (unseeded, why) = watch::channel(None);
-    let (own, told, tells) = (config.clone(), status.subscribe(), status.clone());
+    let _dir_lock = disk::lock_dir(&config.dir).map_err(io)?;
+    let Some(standalone) = standalone else { return archive_feed(config, status, None, &stop).await };
+    let (backup_error, backup_error_receiver) = watch::channel(None);
+    let (own, status_receiver, status_sender) = (config.clone(), status.subscribe(), status.clone());
     let (recorded, (), ()) = tokio::join!(
         async {
             let _stop = stop.clone().drop_guard();
-            record(config.clone(), status, Some(why), &stop).await
+            archive_feed(config.clone(), status, Some(backup_error_receiver), &stop).await
         },
-        seeding::keep(&own, told, &unseeded, &stop),
-        serving::serve(apart, own.clone(), tells, stop.clone()),
+        base_backups::run_backup_loop(&own, status_receiver, &backup_error, &stop),
+        restore_server::serve(standalone, own.clone(), status_sender, stop.clone()),
     );
     recorded
 }
 
-async fn record(
+async fn archive_feed(
     config: ArchiveConfig,
     status: watch::Sender<ArchiveStatus>,
-    unseeded: Option<watch::Receiver<Option<String>>>,
+    backup_error: Option<watch::Receiver<Option<String>>>,
     stop: &CancellationToken,
 ) -> Result<(), ArchiveError> {
-    let archive = Archive::of(&config.dir);
-    let mut archiver = Archiver { archive, config, status, unseeded, earlier: Vec::new() };
+    let archive = Archive::new(&config.dir);
+    let mut archiver = Archiver { archive, config, status, backup_error, earlier_ranges: Vec::new() };
     for address in archiver.config.storage.clone().iter().cycle() {
         let ended = archiver.follow(address, stop).await;
         if stop.is_cancelled() {
             break;
         }
-        let Err(left) = ended else { continue };
-        let text = chain(&left);
-        tracing::info!(storage = address, reason = text, "another storage node is asked for the history");
-        let full = matches!(&left, Left::Full) || matches!(&left, Left::Archive(error) if error.is_full());
+        let Err(follow_error) = ended else { continue };
+        let text = error_chain(&follow_error);
+        tracing::info!(
+            storage = address,
+            reason = text,
+            "feed interrupted; switching to another storage node"
+        );
+        let full = matches!(&follow_error, FollowError::DiskFull)
+            || matches!(&follow_error, FollowError::Archive(error) if error.is_disk_full());
         archiver.status.send_modify(|status| {
-            status.follows = false;
+            status.subscribed = false;
             if full {
-                status.trouble = Some(format!(
-                    "the disk of {:?} is nearly full: nothing is recorded before there is room",
+                status.last_error = Some(format!(
+                    "the disk of {:?} is nearly full: archiving is paused until space is freed",
                     archiver.config.dir
                 ));
-            } else if let Left::Archive(_) = &left {
-                status.trouble = Some(text);
+            } else if let FollowError::Archive(_) = &follow_error {
+                status.last_error = Some(text);
             }
         });
-        let pause = if full { PATIENCE } else { RETRY };
+        let pause = if full { RESPONSE_TIMEOUT } else { RETRY_DELAY };
         tokio::select! { () = time::sleep(pause) => {}, () = stop.cancelled() => break }
     }
-    if let Some(copying) = &archiver.config.copying {
-        copying.recording.send_replace(None);
+    if let Some(uploader) = &archiver.config.uploader {
+        uploader.recording.send_replace(None);
     }
     Ok(())
 }
 
-/// When something was last done.
-struct Done {
+/// When the periodic maintenance tasks last ran.
+struct MaintenanceState {
     pruned: Instant,
     completed: Instant,
-    /// What could be restored by then.
-    restorable: (Option<Vector>, Option<Moment>),
+    /// The latest restorable state when the last chunk was completed.
+    restorable: (Option<VersionVector>, Option<RestorePoint>),
 }
 
 struct Archiver {
     config: ArchiveConfig,
     archive: Archive,
     status: watch::Sender<ArchiveStatus>,
-    /// Why there is no seed, where this process sees to that.
-    unseeded: Option<watch::Receiver<Option<String>>>,
-    /// What can be reached of volumes before this one.
-    earlier: Vec<(Moment, Moment)>,
+    /// Why the last base backup failed, if this process creates them.
+    backup_error: Option<watch::Receiver<Option<String>>>,
+    /// The restorable time ranges of earlier volumes.
+    earlier_ranges: Vec<(RestorePoint, RestorePoint)>,
 }
 
-/// A question for a mark that is open.
-struct Asked {
+/// An outstanding request for a time index entry.
+struct PendingTimeRequest {
     id: u64,
-    at: Moment,
+    at: RestorePoint,
     since: Instant,
 }
 
 impl Archiver {
-    async fn connect(&self, address: &str) -> Result<(Sender<Request>, Receiver<Reply>, u64), Left> {
+    async fn connect(&self, address: &str) -> Result<(Sender<Request>, Receiver<Reply>, u64), FollowError> {
         let certificates = self.config.certificates.as_deref();
-        match greet(address, &self.config.cluster, certificates, Part::Storage).await? {
+        match connect_as_archive(address, &self.config.cluster, certificates, NodeRole::Storage).await? {
             (sender, receiver, Membership::Member(volume)) => Ok((sender, receiver, volume)),
-            _ => Err(Left::Foreign),
+            _ => Err(FollowError::NotMember),
         }
     }
 
-    /// Follows a storage node until it is time for another one, or to end.
-    async fn follow(&mut self, address: &str, stop: &CancellationToken) -> Result<(), Left> {
+    /// Archives a storage node's feed until an error occurs or `stop` is cancelled.
+    async fn follow(&mut self, address: &str, stop: &CancellationToken) -> Result<(), FollowError> {
         let (sender, mut receiver, volume) = tokio::select! {
             connected = self.connect(address) => connected?,
             () = stop.cancelled() => return Ok(()),
         };
-        // With a volume there all its disks have begun.
-        let needless = self.config.dir.join(RECOVERED);
-        let gone = removed(std::fs::remove_dir_all(&needless));
+        // The volume has formed, so all its disks have bootstrapped and the recovered base backup is no
+        // longer needed.
+        let needless = self.config.dir.join(RECOVERED_DIR);
+        let gone = ignore_not_found(std::fs::remove_dir_all(&needless));
         gone.map_err(|source| ArchiveError::Io { action: "remove", path: needless, source })?;
-        let mut writer = Writer::open(&self.archive, volume)?;
-        self.make_room(&mut writer)?;
-        self.earlier = self.archive.spans()?;
-        writer.spans().iter().for_each(|own| self.earlier.retain(|span| span != own));
-        sender.send(&Request::Subscribe { number: 1, from: writer.at().clone() })?;
-        tracing::info!(storage = address, volume = format!("{volume:016x}"), at = %writer.at(), "recording");
-        let mut ticks = time::interval(MARK_EVERY);
+        let mut writer = ArchiveWriter::open(&self.archive, volume)?;
+        self.free_disk_space(&mut writer)?;
+        self.earlier_ranges = self.archive.restorable_ranges()?;
+        writer.restorable_ranges().iter().for_each(|own| self.earlier_ranges.retain(|span| span != own));
+        sender.send(&Request::Subscribe { number: 1, from: writer.position().clone() })?;
+        tracing::info!(storage = address, volume = format!("{volume:016x}"), at = %writer.position(), "recording");
+        let mut ticks = time::interval(TIME_INDEX_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        if let Some(copying) = &self.config.copying {
-            copying.recording.send_replace(Some(volume));
+        if let Some(uploader) = &self.config.uploader {
+            uploader.recording.send_replace(Some(volume));
         }
-        let (mut asked, mut marks): (Option<Asked>, u64) = (None, 0);
-        let mut done =
-            Done { pruned: Instant::now(), completed: Instant::now(), restorable: writer.restorable() };
+        let (mut pending, mut marks): (Option<PendingTimeRequest>, u64) = (None, 0);
+        let mut maintenance = MaintenanceState {
+            pruned: Instant::now(),
+            completed: Instant::now(),
+            restorable: writer.latest_restorable_state(),
+        };
         let mut ending: Option<Instant> = None;
         loop {
-            let ask = tokio::select! {
+            let request_due = tokio::select! {
                 replies = receiver.recv() => {
-                    for reply in replies?.ok_or(carrier::Closed)? {
-                        self.hear(reply, address, &mut writer, &mut asked).await?;
+                    for reply in replies?.ok_or(transport::ConnectionClosed)? {
+                        self.handle_reply(reply, address, &mut writer, &mut pending).await?;
                     }
-                    if ending.is_some() && asked.is_none() && writer.is_marked() {
-                        return Ok(writer.complete()?);
+                    if ending.is_some() && pending.is_none() && writer.is_caught_up() {
+                        return Ok(writer.complete_chunk()?);
                     }
                     false
                 }
                 _ = ticks.tick() => true,
-                // So that the last second is there, too.
+                // Request a final time index entry, so that the last second is restorable too.
                 () = stop.cancelled(), if ending.is_none() => {
                     ending = Some(Instant::now());
-                    asked = None;
+                    pending = None;
                     true
                 }
             };
-            if ending.is_some_and(|since| since.elapsed() >= LAST_MARK) {
-                return Ok(writer.complete()?);
+            if ending.is_some_and(|since| since.elapsed() >= FINAL_INDEX_TIMEOUT) {
+                return Ok(writer.complete_chunk()?);
             }
-            if !ask {
+            if !request_due {
                 continue;
             }
-            if asked.as_ref().is_some_and(|asked| asked.since.elapsed() >= PATIENCE) {
-                return Err(Left::Silent);
+            if pending.as_ref().is_some_and(|pending| pending.since.elapsed() >= RESPONSE_TIMEOUT) {
+                return Err(FollowError::Timeout);
             }
-            if asked.is_none() {
+            if pending.is_none() {
                 marks += 1;
-                sender.send(&Request::Mark(marks))?;
-                asked = Some(Asked { id: marks, at: now(), since: Instant::now() });
+                sender.send(&Request::TimeIndex(marks))?;
+                pending = Some(PendingTimeRequest { id: marks, at: now(), since: Instant::now() });
             }
-            self.tidy(&mut writer, &mut done)?;
-            self.make_room(&mut writer)?;
-            self.tell(volume, &mut writer)?;
+            self.run_maintenance(&mut writer, &mut maintenance)?;
+            self.free_disk_space(&mut writer)?;
+            self.publish_status(volume, &mut writer)?;
         }
     }
 
-    /// Does now and then what need not be done each second.
-    fn tidy(&self, writer: &mut Writer, done: &mut Done) -> Result<(), Left> {
-        let copying = self.config.copying.as_ref();
-        // A write counts once a mark covers it: before that, completing the chunk would not make it restorable.
-        let every = if writer.restorable() == done.restorable { IDLE_CHUNK_EVERY } else { CHUNK_EVERY };
-        if copying.is_some() && done.completed.elapsed() >= every {
-            (done.completed, done.restorable) = (Instant::now(), writer.restorable());
-            writer.complete()?;
+    /// Completes the open chunk and prunes the archive when these are due.
+    fn run_maintenance(
+        &self,
+        writer: &mut ArchiveWriter,
+        maintenance: &mut MaintenanceState,
+    ) -> Result<(), FollowError> {
+        let uploader = self.config.uploader.as_ref();
+        // A write counts only once a time index entry covers it. Before that, completing the chunk would not
+        // make it restorable.
+        let every = if writer.latest_restorable_state() == maintenance.restorable {
+            IDLE_CHUNK_INTERVAL
+        } else {
+            CHUNK_INTERVAL
+        };
+        if uploader.is_some() && maintenance.completed.elapsed() >= every {
+            (maintenance.completed, maintenance.restorable) =
+                (Instant::now(), writer.latest_restorable_state());
+            writer.complete_chunk()?;
         }
-        if done.pruned.elapsed() >= PRUNE_EVERY {
-            done.pruned = Instant::now();
+        if maintenance.pruned.elapsed() >= PRUNE_INTERVAL {
+            maintenance.pruned = Instant::now();
             let due = now().0.saturating_sub(self.window_ms());
-            let copied = copying.map_or(due, |copying| copying.copied.borrow().map_or(0, |moment| moment.0));
-            let latest = due.saturating_sub(UNCOPIED_STAYS.as_millis() as u64);
-            writer.prune(Moment(due.min(copied).max(latest)))?;
+            let uploaded_until =
+                uploader.map_or(due, |uploader| uploader.uploaded_until.borrow().map_or(0, |time| time.0));
+            let latest = due.saturating_sub(UPLOAD_GRACE_PERIOD.as_millis() as u64);
+            writer.prune(RestorePoint(due.min(uploaded_until).max(latest)))?;
         }
         Ok(())
     }
@@ -325,24 +347,28 @@ impl Archiver {
         u64::try_from(self.config.window.as_millis()).unwrap_or(u64::MAX)
     }
 
-    async fn hear(
+    async fn handle_reply(
         &self,
         reply: Reply,
         address: &str,
-        writer: &mut Writer,
-        asked: &mut Option<Asked>,
-    ) -> Result<(), Left> {
+        writer: &mut ArchiveWriter,
+        pending: &mut Option<PendingTimeRequest>,
+    ) -> Result<(), FollowError> {
         match reply {
-            Reply::Feed { items, .. } => self.record(items, address, writer).await?,
+            Reply::Feed { items, .. } => self.append_items(items, address, writer).await?,
             Reply::FeedReset { at } => {
-                if !writer.at().is_empty() {
-                    tracing::warn!(had = %writer.at(), goes_on = %at, "a part of the history is gone: a new seed is wanted");
+                if !writer.position().is_empty() {
+                    tracing::warn!(had = %writer.position(), goes_on = %at, "part of the change log is no longer available; requesting a new base backup");
                 }
                 writer.skip_to(at)?;
             }
-            Reply::Marked { id, at } => {
-                if let Some(asked) = asked.take_if(|asked| asked.id == id) {
-                    writer.mark(Mark { asked: asked.at, answered: now(), at })?;
+            Reply::TimeIndexed { id, at } => {
+                if let Some(pending) = pending.take_if(|pending| pending.id == id) {
+                    writer.add_time_entry(TimeIndexEntry {
+                        requested_at: pending.at,
+                        responded_at: now(),
+                        at,
+                    })?;
                 }
             }
             _ => {}
@@ -350,53 +376,70 @@ impl Archiver {
         Ok(())
     }
 
-    /// Records history, and before a large transaction what it wrote.
-    async fn record(&self, items: Vec<FeedItem>, address: &str, writer: &mut Writer) -> Result<(), Left> {
+    /// Appends feed items to the archive, first fetching the bulk payload of each large transaction.
+    async fn append_items(
+        &self,
+        items: Vec<FeedItem>,
+        address: &str,
+        writer: &mut ArchiveWriter,
+    ) -> Result<(), FollowError> {
         let mut small = Vec::with_capacity(items.len());
         for item in items {
-            let (seat, to) = item.reaches();
+            let (writer_slot, to) = item.end_position();
             if let FeedItem::Commit(txn) = &item
                 && let Some(bulk) = &txn.bulk
-                && writer.at().get(seat) < to
-                && !self.pull(bulk, address, writer).await?
+                && writer.position().get(writer_slot) < to
+                && !self.fetch_bulk_payload(bulk, address, writer).await?
             {
-                tracing::warn!(txn = %txn.id, "what a large transaction wrote is gone: a new seed is wanted");
-                writer.take(std::mem::take(&mut small))?;
-                let mut behind = writer.at().clone();
-                behind.advance(seat, to);
+                tracing::warn!(txn = %txn.id, "the bulk payload of a large transaction is no longer available; requesting a new base backup");
+                writer.append_items(std::mem::take(&mut small))?;
+                let mut behind = writer.position().clone();
+                behind.advance(writer_slot, to);
                 writer.skip_to(behind)?;
                 continue;
             }
             small.push(item);
         }
-        Ok(writer.take(small)?)
+        Ok(writer.append_items(small)?)
     }
 
-    /// Copies a bulk record, over a connection of its own: meanwhile the history waits at the storage node. False if nobody
-    /// has it.
-    async fn pull(&self, bulk: &Bulk, address: &str, writer: &Writer) -> Result<bool, Left> {
+    /// Fetches a bulk payload over a separate connection, while the feed waits at the storage node. Returns
+    /// false if no storage node has it.
+    async fn fetch_bulk_payload(
+        &self,
+        bulk: &BulkPayloadRef,
+        address: &str,
+        writer: &ArchiveWriter,
+    ) -> Result<bool, FollowError> {
         let others = self.config.storage.iter().filter(|other| *other != address);
         for from in std::iter::once(address).chain(others.map(String::as_str)) {
-            match self.pull_from(bulk, from, writer).await {
+            match self.fetch_bulk_payload_from(bulk, from, writer).await {
                 Ok(true) => return Ok(true),
-                Err(Left::Archive(error)) => return Err(error.into()),
+                Err(FollowError::Archive(error)) => return Err(error.into()),
                 Ok(false) | Err(_) => {}
             }
         }
         Ok(false)
     }
 
-    async fn pull_from(&self, bulk: &Bulk, address: &str, writer: &Writer) -> Result<bool, Left> {
+    async fn fetch_bulk_payload_from(
+        &self,
+        bulk: &BulkPayloadRef,
+        address: &str,
+        writer: &ArchiveWriter,
+    ) -> Result<bool, FollowError> {
         let (sender, mut receiver, _) = self.connect(address).await?;
-        let (record, dir) = (bulk.record, writer.records());
+        let (payload_id, dir) = (bulk.record, writer.bulk_payload_dir());
         let failed = |source| ArchiveError::Io { action: "write", path: dir.clone(), source };
-        let mut file = RecordCopy::create(&dir, record).map_err(failed)?;
+        let mut file = PayloadFileWriter::create(&dir, payload_id).map_err(failed)?;
         while file.bytes() < bulk.bytes {
-            sender.send(&Request::Pull { record, from: file.bytes() })?;
+            sender.send(&Request::Pull { record: payload_id, from: file.bytes() })?;
             let before = file.bytes();
             while file.bytes() == before {
-                let replies = time::timeout(PATIENCE, receiver.recv()).await.map_err(|_| Left::Silent)??;
-                for reply in replies.ok_or(carrier::Closed)? {
+                let replies = time::timeout(RESPONSE_TIMEOUT, receiver.recv())
+                    .await
+                    .map_err(|_| FollowError::Timeout)??;
+                for reply in replies.ok_or(transport::ConnectionClosed)? {
                     match reply {
                         Reply::Piece { from, bytes, .. } if from == file.bytes() && !bytes.is_empty() => {
                             file.append(&bytes).map_err(failed)?;
@@ -411,35 +454,43 @@ impl Archiver {
         Ok(true)
     }
 
-    /// Others need the disk more. What is oldest goes.
-    fn make_room(&self, writer: &mut Writer) -> Result<(), Left> {
+    /// Deletes the oldest archive files while the disk is nearly full, because other processes need the space
+    /// more.
+    fn free_disk_space(&self, writer: &mut ArchiveWriter) -> Result<(), FollowError> {
         while is_nearly_full(&self.config.dir) {
-            tracing::warn!("the disk is nearly full: the oldest part of the archive goes");
-            if !writer.make_room()? {
-                return Err(Left::Full);
+            tracing::warn!("the disk is nearly full; deleting the oldest part of the archive");
+            if !writer.free_disk_space()? {
+                return Err(FollowError::DiskFull);
             }
         }
         Ok(())
     }
 
-    fn tell(&self, volume: u64, writer: &mut Writer) -> Result<(), Left> {
-        let wants_seed = writer.look_for_seed(now(), self.window_ms())?.then_some(volume);
-        let own = writer.spans();
-        // The present is behind a gap, until there is a seed.
-        let gap = !own.is_empty() && !writer.is_served();
-        let trouble = gap.then(|| "a part of the history is missing: a new seed is being made".to_owned());
-        let unseeded = self.unseeded.as_ref().and_then(|why| why.borrow().clone());
-        let trouble = unseeded.filter(|_| wants_seed.is_some()).or(trouble);
-        let spans = self.earlier.iter().copied().chain(own).collect();
+    fn publish_status(&self, volume: u64, writer: &mut ArchiveWriter) -> Result<(), FollowError> {
+        let needs_base_backup = writer.poll_base_backup(now(), self.window_ms())?.then_some(volume);
+        let own = writer.restorable_ranges();
+        // After a gap, new points in time are not restorable until there is a new base backup.
+        let gap = !own.is_empty() && !writer.is_latest_restorable();
+        let last_error =
+            gap.then(|| "part of the change log is missing; a new base backup is being created".to_owned());
+        let backup_error = self.backup_error.as_ref().and_then(|error| error.borrow().clone());
+        let last_error = backup_error.filter(|_| needs_base_backup.is_some()).or(last_error);
+        let restorable_ranges = self.earlier_ranges.iter().copied().chain(own).collect();
         self.status.send_modify(|status| {
             let snapshots = std::mem::take(&mut status.snapshots);
-            *status = ArchiveStatus { follows: true, spans, wants_seed, trouble, snapshots };
+            *status = ArchiveStatus {
+                subscribed: true,
+                restorable_ranges,
+                needs_base_backup,
+                last_error,
+                snapshots,
+            };
         });
         Ok(())
     }
 }
 
-/// Whether others need what is left of the disk.
+/// Returns whether the free disk space is below the reserve.
 fn is_nearly_full(dir: &Path) -> bool {
     disk::space(dir).is_ok_and(|space| space.free < RESERVE_BYTES.min(space.total / 10))
 }

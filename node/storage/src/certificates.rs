@@ -1,9 +1,9 @@
-//! What the nodes of a cluster know each other by: a certificate for each part that they play, from files that are looked
-//! at again, so that whoever renews them restarts nothing.
+//! Certificates for mutual TLS between the nodes of a cluster. The files are reloaded when they change, so
+//! renewal needs no restart.
 //!
-//! A certificate has the cluster and the part in its name ([`Names`]), not a process or a place: two serve a whole cluster,
-//! and nobody has to issue one before a process can start. Whoever connects shows one as well. A connection lives on when
-//! its certificates are replaced or have run out.
+//! A certificate names the cluster and a role ([`CertificateNames`]), not a process or host. Two certificates
+//! therefore serve a whole cluster, and none has to be issued before a process can start. Clients present a
+//! certificate too. Existing connections stay open when their certificates are replaced or expire.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,12 +24,12 @@ use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedCipherSuite};
 
-/// The certificate, its key and the authorities that are believed, in PEM. There may be several authorities: while one
-/// follows another, both are.
+/// The PEM files with the certificate, its key and the trusted CAs. During CA rotation, both the old and the
+/// new CA are listed.
 const FILES: [&str; 3] = ["tls.crt", "tls.key", "ca.crt"];
-/// The files are looked at when a connection begins, but not more often.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// The quickest first, where the processor has instructions for it; all are as good as unbreakable.
+/// The files are checked for changes when a connection is opened, at most once per interval.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// Cipher suites, fastest first on CPUs with AES instructions. All are considered secure.
 const SUITES: [SupportedCipherSuite; 3] = [
     cipher_suite::TLS13_AES_128_GCM_SHA256,
     cipher_suite::TLS13_AES_256_GCM_SHA384,
@@ -40,97 +40,100 @@ const SUITES: [SupportedCipherSuite; 3] = [
 pub enum CertificateError {
     #[error("cannot read {0:?}")]
     File(PathBuf, #[source] io::Error),
-    #[error("{0:?} has no certificate or key in PEM")]
+    #[error("{0:?} does not contain a PEM certificate or key")]
     Pem(PathBuf, #[source] pem::Error),
-    /// Certificate and key do not fit together, or are of a kind that is not known.
+    /// The certificate and key do not match, or their type is unsupported.
     #[error("the certificate in {0:?} cannot be used")]
     Unusable(PathBuf, #[source] rustls::Error),
-    #[error("the authorities in {0:?} cannot be used")]
-    Authorities(PathBuf, #[source] VerifierBuilderError),
-    #[error("{0:?} cannot stand in a certificate")]
-    Name(String),
+    #[error("the CA certificates in {0:?} cannot be used")]
+    InvalidCa(PathBuf, #[source] VerifierBuilderError),
+    #[error("{0:?} is not a valid DNS name for a certificate")]
+    InvalidName(String),
 }
 
-/// The part that a process plays in a cluster.
+/// The role that a certificate grants to a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum NodeRole {
     Storage,
     Instance,
 }
 
-/// What stands in the certificates of a cluster's parts, as the name of a host.
+/// The DNS names in the certificates of a cluster's roles.
 #[derive(Clone, Debug)]
-pub struct Names {
+pub struct CertificateNames {
     storage: ServerName<'static>,
     instance: ServerName<'static>,
 }
 
-impl Names {
-    pub fn new(storage: String, instance: String) -> Result<Names, CertificateError> {
-        let name =
-            |name: String| ServerName::try_from(name.clone()).map_err(|_| CertificateError::Name(name));
-        Ok(Names { storage: name(storage)?, instance: name(instance)? })
+impl CertificateNames {
+    pub fn new(storage: String, instance: String) -> Result<CertificateNames, CertificateError> {
+        let name = |name: String| {
+            ServerName::try_from(name.clone()).map_err(|_| CertificateError::InvalidName(name))
+        };
+        Ok(CertificateNames { storage: name(storage)?, instance: name(instance)? })
     }
-    pub fn of(&self, part: Part) -> &ServerName<'static> {
-        match part {
-            Part::Storage => &self.storage,
-            Part::Instance => &self.instance,
+    pub fn for_role(&self, role: NodeRole) -> &ServerName<'static> {
+        match role {
+            NodeRole::Storage => &self.storage,
+            NodeRole::Instance => &self.instance,
         }
     }
 }
 
-/// Something that is made of files, and anew when they have changed.
-pub struct Reread<T> {
+/// A value built from files and rebuilt when the files change.
+pub struct Reloadable<T> {
     dir: PathBuf,
     files: &'static [&'static str],
-    make: fn(&Path, &[Vec<u8>]) -> Result<T, CertificateError>,
-    known: Mutex<Known<T>>,
+    build: fn(&Path, &[Vec<u8>]) -> Result<T, CertificateError>,
+    state: Mutex<ReloadState<T>>,
 }
 
-struct Known<T> {
-    made: T,
-    /// What was read last, usable or not.
+struct ReloadState<T> {
+    value: T,
+    /// The file contents that were read last, whether or not they were usable.
     contents: Vec<Vec<u8>>,
-    looked: Instant,
+    checked_at: Instant,
 }
 
-impl<T: Clone> Reread<T> {
-    /// `make` is given what the files of the directory hold, in their order.
+impl<T: Clone> Reloadable<T> {
+    /// Loads the value. `build` receives the contents of `files`, in the same order.
     pub fn new(
         dir: &Path,
         files: &'static [&'static str],
-        make: fn(&Path, &[Vec<u8>]) -> Result<T, CertificateError>,
-    ) -> Result<Reread<T>, CertificateError> {
+        build: fn(&Path, &[Vec<u8>]) -> Result<T, CertificateError>,
+    ) -> Result<Reloadable<T>, CertificateError> {
         let contents = contents(dir, files)?;
-        let known = Mutex::new(Known { made: make(dir, &contents)?, contents, looked: Instant::now() });
-        Ok(Reread { dir: dir.to_owned(), files, make, known })
+        let state =
+            Mutex::new(ReloadState { value: build(dir, &contents)?, contents, checked_at: Instant::now() });
+        Ok(Reloadable { dir: dir.to_owned(), files, build, state })
     }
-    /// What the files say now; what they said before, while they cannot be used: they may be half replaced.
-    pub fn now(&self) -> T {
-        let mut known = self.known.lock();
-        if known.looked.elapsed() < LOOK_INTERVAL {
-            return known.made.clone();
+    /// Returns the value, reloading it if the files have changed. Keeps the previous value while the files
+    /// are unusable, because they may be only partly replaced.
+    pub fn current(&self) -> T {
+        let mut state = self.state.lock();
+        if state.checked_at.elapsed() < RELOAD_INTERVAL {
+            return state.value.clone();
         }
-        known.looked = Instant::now();
-        let again = contents(&self.dir, self.files).and_then(|contents| {
-            if contents == known.contents {
+        state.checked_at = Instant::now();
+        let reloaded = contents(&self.dir, self.files).and_then(|contents| {
+            if contents == state.contents {
                 return Ok(None);
             }
-            known.contents = contents;
-            (self.make)(&self.dir, &known.contents).map(Some)
+            state.contents = contents;
+            (self.build)(&self.dir, &state.contents).map(Some)
         });
-        match again {
+        match reloaded {
             Ok(None) => {}
-            Ok(Some(made)) => {
-                tracing::info!(dir = ?self.dir, "new certificates");
-                known.made = made;
+            Ok(Some(value)) => {
+                tracing::info!(dir = ?self.dir, "certificates reloaded");
+                state.value = value;
             }
             Err(error) => {
-                let error = crate::chain(&error);
-                tracing::warn!(%error, "new certificates cannot be used: the old ones still count");
+                let error = crate::error_chain(&error);
+                tracing::warn!(%error, "failed to load the new certificates; still using the previous ones");
             }
         }
-        known.made.clone()
+        state.value.clone()
     }
 }
 
@@ -144,9 +147,9 @@ fn contents(dir: &Path, files: &[&str]) -> Result<Vec<Vec<u8>>, CertificateError
 
 /// The certificates of this process.
 pub struct Certificates {
-    names: Names,
+    names: CertificateNames,
     required: bool,
-    loaded: Reread<Loaded>,
+    loaded: Reloadable<TlsConfigs>,
 }
 
 impl std::fmt::Debug for Certificates {
@@ -155,71 +158,82 @@ impl std::fmt::Debug for Certificates {
     }
 }
 
-/// What the files say.
+/// The TLS configurations built from the certificate files.
 #[derive(Clone)]
-struct Loaded {
+struct TlsConfigs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
-    open: Arc<ServerConfig>,
-    shown: Arc<CertifiedKey>,
+    server_without_client_auth: Arc<ServerConfig>,
+    certified_key: Arc<CertifiedKey>,
 }
 
 impl Certificates {
-    /// Reads `tls.crt`, `tls.key` and `ca.crt` of a directory. `required`: connections without certificates are neither
-    /// made nor taken.
-    pub fn read(dir: &Path, names: Names, required: bool) -> Result<Arc<Certificates>, CertificateError> {
-        Ok(Arc::new(Certificates { names, required, loaded: Reread::new(dir, &FILES, load)? }))
+    /// Loads `tls.crt`, `tls.key` and `ca.crt` from a directory. If `required` is set, connections without
+    /// certificates are neither opened nor accepted.
+    pub fn read(
+        dir: &Path,
+        names: CertificateNames,
+        required: bool,
+    ) -> Result<Arc<Certificates>, CertificateError> {
+        Ok(Arc::new(Certificates { names, required, loaded: Reloadable::new(dir, &FILES, load)? }))
     }
     pub fn required(&self) -> bool {
         self.required
     }
-    pub fn names(&self) -> &Names {
+    pub fn names(&self) -> &CertificateNames {
         &self.names
     }
-    /// For connections to a process of this cluster, which is asked for by [`Names::of`] its part.
-    pub fn client(&self) -> Arc<ClientConfig> {
-        self.loaded.now().client
+    /// Returns the client configuration for connecting to a node of this cluster. Use
+    /// [`CertificateNames::for_role`] as the server name.
+    pub fn client_config(&self) -> Arc<ClientConfig> {
+        self.loaded.current().client
     }
-    /// For connections from whoever proves otherwise who he is.
-    pub fn open_server(&self) -> Arc<ServerConfig> {
-        self.loaded.now().open
+    /// Returns a server configuration without client certificates, for clients that authenticate in another
+    /// way.
+    pub fn server_config_without_client_auth(&self) -> Arc<ServerConfig> {
+        self.loaded.current().server_without_client_auth
     }
-    /// The certificate of this process, for servers that have others besides.
-    pub fn shown(&self) -> Arc<CertifiedKey> {
-        self.loaded.now().shown
+    /// Returns this process's certificate and key, for servers that choose between several certificates.
+    pub fn certified_key(&self) -> Arc<CertifiedKey> {
+        self.loaded.current().certified_key
     }
-    /// Whether a certificate, which has been checked as such, is one of this part of this cluster.
-    pub fn is_of(&self, certificate: &CertificateDer<'_>, part: Part) -> bool {
+    /// Returns whether an already verified certificate was issued for this role in this cluster.
+    pub fn has_role(&self, certificate: &CertificateDer<'_>, role: NodeRole) -> bool {
         let parsed = ParsedCertificate::try_from(certificate);
-        parsed.is_ok_and(|parsed| verify_server_name(&parsed, self.names.of(part)).is_ok())
+        parsed.is_ok_and(|parsed| verify_server_name(&parsed, self.names.for_role(role)).is_ok())
     }
-    /// Why whoever has shown this certificate, or none, is not that part.
-    pub(crate) fn objection(&self, shown: Option<CertificateDer<'_>>, part: Part) -> Option<String> {
-        let Some(shown) = shown else {
-            return self.required.then(|| "there is no certificate".to_owned());
+    /// Returns why a peer with this certificate, or without one, must not act in `role`. Returns `None` if it
+    /// may.
+    pub(crate) fn rejection_reason(
+        &self,
+        presented: Option<CertificateDer<'_>>,
+        role: NodeRole,
+    ) -> Option<String> {
+        let Some(presented) = presented else {
+            return self.required.then(|| "the peer presented no certificate".to_owned());
         };
-        let name = self.names.of(part).to_str();
-        (!self.is_of(&shown, part)).then(|| format!("the certificate is not one of {name}"))
+        let name = self.names.for_role(role).to_str();
+        (!self.has_role(&presented, role)).then(|| format!("the peer's certificate is not valid for {name}"))
     }
-    pub(crate) fn connect(&self, part: Part) -> Result<UnbufferedClientConnection, rustls::Error> {
-        UnbufferedClientConnection::new(self.client(), self.names.of(part).clone())
+    pub(crate) fn connect(&self, role: NodeRole) -> Result<UnbufferedClientConnection, rustls::Error> {
+        UnbufferedClientConnection::new(self.client_config(), self.names.for_role(role).clone())
     }
-    /// Asks for a certificate of the same authority.
+    /// Creates a server connection that requires a client certificate from a trusted CA.
     pub(crate) fn accept(&self) -> Result<UnbufferedServerConnection, rustls::Error> {
-        UnbufferedServerConnection::new(self.loaded.now().server)
+        UnbufferedServerConnection::new(self.loaded.current().server)
     }
 }
 
-fn load(dir: &Path, contents: &[Vec<u8>]) -> Result<Loaded, CertificateError> {
+fn load(dir: &Path, contents: &[Vec<u8>]) -> Result<TlsConfigs, CertificateError> {
     let [certificate_path, _, authorities_path] = FILES.map(|file| dir.join(file));
     let unusable = |error| CertificateError::Unusable(certificate_path.clone(), error);
-    let (chain, key) = pair(dir, contents)?;
+    let (chain, key) = parse_chain_and_key(dir, contents)?;
     let mut roots = RootCertStore::empty();
-    for authority in certificates(&contents[2], &authorities_path)? {
+    for authority in parse_certificates(&contents[2], &authorities_path)? {
         roots.add(authority).map_err(|error| CertificateError::Unusable(authorities_path.clone(), error))?;
     }
-    let refused = |error| CertificateError::Authorities(authorities_path.clone(), error);
-    let (roots, provider) = (Arc::new(roots), provider());
+    let refused = |error| CertificateError::InvalidCa(authorities_path.clone(), error);
+    let (roots, provider) = (Arc::new(roots), crypto_provider());
     let of_servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
     let of_clients = WebPkiClientVerifier::builder_with_provider(roots, provider.clone());
     let mut client = ClientConfig::builder_with_provider(provider.clone())
@@ -228,50 +242,55 @@ fn load(dir: &Path, contents: &[Vec<u8>]) -> Result<Loaded, CertificateError> {
         .with_webpki_verifier(of_servers.build().map_err(refused)?)
         .with_client_auth_cert(chain.clone(), key.clone_key())
         .map_err(unusable)?;
-    // A connection that goes on from an earlier one would not be asked for certificates again.
+    // Disable session resumption, because a resumed session would skip certificate verification.
     client.resumption = Resumption::disabled();
-    // The carrier encrypts.
+    // The transport encrypts records itself and needs the traffic secrets.
     client.enable_secret_extraction = true;
     let server = || {
         let builder = ServerConfig::builder_with_provider(provider.clone());
         builder.with_protocol_versions(&[&TLS13]).map_err(unusable)
     };
-    let mut asking = server()?
+    let mut mutual_tls = server()?
         .with_client_cert_verifier(of_clients.build().map_err(refused)?)
         .with_single_cert(chain.clone(), key.clone_key())
         .map_err(unusable)?;
-    asking.session_storage = Arc::new(NoServerSessionStorage {});
-    asking.send_tls13_tickets = 0;
-    asking.enable_secret_extraction = true;
+    mutual_tls.session_storage = Arc::new(NoServerSessionStorage {});
+    mutual_tls.send_tls13_tickets = 0;
+    mutual_tls.enable_secret_extraction = true;
     let open = server()?.with_no_client_auth().with_single_cert(chain, key).map_err(unusable)?;
-    let (client, server, open) = (Arc::new(client), Arc::new(asking), Arc::new(open));
-    Ok(Loaded { client, server, open, shown: certified(dir, contents)? })
+    let (client, server, open) = (Arc::new(client), Arc::new(mutual_tls), Arc::new(open));
+    Ok(TlsConfigs {
+        client,
+        server,
+        server_without_client_auth: open,
+        certified_key: load_certified_key(dir, contents)?,
+    })
 }
 
-/// A certificate with its key, of the files `tls.crt` and `tls.key`.
-pub fn certified(dir: &Path, contents: &[Vec<u8>]) -> Result<Arc<CertifiedKey>, CertificateError> {
+/// Builds a certified key from the contents of `tls.crt` and `tls.key`.
+pub fn load_certified_key(dir: &Path, contents: &[Vec<u8>]) -> Result<Arc<CertifiedKey>, CertificateError> {
     let unusable = |error| CertificateError::Unusable(dir.join(FILES[0]), error);
-    let (chain, key) = pair(dir, contents)?;
+    let (chain, key) = parse_chain_and_key(dir, contents)?;
     let certified = CertifiedKey::new(chain, sign::any_supported_type(&key).map_err(unusable)?);
     certified.keys_match().map_err(unusable)?;
     Ok(Arc::new(certified))
 }
 
-fn pair(
+fn parse_chain_and_key(
     dir: &Path,
     contents: &[Vec<u8>],
 ) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), CertificateError> {
     let key = PrivateKeyDer::from_pem_slice(&contents[1]);
     let key = key.map_err(|error| CertificateError::Pem(dir.join(FILES[1]), error))?;
-    Ok((certificates(&contents[0], &dir.join(FILES[0]))?, key))
+    Ok((parse_certificates(&contents[0], &dir.join(FILES[0]))?, key))
 }
 
-fn certificates(pem: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+fn parse_certificates(pem: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let all = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     all.map_err(|error| CertificateError::Pem(path.to_owned(), error))
 }
 
-fn provider() -> Arc<CryptoProvider> {
+fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites: SUITES.to_vec(), ..default_provider() })
 }
 
@@ -279,18 +298,18 @@ fn provider() -> Arc<CryptoProvider> {
 pub(crate) mod tests {
     use super::*;
 
-    /// Those of a process that plays both parts.
-    pub(crate) fn both_parts() -> Arc<Certificates> {
+    /// Creates certificates that are valid for both roles.
+    pub(crate) fn certificates_for_both_roles() -> Arc<Certificates> {
         let names = ["storage.test", "instance.test"].map(str::to_owned);
-        let made = rcgen::generate_simple_self_signed(names.clone()).expect("a certificate");
+        let value = rcgen::generate_simple_self_signed(names.clone()).expect("a certificate");
         let dir = tempfile::tempdir().expect("a directory");
-        let certificate = made.cert.pem();
-        for (file, text) in FILES.iter().zip([&certificate, &made.signing_key.serialize_pem(), &certificate])
+        let certificate = value.cert.pem();
+        for (file, text) in FILES.iter().zip([&certificate, &value.signing_key.serialize_pem(), &certificate])
         {
             std::fs::write(dir.path().join(file), text).expect("a file");
         }
         let [storage, instance] = names;
-        let names = Names::new(storage, instance).expect("names");
+        let names = CertificateNames::new(storage, instance).expect("names");
         Certificates::read(dir.path(), names, true).expect("certificates")
     }
 }

@@ -1,25 +1,23 @@
-//! One connection to this node, as its threads see it.
+//! The state of an incoming connection, shared by the storage node's threads.
 
 use node_core::ids::ConnectionId;
-use node_core::membership::Generations;
-use node_core::wire::{Peer, Reply};
+use node_core::membership::DiskGenerations;
+use node_core::wire::{PeerIdentity, Reply};
 use node_locks::Mutex;
 use tokio::sync::Notify;
 
-use crate::carrier::Sender;
+use crate::transport::Sender;
 
-/// Somebody who is connected and has said who it is.
+/// An incoming connection whose peer has identified itself.
 pub(crate) struct Connection {
-    /// Unique in this run.
+    /// Unique within this incarnation of the process.
     pub(crate) id: ConnectionId,
-    /// Who.
-    pub(crate) peer: Peer,
-    /// The wire version that both speak.
+    pub(crate) peer: PeerIdentity,
+    /// The negotiated wire version.
     pub(crate) version: u8,
-    /// Sends replies.
     pub(crate) sender: Sender<Reply>,
-    /// An archive waits for a seed.
-    pub(crate) seed_wanted: Notify,
-    /// What it has been told of the disks behind the storage nodes' numbers.
-    pub(crate) told: Mutex<Generations>,
+    /// Notified when an archive requests a base backup on this connection.
+    pub(crate) backup_requested: Notify,
+    /// The storage nodes' disk generations that were last sent to this peer.
+    pub(crate) sent_generations: Mutex<DiskGenerations>,
 }

@@ -1,254 +1,259 @@
-//! The storage thread: takes everything queued, has `node_core::keeper` decide, and does what that asks for. One write to
-//! the log makes a whole turn durable.
+//! The storage thread: passes all queued work to `node_core::state_machine` and performs the resulting
+//! actions. One write to the accept log makes a whole batch durable.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use node_core::acceptor::Rows;
-use node_core::ids::{ConnectionId, Key, RecordId, StorageId, Vector, Ver};
-use node_core::instances::Instances;
-use node_core::keeper::{self, Action, Keeper, News, Space, Standing};
-use node_core::membership::{Generation, Generations};
+use node_core::acceptor::RowLookup;
+use node_core::connected_instances::ConnectedInstances;
+use node_core::ids::{BulkPayloadId, ConnectionId, Key, KeyVersion, StorageId, VersionVector};
+use node_core::membership::{DiskGeneration, DiskGenerations};
+use node_core::state_machine::{
+    self, BatchContext, DiskSpaceState, StorageAction, StorageNotice, StorageStateMachine,
+};
 use node_core::txn::SharedTxn;
-use node_core::wire::{FeedItem, Membership, Reply, Request, Vote, Wire, Writer};
+use node_core::wire::{FeedItem, Membership, Reply, Request, Vote, Wire, WireWriter};
 
 use crate::accept_log::{AcceptLog, LogError};
-use crate::applier::Batch;
+use crate::applier::ApplyTask;
+use crate::base_backup;
+use crate::bulk_payloads::{self, BulkPayloadError, BulkPayloadStore, PayloadFragment};
 use crate::connection::Connection;
+use crate::damage;
 use crate::disk;
-use crate::join::Copying;
-use crate::membership::{self, MembershipError, Place};
-use crate::reads::{chain, read_bodies};
-use crate::records::{self, Piece, RecordError, Records};
-use crate::repair;
-use crate::rows::{RowsError, RowsHandle};
-use crate::seed;
-use crate::shared::{CutAnswer, Published, Shared, Work};
-use crate::status::count;
+use crate::membership::{self, MembershipError, NodeIdentity};
+use crate::readmission::CopyProgress;
+use crate::reads::{error_chain, send_transaction_bodies};
+use crate::rows::{RowStoreError, RowStoreHandle};
+use crate::shared::{AcceptorStatus, CheckpointCallback, StorageContext, StorageInput};
+use crate::status::add_to_counter;
 
-/// How often bulk records that nobody needs are looked for.
-const SWEEP: Duration = Duration::from_secs(30);
+/// How often unreferenced bulk payloads are deleted.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 const PUBLISH_DELAY: Duration = Duration::from_millis(50);
-const DISK_CHECK: Duration = Duration::from_millis(500);
-/// Transactions that free space are taken while one of so many parts of the reserve is left.
-const RESERVE_PARTS: u64 = 8;
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Transactions that free space are accepted while the free space is at least the reserve divided by this
+/// number.
+const RESERVE_DIVISOR: u64 = 8;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
     #[error("the row store failed")]
-    Rows(#[source] RowsError),
-    #[error("failed to begin a new accept log")]
+    Rows(#[source] RowStoreError),
+    #[error("failed to create a new accept log")]
     Readmission(#[source] LogError),
-    #[error("failed to write the membership")]
+    #[error("failed to write the membership file")]
     Membership(#[source] MembershipError),
-    /// This disk is of no use any more as it is: the node has to be started again, and comes back as a new one.
-    #[error("{0}; start this storage node again: it then copies the volume from the others")]
-    Leave(String),
+    /// The disk's contents are no longer usable. The node must be restarted and is then readmitted as a new
+    /// disk.
+    #[error("{0}; restart this storage node, and it will copy the volume from its peers")]
+    RestartRequired(String),
 }
 
-/// The rows as the acceptor sees them.
-pub(crate) struct LatestRows {
-    store: RowsHandle,
-    records: Arc<Records>,
-    /// The first error; nothing that was decided after it may be told to anybody.
-    failed: Option<RowsError>,
+/// The acceptor's view of the row store.
+pub(crate) struct AcceptorRows {
+    store: RowStoreHandle,
+    bulk_payloads: Arc<BulkPayloadStore>,
+    /// The first read error. No vote cast after it may be sent.
+    first_error: Option<RowStoreError>,
 }
 
-impl LatestRows {
-    pub(crate) fn new(store: RowsHandle, records: Arc<Records>) -> LatestRows {
-        LatestRows { store, records, failed: None }
+impl AcceptorRows {
+    pub(crate) fn new(store: RowStoreHandle, bulk_payloads: Arc<BulkPayloadStore>) -> AcceptorRows {
+        AcceptorRows { store, bulk_payloads, first_error: None }
     }
-    /// The first error, if there was one.
-    pub(crate) fn check(&mut self) -> Result<(), RowsError> {
-        self.failed.take().map_or(Ok(()), Err)
+    /// Returns and clears the first read error, if there was one.
+    pub(crate) fn take_error(&mut self) -> Result<(), RowStoreError> {
+        self.first_error.take().map_or(Ok(()), Err)
     }
-    fn note<T>(&mut self, found: Result<Option<T>, RowsError>) -> Option<T> {
+    fn record_error<T>(&mut self, found: Result<Option<T>, RowStoreError>) -> Option<T> {
         found.unwrap_or_else(|error| {
-            self.failed.get_or_insert(error);
+            self.first_error.get_or_insert(error);
             None
         })
     }
 }
 
-impl Rows for LatestRows {
-    fn latest(&mut self, key: &Key, known: &Vector) -> Option<Ver> {
-        let ver = self.store.read_patiently(|store| store.latest(key, known));
-        self.note(ver)
+impl RowLookup for AcceptorRows {
+    fn latest_version(&mut self, key: &Key, known: &VersionVector) -> Option<KeyVersion> {
+        let ver = self.store.read_when_open(|store| store.latest(key, known));
+        self.record_error(ver)
     }
-    fn held(&mut self, record: RecordId) -> u64 {
-        self.records.held(record)
+    fn payload_bytes_stored(&mut self, record: BulkPayloadId) -> u64 {
+        self.bulk_payloads.stored_bytes(record)
     }
-    fn fits(&mut self, record: RecordId) -> bool {
-        self.records.fits(record)
+    fn is_payload_storable(&mut self, record: BulkPayloadId) -> bool {
+        self.bulk_payloads.is_storable(record)
     }
-    fn since(&mut self, known: &Vector) -> Option<Vec<SharedTxn>> {
-        // Whoever has to ask for the keys instead hears of an error.
-        self.store.read_patiently(|store| Ok(store.since(known))).ok().flatten()
+    fn applied_since(&mut self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
+        // On error, the caller falls back to looking up each key, which reports the error.
+        self.store.read_when_open(|store| Ok(store.committed_since(known))).ok().flatten()
     }
-    fn purged(&mut self) -> Vector {
-        let horizon = self.store.read_patiently(|store| Ok(Some(store.horizon())));
-        self.note(horizon).unwrap_or_default()
+    fn purge_horizon(&mut self) -> VersionVector {
+        let horizon = self.store.read_when_open(|store| Ok(Some(store.horizon())));
+        self.record_error(horizon).unwrap_or_default()
     }
-    fn whole(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
-        match self.records.with_claims(txn) {
-            Err(RecordError::Missing { .. }) => None,
-            // The checksum is right: it came like that, and nothing is wrong with this disk.
-            Err(RecordError::Decode { record, .. }) => {
-                self.records.set_unfit(record);
+    fn load_large_txn(&mut self, txn: &SharedTxn) -> Option<SharedTxn> {
+        match self.bulk_payloads.with_keys(txn) {
+            Err(BulkPayloadError::Missing { .. }) => None,
+            // The payload's checksum is valid, so it was sent malformed and this disk is not damaged.
+            Err(BulkPayloadError::Decode { record, .. }) => {
+                self.bulk_payloads.mark_invalid(record);
                 Some(txn.clone())
             }
-            whole => self.note(whole.map(Some).map_err(RowsError::Record)),
+            whole => self.record_error(whole.map(Some).map_err(RowStoreError::BulkPayload)),
         }
     }
 }
 
-/// The node as the machine sees it.
-struct Node {
-    rows: LatestRows,
-    shared: Arc<Shared>,
+/// The state machine's access to the rest of the storage node.
+struct NodeContext {
+    rows: AcceptorRows,
+    shared: Arc<StorageContext>,
 }
 
-impl keeper::Node for Node {
-    fn rows(&mut self) -> &mut dyn Rows {
+impl state_machine::StorageNodeAccess for NodeContext {
+    fn rows(&mut self) -> &mut dyn RowLookup {
         &mut self.rows
     }
-    fn instances(&mut self, act: &mut dyn FnMut(&mut Instances)) {
-        act(&mut self.shared.instances.lock().known);
+    fn with_instances(&mut self, act: &mut dyn FnMut(&mut ConnectedInstances)) {
+        act(&mut self.shared.instances.lock().registry);
     }
 }
 
-/// Replies of one turn to one connection.
-struct Replies {
+/// The encoded replies of one batch to one connection.
+struct ReplyBuffer {
     to: Arc<Connection>,
     bytes: BytesMut,
-    /// What the connection has been told of the disks when it has read this far.
-    told: Option<Generations>,
+    /// The disk generations that the peer will know after reading this buffer.
+    sent_generations: Option<DiskGenerations>,
 }
 
-/// Replies of one turn, by connection. Before the first reply given under new generations the connection is
-/// told of them.
+/// The replies of one batch, by connection. When the disk generations change, a connection is sent the new
+/// ones before its next reply.
 #[derive(Default)]
-struct Outgoing {
-    generations: Generations,
-    replies: Vec<Replies>,
+struct OutgoingReplies {
+    generations: DiskGenerations,
+    replies: Vec<ReplyBuffer>,
 }
 
-impl Outgoing {
-    /// Somebody asks in this turn.
-    fn open(&mut self, to: Arc<Connection>) -> ConnectionId {
+impl OutgoingReplies {
+    /// Registers a connection that has sent a request in this batch.
+    fn register(&mut self, to: Arc<Connection>) -> ConnectionId {
         let id = to.id;
         if self.find(id).is_none() {
-            self.replies.push(Replies { to, bytes: BytesMut::new(), told: None });
+            self.replies.push(ReplyBuffer { to, bytes: BytesMut::new(), sent_generations: None });
         }
         id
     }
-    fn find(&mut self, to: ConnectionId) -> Option<&mut Replies> {
+    fn find(&mut self, to: ConnectionId) -> Option<&mut ReplyBuffer> {
         self.replies.iter_mut().find(|replies| replies.to.id == to)
     }
     fn add(&mut self, to: ConnectionId, reply: &Reply) {
         let generations = self.generations;
-        let replies = self.find(to).expect("it has asked in this turn");
-        let told = replies.told.get_or_insert_with(|| *replies.to.told.lock());
-        if *told != generations {
-            *told = generations;
+        let replies = self.find(to).expect("the connection sent a request in this batch");
+        let sent_generations =
+            replies.sent_generations.get_or_insert_with(|| *replies.to.sent_generations.lock());
+        if *sent_generations != generations {
+            *sent_generations = generations;
             Reply::Generations(generations)
-                .put(&mut Writer::of_version(&mut replies.bytes, replies.to.version));
+                .put(&mut WireWriter::with_version(&mut replies.bytes, replies.to.version));
         }
-        reply.put(&mut Writer::of_version(&mut replies.bytes, replies.to.version));
+        reply.put(&mut WireWriter::with_version(&mut replies.bytes, replies.to.version));
     }
     fn send(&mut self) {
-        for Replies { to, bytes, told } in self.replies.drain(..) {
-            let Some(told) = told else { continue };
-            *to.told.lock() = told;
-            // Whoever hung up asks again elsewhere, or later.
+        for ReplyBuffer { to, bytes, sent_generations } in self.replies.drain(..) {
+            let Some(sent_generations) = sent_generations else { continue };
+            *to.sent_generations.lock() = sent_generations;
+            // A peer that has disconnected retries later or on another node.
             let _ = to.sender.send_encoded(to.version, &bytes);
         }
     }
 }
 
-pub(crate) struct Driver {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) place: Place,
-    pub(crate) keeper: Keeper,
-    node: Node,
-    /// `None` when the disk is lost.
+pub(crate) struct StorageDriver {
+    pub(crate) shared: Arc<StorageContext>,
+    pub(crate) identity: NodeIdentity,
+    pub(crate) state_machine: StorageStateMachine,
+    node: NodeContext,
+    /// The accept log, or `None` if the disk has lost its votes.
     pub(crate) log: Option<AcceptLog>,
-    pub(crate) copying: Option<Copying>,
-    /// Who waits for which cut.
-    cuts: BTreeMap<u64, CutAnswer>,
-    next_cut: u64,
-    actions: Vec<Action>,
-    /// Those being done, so that their room is used again.
-    doing: Vec<Action>,
-    outgoing: Outgoing,
+    pub(crate) copy_progress: Option<CopyProgress>,
+    /// Callbacks of the pending checkpoint requests, by request number.
+    checkpoint_waiters: BTreeMap<u64, CheckpointCallback>,
+    next_checkpoint: u64,
+    actions: Vec<StorageAction>,
+    /// The buffer for the actions being performed, kept to reuse its allocation.
+    spare_actions: Vec<StorageAction>,
+    outgoing: OutgoingReplies,
     disk_full: Option<String>,
     disk_checked: Option<Instant>,
-    swept: Instant,
+    swept_at: Instant,
     published_at: Option<Instant>,
     pub(crate) unpublished: bool,
 }
 
-impl Driver {
+impl StorageDriver {
     pub(crate) fn new(
-        shared: Arc<Shared>,
-        place: Place,
-        keeper: Keeper,
-        rows: LatestRows,
+        shared: Arc<StorageContext>,
+        identity: NodeIdentity,
+        state_machine: StorageStateMachine,
+        rows: AcceptorRows,
         log: Option<AcceptLog>,
-    ) -> Driver {
-        *shared.seats.lock() = keeper.acceptor().seats();
-        shared.instances.lock().known.writer_epoch(keeper.writer_epoch());
-        let generations = keeper.acceptor().generations();
-        Driver {
-            node: Node { rows, shared: shared.clone() },
+    ) -> StorageDriver {
+        *shared.writer_slots.lock() = state_machine.acceptor().writer_slots();
+        shared.instances.lock().registry.set_writer_epoch(state_machine.writer_epoch());
+        let generations = state_machine.acceptor().generations();
+        StorageDriver {
+            node: NodeContext { rows, shared: shared.clone() },
             shared,
-            place,
-            keeper,
+            identity,
+            state_machine,
             log,
-            copying: None,
-            cuts: BTreeMap::new(),
-            next_cut: 0,
+            copy_progress: None,
+            checkpoint_waiters: BTreeMap::new(),
+            next_checkpoint: 0,
             actions: Vec::new(),
-            doing: Vec::new(),
-            outgoing: Outgoing { generations, replies: Vec::new() },
+            spare_actions: Vec::new(),
+            outgoing: OutgoingReplies { generations, replies: Vec::new() },
             disk_full: None,
             disk_checked: None,
-            swept: Instant::now(),
+            swept_at: Instant::now(),
             published_at: None,
             unpublished: true,
         }
     }
 
-    /// Works until the inbox is stopped and empty.
+    /// Processes work until the inbox is stopped and empty.
     pub(crate) fn run(mut self) -> Result<(), DriverError> {
         self.publish_status(Instant::now());
         loop {
             let publish = self.published_at.filter(|_| self.unpublished).map(|at| at + PUBLISH_DELAY);
-            let due = self.keeper.due().map(|due| self.shared.instant(due));
+            let due = self.state_machine.next_deadline().map(|due| self.shared.to_instant(due));
             let deadline = due.into_iter().chain(publish).min();
-            let Some(work) = self.shared.inbox.take(deadline) else { break };
-            self.turn(work)?;
+            let Some(work) = self.shared.inbox.take_all(deadline) else { break };
+            self.process_batch(work)?;
         }
-        self.keeper.stop(&mut self.actions);
-        self.perform()
+        self.state_machine.stop(&mut self.actions);
+        self.perform_actions()
     }
 
-    fn turn(&mut self, work: VecDeque<Work>) -> Result<(), DriverError> {
+    fn process_batch(&mut self, work: VecDeque<StorageInput>) -> Result<(), DriverError> {
         let now = Instant::now();
         self.unpublished |= !work.is_empty();
-        self.look_around(now);
+        self.refresh_state(now);
         for work in work {
-            self.take(work);
+            self.handle_work(work);
         }
-        self.follow_copy(now);
-        self.keeper.end(&mut self.node, &mut self.actions);
-        if let Err(error) = self.node.rows.check() {
-            repair::notice(&self.shared, &error);
+        self.log_copy_progress(now);
+        self.state_machine.end_batch(&mut self.node, &mut self.actions);
+        if let Err(error) = self.node.rows.take_error() {
+            damage::stop_if_damaged(&self.shared, &error);
             return Err(DriverError::Rows(error));
         }
-        self.perform()?;
+        self.perform_actions()?;
         self.outgoing.send();
         if self.unpublished && self.published_at.is_none_or(|at| at + PUBLISH_DELAY <= now) {
             self.publish_status(now);
@@ -256,283 +261,319 @@ impl Driver {
         Ok(())
     }
 
-    /// What other threads have done meanwhile, and whether the disk still has room.
-    fn look_around(&mut self, now: Instant) {
-        if self.swept + SWEEP <= now {
-            self.swept = now;
-            self.shared.records.sweep(|| self.keeper.acceptor().bulk_records(), records::IDLE);
+    /// Sweeps bulk payloads and checks disk space when due, then passes the other threads' progress to the
+    /// state machine.
+    fn refresh_state(&mut self, now: Instant) {
+        if self.swept_at + SWEEP_INTERVAL <= now {
+            self.swept_at = now;
+            self.shared
+                .bulk_payloads
+                .sweep(|| self.state_machine.acceptor().referenced_payloads(), bulk_payloads::IDLE_TIMEOUT);
         }
-        if self.disk_checked.is_none_or(|at| at + DISK_CHECK <= now) {
+        if self.disk_checked.is_none_or(|at| at + DISK_CHECK_INTERVAL <= now) {
             self.disk_checked = Some(now);
-            // Unknown is not full: the write itself will tell.
+            // If the free space is unknown, assume that the disk is not full. A write will fail if it is.
             let space = disk::space(&self.shared.config.data_dir).ok();
             let full = space.as_ref().is_some_and(|space| space.free < space.reserve());
-            let reserve = space.is_some_and(|space| space.free >= space.reserve() / RESERVE_PARTS)
-                && self.shared.rows_stuck.lock().is_none();
-            let (stage, archived) = (*self.shared.stage.lock(), self.shared.archive.lock().received(now));
-            self.keeper.set_space(Space { stage, archived, reserve });
-            *self.shared.delivered.lock() = self.keeper.history_delivered();
+            let reserve = space.is_some_and(|space| space.free >= space.reserve() / RESERVE_DIVISOR)
+                && self.shared.stall_reason.lock().is_none();
+            let (stage, archived) =
+                (*self.shared.purge_stage.lock(), self.shared.archive.lock().received(now));
+            self.state_machine.set_space(DiskSpaceState { stage, archived, reserve_available: reserve });
+            *self.shared.delivered.lock() = self.state_machine.history_delivered();
             if full != self.disk_full.is_some() {
-                tracing::warn!(full, "room on the disk");
+                tracing::warn!(full, "disk-full state changed");
             }
-            self.disk_full = full.then(|| self.shared.describe_full());
+            self.disk_full = full.then(|| self.shared.disk_full_message());
             if let (false, Some(log)) = (full, &mut self.log)
-                && let Err(error) = log.reserve()
+                && let Err(error) = log.reserve_spare()
             {
-                tracing::warn!(error = %chain(&error), "no room for a spare segment of the log");
+                tracing::warn!(error = %error_chain(&error), "cannot preallocate a spare accept log segment");
             }
         }
         let (applied, durable) = (self.shared.applied.lock().clone(), self.shared.durable.lock().clone());
-        let stuck = || self.shared.rows_stuck.lock().clone();
-        let trouble = self.disk_full.clone().or_else(stuck);
-        let now = self.shared.millis(now);
-        let standing = Standing { now, applied: &applied, durable: &durable, trouble };
-        self.keeper.begin(standing, &mut self.actions);
+        let stuck = || self.shared.stall_reason.lock().clone();
+        let write_error = self.disk_full.clone().or_else(stuck);
+        let now = self.shared.to_millis(now);
+        let conditions = BatchContext { now, applied: &applied, durable: &durable, write_error };
+        self.state_machine.begin_batch(conditions, &mut self.actions);
     }
 
-    fn take(&mut self, work: Work) {
-        let Driver { keeper, node, shared, actions, outgoing, log, cuts, next_cut, .. } = self;
+    fn handle_work(&mut self, work: StorageInput) {
+        let StorageDriver {
+            state_machine,
+            node,
+            shared,
+            actions,
+            outgoing,
+            log,
+            checkpoint_waiters,
+            next_checkpoint,
+            ..
+        } = self;
         match work {
-            Work::Requests { connection, requests } => {
-                count(&shared.counters.requests, requests.len() as u64);
-                let from = outgoing.open(connection);
+            StorageInput::Requests { connection, requests } => {
+                add_to_counter(&shared.counters.requests, requests.len() as u64);
+                let from = outgoing.register(connection);
                 for request in requests {
-                    keeper.request(from, request, node, actions);
+                    state_machine.handle_request(from, request, node, actions);
                 }
             }
-            Work::Replies { peer, replies } => {
+            StorageInput::Replies { peer, replies } => {
                 for reply in replies {
-                    keeper.reply(peer, reply, node, actions);
+                    state_machine.handle_peer_reply(peer, reply, node, actions);
                 }
             }
-            Work::PeerDown(peer) => keeper.peer_down(peer, node, actions),
-            Work::Hurry => keeper.hurry(),
-            Work::Pulled { record, upto } => keeper.pulled(record, upto, node, actions),
-            Work::Copied => keeper.copied(node, actions),
-            Work::LogSegments(answer) => {
-                // If nobody takes it, the node stops.
+            StorageInput::PeerDown(peer) => state_machine.peer_down(peer, node, actions),
+            StorageInput::ReadWaiting => state_machine.expedite_log(),
+            StorageInput::PayloadProgress { record, upto } => {
+                state_machine.on_fragment_stored(record, upto, node, actions)
+            }
+            StorageInput::CopyFinished => state_machine.on_copy_durable(node, actions),
+            StorageInput::ListLogSegments(answer) => {
+                // The receiver is gone only if the node is stopping.
                 let _ = answer.send(log.as_ref().map_or(Vec::new(), AcceptLog::segments));
             }
-            Work::LogDamaged { generation, answer } => {
-                let live = log.as_mut().is_some_and(|log| log.set_damaged(generation));
+            StorageInput::LogDamaged { generation, reply: answer } => {
+                let live = log.as_mut().is_some_and(|log| log.mark_damaged(generation));
                 if live {
-                    keeper.renew_log();
+                    state_machine.request_new_segment();
                 }
                 let _ = answer.send(live);
             }
-            Work::Cut(answer) => {
-                *next_cut += 1;
-                cuts.insert(*next_cut, answer);
-                keeper.cut(*next_cut);
+            StorageInput::Checkpoint(answer) => {
+                *next_checkpoint += 1;
+                checkpoint_waiters.insert(*next_checkpoint, answer);
+                state_machine.request_checkpoint(*next_checkpoint);
             }
         }
     }
 
-    // ---- what the machine asks for ----
+    // ---- actions of the state machine ----
 
-    fn perform(&mut self) -> Result<(), DriverError> {
+    fn perform_actions(&mut self) -> Result<(), DriverError> {
         while !self.actions.is_empty() {
-            let mut actions = std::mem::replace(&mut self.actions, std::mem::take(&mut self.doing));
+            let mut actions = std::mem::replace(&mut self.actions, std::mem::take(&mut self.spare_actions));
             for action in actions.drain(..) {
-                self.act(action)?;
+                self.perform_action(action)?;
             }
-            self.doing = actions;
+            self.spare_actions = actions;
         }
         Ok(())
     }
 
-    fn act(&mut self, action: Action) -> Result<(), DriverError> {
+    fn perform_action(&mut self, action: StorageAction) -> Result<(), DriverError> {
         match action {
-            Action::Reply(to, reply) => {
+            StorageAction::Reply(to, reply) => {
                 if let Reply::Voted { vote, .. } = &reply {
-                    count(&self.shared.counters.votes, 1);
-                    count(&self.shared.counters.accepts, u64::from(*vote == Vote::Accept));
+                    add_to_counter(&self.shared.counters.votes, 1);
+                    add_to_counter(&self.shared.counters.accepts, u64::from(*vote == Vote::Accept));
                 }
                 self.outgoing.add(to, &reply);
             }
-            Action::Generations(generations) => self.outgoing.generations = generations,
-            Action::Fetch(to, id, known) => {
-                if let Some(Replies { to, .. }) = self.outgoing.find(to) {
-                    let (records, to) = (self.shared.records.clone(), to.clone());
-                    // Without an answer the asker asks another node, or again.
-                    self.shared.reads.offer(move |rows| read_bodies(&records, rows, &to, id, known));
+            StorageAction::Generations(generations) => self.outgoing.generations = generations,
+            StorageAction::Fetch(to, id, known) => {
+                if let Some(ReplyBuffer { to, .. }) = self.outgoing.find(to) {
+                    let (bulk_payloads, to) = (self.shared.bulk_payloads.clone(), to.clone());
+                    // If the read is dropped, the requester retries or uses another node.
+                    self.shared.reads.try_submit(move |rows| {
+                        send_transaction_bodies(&bulk_payloads, rows, &to, id, known)
+                    });
                 }
             }
-            Action::Ask(peer, request) => self.ask(peer, &request),
-            Action::Write => self.write(),
-            Action::Feed(items) => self.feed(items),
-            Action::Rows => self.shared.rows_queue.push(self.keeper.logged()),
-            Action::Flush => self.shared.rows_queue.flush(),
-            Action::Free(segment) => {
+            StorageAction::SendToPeer(peer, request) => self.send_to_peer(peer, &request),
+            StorageAction::WriteLog => self.write_log(),
+            StorageAction::Feed(items) => self.publish_to_feed(items),
+            StorageAction::ApplyToRows => self.shared.apply_queue.push(self.state_machine.logged()),
+            StorageAction::FlushRows => self.shared.apply_queue.request_flush(),
+            StorageAction::DeleteSegmentsBefore(segment) => {
                 if let Some(log) = &mut self.log
                     && let Err(error) = log.drop_before(segment)
                 {
-                    tracing::warn!(error = %chain(&error), "old log segments stay for now");
+                    tracing::warn!(error = %error_chain(&error), "failed to remove old accept log segments; retrying later");
                 }
             }
-            Action::Writer(epoch) => self.shared.instances.lock().known.writer_epoch(epoch),
-            Action::SeatsChanged => {
-                *self.shared.seats.lock() = self.keeper.acceptor().seats();
+            StorageAction::SetWriterEpoch(epoch) => {
+                self.shared.instances.lock().registry.set_writer_epoch(epoch)
+            }
+            StorageAction::WriterSlotsChanged => {
+                *self.shared.writer_slots.lock() = self.state_machine.acceptor().writer_slots();
                 self.shared.topology_changed.notify_one();
             }
-            Action::Piece { record, total, from, bytes } => {
+            StorageAction::StoreFragment { record, total, from, bytes } => {
                 let shared = self.shared.clone();
-                let done = move |written: Result<u64, RecordError>| match written {
-                    Ok(upto) => shared.inbox.push(Work::Pulled { record, upto }),
-                    // Asked for again after a while.
-                    Err(error) => tracing::error!(error = %chain(&error), "a bulk record cannot be written"),
+                let done = move |written: Result<u64, BulkPayloadError>| match written {
+                    Ok(upto) => shared.inbox.push(StorageInput::PayloadProgress { record, upto }),
+                    // The fragment is requested again after a timeout.
+                    Err(error) => {
+                        tracing::error!(error = %error_chain(&error), "failed to write a bulk payload")
+                    }
                 };
-                self.shared.records.push(Piece { record, total, from, bytes }, Box::new(done));
+                self.shared
+                    .bulk_payloads
+                    .push(PayloadFragment { record, total, from, bytes }, Box::new(done));
             }
-            Action::Become(membership, generation) => self.store_membership(membership, generation),
-            Action::Leave { membership, reason } => {
-                let (dir, generation) = (&self.shared.config.data_dir, self.keeper.generation());
-                membership::store(dir, &self.place, membership, generation)
+            StorageAction::PersistMembership(membership, generation) => {
+                self.store_membership(membership, generation)
+            }
+            StorageAction::Leave { membership, reason } => {
+                let (dir, generation) = (&self.shared.config.data_dir, self.state_machine.generation());
+                membership::store(dir, &self.identity, membership, generation)
                     .map_err(DriverError::Membership)?;
-                return Err(DriverError::Leave(reason));
+                return Err(DriverError::RestartRequired(reason));
             }
-            Action::Begin(base) => self.begin_copy(base),
-            Action::Copy(rows, bytes) => {
-                count(&self.shared.counters.copied_bytes, bytes);
-                // Waits while much is queued, so that memory stays bounded.
-                self.shared.rows_queue.copy(Batch::Copy(rows));
+            StorageAction::ResetRows(base) => self.begin_copy(base),
+            StorageAction::InsertCopiedRows(rows, bytes) => {
+                add_to_counter(&self.shared.counters.copied_bytes, bytes);
+                // This blocks while the queue is full, which bounds memory use.
+                self.shared.apply_queue.push_copy_task(ApplyTask::CopyRows(rows));
             }
-            Action::Finish(ordered) => {
-                self.shared.rows_queue.copy(Batch::End(ordered));
-                tracing::info!("all rows are copied and all that was under way is known");
+            StorageAction::FinishCopy(ordered) => {
+                self.shared.apply_queue.push_copy_task(ApplyTask::FinishCopy(ordered));
+                tracing::info!("full copy finished, including in-flight transactions");
             }
-            Action::Readmit(membership, generation) => self.readmit(membership, generation)?,
-            Action::Purge(stage) if stage <= *self.shared.stage.lock() => {}
-            Action::Purge(stage) => self.shared.rows_queue.reach_stage(stage),
-            Action::Cut(number) => self.answer_cut(number, Ok(())),
-            Action::NoCut(number, why) => self.answer_cut(number, Err(why)),
-            Action::News(news) => self.tell(&news),
+            StorageAction::Readmit(membership, generation) => self.readmit(membership, generation)?,
+            StorageAction::PersistPurgeStage(stage) if stage <= *self.shared.purge_stage.lock() => {}
+            StorageAction::PersistPurgeStage(stage) => self.shared.apply_queue.request_purge_stage(stage),
+            StorageAction::CheckpointReady(number) => self.complete_checkpoint(number, Ok(())),
+            StorageAction::CheckpointFailed(number, why) => self.complete_checkpoint(number, Err(why)),
+            StorageAction::Notice(event) => self.log_event(&event),
         }
         Ok(())
     }
 
-    fn answer_cut(&mut self, number: u64, answer: Result<(), String>) {
-        if let Some(asker) = self.cuts.remove(&number) {
-            asker(answer);
+    fn complete_checkpoint(&mut self, number: u64, answer: Result<(), String>) {
+        if let Some(callback) = self.checkpoint_waiters.remove(&number) {
+            callback(answer);
         }
     }
 
-    fn feed(&mut self, items: Vec<FeedItem>) {
+    fn publish_to_feed(&mut self, items: Vec<FeedItem>) {
         for item in &items {
             let FeedItem::Commit(txn) = item else { continue };
             if let Some(bulk) = &txn.bulk {
-                self.shared.records.committed(bulk.record, txn.id);
+                self.shared.bulk_payloads.mark_committed(bulk.record, txn.id);
             }
         }
         let applied = self.shared.applied.lock().clone();
         self.shared.feed.push(items, &applied);
     }
 
-    /// Asks a peer. A closed connection reports itself, and whoever asked asks again.
-    fn ask(&self, peer: StorageId, request: &Request) {
+    /// Sends a request to a peer. Errors are ignored, because a closed connection is reported separately and
+    /// the request is retried.
+    fn send_to_peer(&self, peer: StorageId, request: &Request) {
         if let Some(sender) = &*self.shared.peers[usize::from(peer.0)].lock() {
             let _ = sender.send(request);
         }
     }
 
-    fn tell(&self, news: &News) {
-        match news {
-            News::Fetched(decisions) => count(&self.shared.counters.fetched, *decisions as u64),
-            News::Barren(peer) => {
+    fn log_event(&self, event: &StorageNotice) {
+        match event {
+            StorageNotice::Fetched(decisions) => {
+                add_to_counter(&self.shared.counters.fetched, *decisions as u64)
+            }
+            StorageNotice::PeerLacksHistory(peer) => {
                 tracing::warn!(peer = peer.0, "a peer no longer has the transactions this node missed");
             }
-            News::Contradicted(txn) => {
-                tracing::error!(%txn, "somebody says the opposite of what was decided, and is not believed");
+            StorageNotice::ContradictoryDecision(txn) => {
+                tracing::error!(%txn, "ignoring a message that contradicts a transaction's decided outcome");
             }
-            News::Stranger(peer) => {
-                tracing::error!(peer = peer.0, "a storage node belongs to another volume");
+            StorageNotice::ForeignVolume(peer) => {
+                tracing::error!(peer = peer.0, "a peer belongs to a different volume");
             }
-            News::Copying(from) => tracing::info!(peer = from.0, "copying the volume"),
-            News::Again(why) => tracing::warn!(%why, "beginning again with another member"),
-            News::Elsewhere(why) => tracing::warn!(%why, "copying on from another member"),
-            News::Resolved(txn, outcome) => {
-                tracing::info!(%txn, ?outcome, "an undecided transaction is resolved");
+            StorageNotice::CopyStarted(from) => {
+                tracing::info!(peer = from.0, "copying the volume from a peer")
+            }
+            StorageNotice::CopyRestarted(why) => {
+                tracing::warn!(%why, "restarting the full copy from another member")
+            }
+            StorageNotice::CopySourceChanged(why) => {
+                tracing::warn!(%why, "continuing the full copy from another member")
+            }
+            StorageNotice::Resolved(txn, outcome) => {
+                tracing::info!(%txn, ?outcome, "resolved an undecided transaction");
             }
         }
     }
 
-    // ---- the log ----
+    // ---- the accept log ----
 
-    fn write(&mut self) {
-        let bytes: usize = self.keeper.pending().iter().map(Bytes::len).sum();
-        let failed = self.keeper.log_failed().is_some();
-        let written = self.append().map_err(|error| {
+    fn write_log(&mut self) {
+        let bytes: usize = self.state_machine.pending_records().iter().map(Bytes::len).sum();
+        let failed = self.state_machine.log_error().is_some();
+        let written = self.append_pending().map_err(|error| {
             if !failed {
-                tracing::error!(error = %chain(&error), "the accept log cannot be written: no more votes");
+                tracing::error!(error = %error_chain(&error), "cannot write to the accept log; this node has stopped voting");
             }
-            match error.is_full() {
-                true => self.shared.describe_full(),
+            match error.is_disk_full() {
+                true => self.shared.disk_full_message(),
                 false => format!(
-                    "storage node {}: its accept log cannot be written ({}): it votes again by itself once \
-                     that works; look at its disk",
-                    self.place.id.0,
-                    chain(&error)
+                    "storage node {}: cannot write to the accept log ({}); check its disk. The node resumes voting automatically once writes succeed",
+                    self.identity.id.0,
+                    error_chain(&error)
                 ),
             }
         });
         if written.is_ok() {
-            count(&self.shared.counters.log_writes, 1);
-            count(&self.shared.counters.log_bytes, bytes as u64);
+            add_to_counter(&self.shared.counters.log_writes, 1);
+            add_to_counter(&self.shared.counters.log_bytes, bytes as u64);
             if failed {
-                tracing::info!("the accept log can be written again");
+                tracing::info!("the accept log is writable again");
             }
         }
-        self.keeper.written(written, &mut self.node, &mut self.actions);
+        self.state_machine.on_log_written(written, &mut self.node, &mut self.actions);
     }
 
-    /// Makes what is pending durable. The segment, if it began one.
-    fn append(&mut self) -> Result<Option<u64>, LogError> {
-        let (Some(log), pending) = (&mut self.log, self.keeper.pending()) else { return Ok(None) };
-        if !self.keeper.renews_log() && !log.is_full_for(pending) {
+    /// Makes the pending log records durable. Returns the generation of the new segment, if one was started.
+    fn append_pending(&mut self) -> Result<Option<u64>, LogError> {
+        let (Some(log), pending) = (&mut self.log, self.state_machine.pending_records()) else {
+            return Ok(None);
+        };
+        if !self.state_machine.needs_new_segment() && !log.needs_new_segment(pending) {
             return log.append(pending).map(|()| None);
         }
-        let mut records = self.keeper.checkpoint();
-        records.extend(pending.iter().cloned());
-        log.begin_segment(&records).map(Some)
+        let mut log_records = self.state_machine.segment_header();
+        log_records.extend(pending.iter().cloned());
+        log.start_segment(&log_records).map(Some)
     }
 
     fn publish_status(&mut self, now: Instant) {
         self.published_at = Some(now);
         self.unpublished = false;
-        let acceptor = self.keeper.acceptor();
-        *self.shared.published.lock() = Published {
-            settled: acceptor.settled(),
-            undecided: acceptor.undecided(),
-            log_bytes: self.log.as_ref().map_or(0, AcceptLog::bytes),
-            refusing: self.keeper.refusal(),
-            generation: self.keeper.generation().number,
+        let acceptor = self.state_machine.acceptor();
+        *self.shared.published.lock() = AcceptorStatus {
+            settled: acceptor.settled_positions(),
+            undecided: acceptor.undecided_count(),
+            log_bytes: self.log.as_ref().map_or(0, AcceptLog::disk_bytes),
+            refusing: self.state_machine.proposal_refusal(),
+            generation: self.state_machine.generation().number,
         };
     }
 
     // ---- membership ----
 
-    fn store_membership(&mut self, membership: Membership, generation: Generation) {
+    fn store_membership(&mut self, membership: Membership, generation: DiskGeneration) {
         let dir = &self.shared.config.data_dir;
-        if let Err(error) = membership::store(dir, &self.place, membership, generation) {
-            // Wanted again.
-            return tracing::error!(error = %chain(&error), "the membership cannot be written");
+        if let Err(error) = membership::store(dir, &self.identity, membership, generation) {
+            // The state machine requests the write again later.
+            return tracing::error!(error = %error_chain(&error), "failed to write the membership file");
         }
         match membership {
             Membership::Lost(_) => {
                 self.log = None;
-                tracing::warn!(generation = generation.number, "this disk is readmitted as a new one");
+                tracing::warn!(generation = generation.number, "this disk will be readmitted as a new disk");
             }
             Membership::Member(_) => {
-                self.shared.instances.lock().known.formed();
+                self.shared.instances.lock().registry.on_volume_formed();
                 let dir = dir.clone();
-                // If it is not done the next start does it.
-                self.shared.reads.offer(move |_| drop(seed::forget(&dir)));
+                // If this job is dropped, the next start deletes the base backup.
+                self.shared.reads.try_submit(move |_| drop(base_backup::remove_bootstrap_backup(&dir)));
                 tracing::info!("the volume has formed");
             }
-            Membership::Empty | Membership::Forming(_) => tracing::info!("the volume forms"),
+            Membership::Empty | Membership::Forming(_) => tracing::info!("the volume is forming"),
         }
         *self.shared.membership.lock() = membership;
         self.shared.membership_changed.send_replace(());
-        self.keeper.became(membership, generation, &mut self.node, &mut self.actions);
+        self.state_machine.on_membership_persisted(membership, generation, &mut self.node, &mut self.actions);
     }
 }

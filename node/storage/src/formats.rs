@@ -1,41 +1,40 @@
-//! Formats on disk: which this build writes, which it reads, and what it does about others.
+//! On-disk format versions and the compatibility checks for them.
 //!
-//! | what | where its format stands | this build |
+//! | data | where its version is stored | this build writes |
 //! |---|---|---|
 //! | `volume.json` | `content.format` | [`VOLUME_FORMAT`] |
-//! | segments of the accept log, with the records in them | the two digits of the header's magic | [`LOG_FORMAT`] |
-//! | row store | `rows/borealis.format`, and `format` in its `meta` keyspace (absent: 1) | [`ROWS_FORMAT`] |
+//! | accept log segments and their records | the two digits of the header's magic | [`LOG_FORMAT`] |
+//! | row store | `rows/borealis.format`, and `format` in its `meta` keyspace (default 1) | [`ROWS_FORMAT`] |
 //!
-//! Rule: a build reads every format up to its own, and writes its own. A newer one (a node that was rolled
-//! back) is refused before anything on the disk is changed; it is no damage, and the disk stays a member's.
-//! So that an old build can tell newer from damaged, three things are the same in all formats for ever:
-//! the envelope of `volume.json` (`content`, and `crc32c` of it without white space), the first 28 bytes of
-//! a segment (magic, 16 bytes, checksum of both), and the text of `rows/borealis.format`.
+//! A build reads every format version up to its own, and writes its own. A newer version (after a downgrade)
+//! is rejected before anything on the disk is changed. It does not count as damage, and the node remains a
+//! member. So that an old build can distinguish newer data from damaged data, three things never change: the
+//! envelope of `volume.json` (`content`, and its `crc32c` without white space), the first 28 bytes of a
+//! segment (magic, 16 bytes, checksum of both), and the text of `rows/borealis.format`.
 //!
-//! Invariant: what has the right checksum is never taken for damaged, however little of it this build
-//! understands.
+//! Invariant: data with a valid checksum is never treated as damaged, even if this build cannot parse it.
 
 use std::path::{Path, PathBuf};
 
-use node_core::acceptor::Record;
-use node_core::wire::{DecodeError, Reader, Wire};
+use node_core::acceptor::LogRecord;
+use node_core::wire::{DecodeError, Wire, WireReader};
 use serde::Deserialize;
 
 use crate::accept_log::{self, LogError};
-use crate::disk::{self, FileError, failed};
+use crate::disk::{self, FileError, file_error};
 
-/// Format of `volume.json`.
+/// Format version of `volume.json`.
 pub(crate) const VOLUME_FORMAT: u32 = 2;
-/// Format of the accept log's segments and records.
+/// Format version of the accept log's segments and records.
 pub(crate) const LOG_FORMAT: u32 = 4;
-/// Format of keys and values in the row store: tombstones may have been purged.
+/// Format version of the row store's keys and values. In this version, tombstones may have been purged.
 pub(crate) const ROWS_FORMAT: u32 = 2;
-/// The rows keep this format, which has the same bytes, until all nodes run a build that purges. Until then an upgrade can
-/// be rolled back.
+/// The row store keeps this version, which has the same encoding, until all nodes run a build that purges.
+/// Until then, an upgrade can be rolled back.
 pub(crate) const UNPURGED_ROWS_FORMAT: u32 = 1;
 
-/// Within the row store's directory; fjall leaves it alone.
-pub(crate) const ROWS_FILE: &str = "borealis.format";
+/// The file in the row store's directory that holds its format version. fjall ignores it.
+pub(crate) const ROWS_FORMAT_FILE: &str = "borealis.format";
 
 /// The disk was written by a newer build. Nothing on it was changed.
 #[derive(Debug, thiserror::Error)]
@@ -45,28 +44,27 @@ pub enum FormatError {
          disk was written by a newer version, so run that version or a newer one on it; nothing on the disk \
          was changed"
     )]
-    Newer { path: PathBuf, found: u64, supported: u32 },
-    /// Its checksum is right, but this build does not understand it.
+    NewerFormat { path: PathBuf, found: u64, supported: u32 },
+    /// The file's checksum is valid, but this build cannot parse it.
     #[error(
-        "{path:?} is intact, but says what this build of borealis-node does not understand (it reads formats \
-         up to {VOLUME_FORMAT}): {reason}; run the version that wrote it; nothing on the disk was changed"
+        "{path:?} is intact, but this build of borealis-node cannot parse it (it reads formats up to {VOLUME_FORMAT}): {reason}; run the version that wrote it; nothing on the disk was changed"
     )]
     Unreadable { path: PathBuf, reason: String },
-    /// A record of the accept log is intact, but this build does not understand it.
+    /// A record of the accept log has a valid checksum, but this build cannot parse it.
     #[error(
         "a record of the accept log in {path:?} is intact, but this build of borealis-node cannot read it \
          (it reads formats up to {LOG_FORMAT}): run the version that wrote it; nothing on the disk was changed"
     )]
-    Record { path: PathBuf, source: DecodeError },
+    UnreadableLogRecord { path: PathBuf, source: DecodeError },
     #[error(transparent)]
     File(#[from] FileError),
 }
 
-/// Looks at everything in the data directory that carries a format, and changes nothing. What is damaged is
-/// left to whoever opens it.
-pub(crate) fn check(dir: &Path) -> Result<(), FormatError> {
+/// Checks the format version of everything in the data directory without modifying it. Damaged files are left
+/// for the code that opens them.
+pub(crate) fn check_data_dir(dir: &Path) -> Result<(), FormatError> {
     let volume = dir.join("volume.json");
-    if let Some(bytes) = disk::read(&volume)? {
+    if let Some(bytes) = disk::read_if_exists(&volume)? {
         check_volume(&volume, &bytes)?;
     }
     check_log(&dir.join("log"))?;
@@ -74,37 +72,38 @@ pub(crate) fn check(dir: &Path) -> Result<(), FormatError> {
 }
 
 #[derive(Deserialize)]
-struct Envelope {
-    content: Content,
+struct VolumeFileEnvelope {
+    content: VolumeFormatProbe,
     crc32c: u32,
 }
 
-/// Of all fields the one that every format has.
+/// The only field of `volume.json` that exists in every format version.
 #[derive(Deserialize)]
-pub(crate) struct Content {
+pub(crate) struct VolumeFormatProbe {
     format: u64,
 }
 
-/// Refuses what is newer than this build.
-pub(crate) fn check_newer(path: &Path, found: u64, supported: u32) -> Result<(), FormatError> {
+/// Fails if the format version `found` is newer than `supported`.
+pub(crate) fn check_supported(path: &Path, found: u64, supported: u32) -> Result<(), FormatError> {
     match found > u64::from(supported) {
-        true => Err(FormatError::Newer { path: path.to_owned(), found, supported }),
+        true => Err(FormatError::NewerFormat { path: path.to_owned(), found, supported }),
         false => Ok(()),
     }
 }
 
-/// Refuses a `volume.json` that is intact and newer. Others are damaged, or of a format that the reader knows.
+/// Fails if `volume.json` is intact and has a newer format version.
 pub(crate) fn check_volume(path: &Path, bytes: &[u8]) -> Result<(), FormatError> {
-    intact_volume(bytes).map_or(Ok(()), |content| check_newer(path, content.format, VOLUME_FORMAT))
+    verify_volume_file(bytes).map_or(Ok(()), |content| check_supported(path, content.format, VOLUME_FORMAT))
 }
 
-/// What a `volume.json` of any format says, if its checksum is right.
-pub(crate) fn intact_volume(bytes: &[u8]) -> Option<Content> {
-    let Envelope { content, crc32c } = serde_json::from_slice(bytes).ok()?;
+/// Returns the format version of a `volume.json` of any version, if its checksum is valid.
+pub(crate) fn verify_volume_file(bytes: &[u8]) -> Option<VolumeFormatProbe> {
+    let VolumeFileEnvelope { content, crc32c } = serde_json::from_slice(bytes).ok()?;
     (crc32c::crc32c(&volume_content(bytes)?) == crc32c).then_some(content)
 }
 
-/// The bytes of `content`, without white space between its parts. It stands first.
+/// Returns the bytes of the `content` value, which is always the first field, without insignificant white
+/// space.
 fn volume_content(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut compact = Vec::with_capacity(bytes.len());
     let (mut in_string, mut escaped) = (false, false);
@@ -129,34 +128,34 @@ fn check_log(dir: &Path) -> Result<(), FormatError> {
         return Ok(());
     }
     let mut unreadable = None;
-    let checked = accept_log::check(dir, &mut |record| {
-        if let (None, Err(source)) = (&unreadable, Record::get(&mut Reader::new(record))) {
+    let checked = accept_log::replay_read_only(dir, &mut |record| {
+        if let (None, Err(source)) = (&unreadable, LogRecord::get(&mut WireReader::new(record))) {
             unreadable = Some(source);
         }
     });
-    if let Err(LogError::Newer { path, found }) = checked {
-        return Err(FormatError::Newer { path, found: u64::from(found), supported: LOG_FORMAT });
+    if let Err(LogError::NewerFormat { path, found }) = checked {
+        return Err(FormatError::NewerFormat { path, found: u64::from(found), supported: LOG_FORMAT });
     }
     match unreadable {
-        Some(source) => Err(FormatError::Record { path: dir.to_owned(), source }),
+        Some(source) => Err(FormatError::UnreadableLogRecord { path: dir.to_owned(), source }),
         None => Ok(()),
     }
 }
 
 fn check_rows(dir: &Path) -> Result<(), FormatError> {
-    let path = dir.join(ROWS_FILE);
-    let Some(bytes) = disk::read(&path)? else { return Ok(()) };
-    // Anything else is damage: what stands in the row store itself decides.
+    let path = dir.join(ROWS_FORMAT_FILE);
+    let Some(bytes) = disk::read_if_exists(&path)? else { return Ok(()) };
+    // Ignore a damaged file: the version stored inside the row store is then authoritative.
     let found = std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().parse().ok());
-    found.map_or(Ok(()), |found| check_newer(&path, found, ROWS_FORMAT))
+    found.map_or(Ok(()), |found| check_supported(&path, found, ROWS_FORMAT))
 }
 
-/// Notes the row store's format where it can be read without opening it.
-pub(crate) fn note_rows(dir: &Path, format: u32) -> Result<(), FormatError> {
-    let path = dir.join(ROWS_FILE);
+/// Writes the row store's format version to a file that can be read without opening the row store.
+pub(crate) fn write_rows_format(dir: &Path, format: u32) -> Result<(), FormatError> {
+    let path = dir.join(ROWS_FORMAT_FILE);
     let text = format!("{format}\n");
-    if disk::read(&path)?.is_none_or(|bytes| bytes != text.as_bytes()) {
-        std::fs::write(&path, text).map_err(failed("write", &path))?;
+    if disk::read_if_exists(&path)?.is_none_or(|bytes| bytes != text.as_bytes()) {
+        std::fs::write(&path, text).map_err(file_error("write", &path))?;
     }
     Ok(())
 }

@@ -1,49 +1,61 @@
-//! The instances connected to this node, with their connections.
+//! Tracks the instances connected to this storage node, and their connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use node_core::connected_instances::{ConnectedInstances, DEPARTED_RETENTION_MS};
 use node_core::coordinator::Millis;
-use node_core::ids::{ConnectionId, Vector};
-use node_core::instances::{DEPARTED_MS, Instances};
-use node_core::wire::Peer;
+use node_core::ids::{ConnectionId, VersionVector};
+use node_core::wire::PeerIdentity;
 
 use crate::connection::Connection;
 
-pub(crate) struct Registry {
-    pub(crate) known: Instances,
+pub(crate) struct InstanceConnections {
+    pub(crate) registry: ConnectedInstances,
     connections: BTreeMap<ConnectionId, Arc<Connection>>,
 }
 
-impl Registry {
-    /// At the node's start, so long after it took its disk.
-    pub(crate) fn new(now: Millis) -> Registry {
-        Registry { known: Instances::new(0, now, DEPARTED_MS), connections: BTreeMap::new() }
+impl InstanceConnections {
+    /// Creates an empty registry. `now` is the time since the node locked its data directory.
+    pub(crate) fn new(now: Millis) -> InstanceConnections {
+        InstanceConnections {
+            registry: ConnectedInstances::new(0, now, DEPARTED_RETENTION_MS),
+            connections: BTreeMap::new(),
+        }
     }
-    pub(crate) fn connected(&mut self, connection: &Arc<Connection>, now: Millis) {
-        self.known.connected(&connection.peer, connection.id, now);
-        if let Peer::Instance { run, .. } = connection.peer {
-            self.known.set_version(run, connection.version);
+    pub(crate) fn add_connection(&mut self, connection: &Arc<Connection>, now: Millis) {
+        self.registry.on_connected(&connection.peer, connection.id, now);
+        if let PeerIdentity::Instance { incarnation: run, .. } = connection.peer {
+            self.registry.set_version(run, connection.version);
         }
         self.connections.insert(connection.id, connection.clone());
     }
-    /// A connection is gone; `ended`: because the other side closed it, or is gone itself.
-    pub(crate) fn disconnected(&mut self, connection: &Connection, ended: bool, now: Millis) {
-        if let Peer::Instance { run, .. } = connection.peer {
-            self.known.disconnected(run, connection.id, ended, now);
+    /// Removes a connection. `closed_by_peer` is true if the peer closed it or exited.
+    pub(crate) fn remove_connection(&mut self, connection: &Connection, closed_by_peer: bool, now: Millis) {
+        if let PeerIdentity::Instance { incarnation: run, .. } = connection.peer {
+            self.registry.on_disconnected(run, connection.id, closed_by_peer, now);
         }
         self.connections.remove(&connection.id);
     }
-    /// A reader has applied this. Whom to tell, if it says so over its connection.
-    pub(crate) fn applied(&mut self, by: &Connection, applied: &Vector) -> Vec<Arc<Connection>> {
+    /// Records an instance's applied position and returns the connections of the other instances that must be
+    /// notified.
+    pub(crate) fn record_applied(
+        &mut self,
+        by: &Connection,
+        applied: &VersionVector,
+    ) -> Vec<Arc<Connection>> {
         match by.peer {
-            Peer::Instance { run, .. } if self.known.applied(run, by.id, applied) => {
-                self.instances().into_iter().filter(|other| other.id != by.id).collect()
+            PeerIdentity::Instance { incarnation: run, .. }
+                if self.registry.record_applied(run, by.id, applied) =>
+            {
+                self.instance_connections().into_iter().filter(|other| other.id != by.id).collect()
             }
-            Peer::Instance { .. } | Peer::Storage { .. } | Peer::Archive { .. } => Vec::new(),
+            PeerIdentity::Instance { .. } | PeerIdentity::Storage { .. } | PeerIdentity::Archive { .. } => {
+                Vec::new()
+            }
         }
     }
-    pub(crate) fn instances(&self) -> Vec<Arc<Connection>> {
-        self.known.connections().filter_map(|id| self.connections.get(&id).cloned()).collect()
+    pub(crate) fn instance_connections(&self) -> Vec<Arc<Connection>> {
+        self.registry.connections().filter_map(|id| self.connections.get(&id).cloned()).collect()
     }
 }

@@ -1,12 +1,13 @@
-//! A storage node: the IO shell around `node_core::acceptor`, and the carrier that both sides use.
+//! The storage node: the I/O shell around `node_core::acceptor`, and the transport that storage nodes and
+//! instances share.
 //!
 //! ```text
-//! connections ─▶ server ─┬─ heartbeats: answered at once       peers ─▶ status, what was missed
+//! connections ─▶ server ─┬─ heartbeats: answered immediately   peers ─▶ status exchange, catch-up
 //!                        ├─ requests ─▶ driver (storage thread): acceptor, one log write, replies
 //!                        │                └─ decided ─▶ feed (memory) ─▶ subscribers
 //!                        │                           └▶ applier (rows thread) ─▶ rows (fjall)
-//!                        ├─ reads ─▶ readers ◀─ wait for what is applied
-//!                        └─ pieces of bulk records ─▶ records (a thread and files of their own)
+//!                        ├─ reads ─▶ reader threads ◀─ wait until the rows are applied
+//!                        └─ payload fragments ─▶ bulk_payloads (own thread and files)
 //! ```
 
 #![allow(missing_docs, reason = "comments say what names and types do not")]
@@ -14,48 +15,48 @@
 mod accept_log;
 mod applier;
 mod archiver;
-mod beginning;
-pub mod carrier;
+mod backup_transfer;
+mod base_backup;
+mod bootstrap;
+mod bulk_payloads;
 pub mod certificates;
 mod config;
 mod connection;
+mod damage;
 mod disk;
 mod driver;
 mod feed;
 mod formats;
 mod instances;
-mod join;
 mod membership;
 pub mod memory;
 mod node;
 mod peers;
+mod readmission;
 mod reads;
 mod rebuild;
 mod reclaim;
-mod records;
-mod repair;
 mod rows;
 mod scrub;
-mod seed;
 mod server;
 mod shared;
 mod status;
 mod topology;
-mod transfer;
+pub mod transport;
 
 pub use archiver::{
-    Apart, ArchiveConfig, ArchiveOrder, ArchiveStatus, CopiedError, Copying, Snapshot, Wanted, leave_one,
-    recovered, run as run_archive,
+    ArchiveCommand, ArchiveConfig, ArchiveRequest, ArchiveStatus, ClonedVolumeError, SnapshotInfo,
+    StandaloneArchive, UploaderChannels, extract_snapshot, recovered_restore_point, run as run_archive,
 };
-pub use beginning::{Beginning, BeginningError};
+pub use backup_transfer::TransferError;
+pub use base_backup::BaseBackupRequest;
+pub use bootstrap::{Bootstrap, BootstrapError};
 pub use config::StorageConfig;
-pub use node::{StorageError, run, run_on};
-pub use reads::chain;
-pub use rebuild::{RebuildError, moment_of, read_rows, rebuild};
+pub use node::{StorageError, run, run_with_listener};
+pub use reads::error_chain;
+pub use rebuild::{RebuildError, base_backup_time, read_rows, rebuild};
 #[doc(hidden)]
-pub use rows::falsify;
+pub use rows::corrupt_rows;
 pub use rows::{ExportError, ExportFilter, export};
 pub use scrub::{ScrubConfig, ScrubStatus};
-pub use seed::SeedOrder;
 pub use status::StorageStatus;
-pub use transfer::TransferError;

@@ -1,19 +1,20 @@
-//! What this disk says of itself: which node's it is, and whether that may vote (`node_core::membership`).
+//! The membership file, which records which storage node a disk belongs to and whether it may vote
+//! (`node_core::membership`).
 
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use node_core::ids::StorageId;
-use node_core::membership::Generation;
-use node_core::quorum::Mode;
+use node_core::membership::DiskGeneration;
+use node_core::quorum::ClusterMode;
 use node_core::wire::Membership;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::{self, FileError, failed};
+use crate::disk::{self, FileError, file_error};
 use crate::formats::{self, FormatError, VOLUME_FORMAT};
 
-const FILE: &str = "volume.json";
+const MEMBERSHIP_FILE: &str = "volume.json";
 
 #[derive(Debug, thiserror::Error)]
 pub enum MembershipError {
@@ -21,85 +22,89 @@ pub enum MembershipError {
     File(#[from] FileError),
     #[error("{path:?} is damaged: {reason}")]
     Damaged { path: PathBuf, reason: String },
-    /// The disk is another node's, or the volume has another shape.
-    #[error("{path:?} belongs to {found}, but this is {wanted}")]
-    Foreign { path: PathBuf, found: String, wanted: String },
-    #[error("the disk has a format that this build does not read")]
+    /// The disk belongs to another node, or the volume's size or mode differs from the configuration.
+    #[error("{path:?} belongs to {found}, but this process is configured as {expected}")]
+    IdentityMismatch { path: PathBuf, found: String, expected: String },
+    #[error("the disk has a format that this build does not support")]
     Format(#[from] FormatError),
 }
 
-/// What the file says besides the membership; must be the same at every start.
+/// The identity recorded in the membership file. It must be the same at every start.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct NodeIdentity {
     pub(crate) cluster: String,
     pub(crate) id: StorageId,
     pub(crate) nodes: usize,
-    pub(crate) mode: Mode,
+    pub(crate) mode: ClusterMode,
 }
 
-impl Place {
+impl NodeIdentity {
     fn describe(&self) -> String {
         let mode = mode_name(self.mode);
         format!("storage node {} of {} of the {mode} cluster {}", self.id.0, self.nodes, self.cluster)
     }
 }
 
-fn mode_name(mode: Mode) -> &'static str {
+fn mode_name(mode: ClusterMode) -> &'static str {
     match mode {
-        Mode::SingleMaster => "single-master",
-        Mode::MultiMaster => "multi-master",
+        ClusterMode::SingleMaster => "single-master",
+        ClusterMode::MultiMaster => "multi-master",
     }
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Content {
+struct MembershipRecord {
     format: u32,
     cluster: String,
     node: u8,
     nodes: usize,
     mode: String,
     membership: String,
-    /// Hexadecimal, since JSON numbers do not hold 64 bits everywhere.
+    /// The volume ID in hexadecimal, because not all JSON parsers support 64-bit integers.
     volume: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     generation: Option<u64>,
-    /// Hexadecimal.
+    /// The disk ID in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     disk: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Checked {
-    content: Content,
+struct MembershipEnvelope {
+    content: MembershipRecord,
     crc32c: u32,
 }
 
-/// Reads the membership and the disk's generation from the data directory; `None` if there is no file.
-pub(crate) fn load(dir: &Path, place: &Place) -> Result<Option<(Membership, Generation)>, MembershipError> {
-    let path = dir.join(FILE);
-    let Some(bytes) = disk::read(&path)? else { return Ok(None) };
+/// Reads the membership and the disk's generation from the data directory. Returns `None` if the file does
+/// not exist.
+pub(crate) fn load(
+    dir: &Path,
+    identity: &NodeIdentity,
+) -> Result<Option<(Membership, DiskGeneration)>, MembershipError> {
+    let path = dir.join(MEMBERSHIP_FILE);
+    let Some(bytes) = disk::read_if_exists(&path)? else { return Ok(None) };
     formats::check_volume(&path, &bytes)?;
-    let damaged = |reason: String| match formats::intact_volume(&bytes) {
-        // Not what the disk lost, but what this build does not know.
+    let damaged = |reason: String| match formats::verify_volume_file(&bytes) {
+        // The checksum is valid, so the file is not damaged. This build just cannot parse it.
         Some(_) => FormatError::Unreadable { path: path.clone(), reason }.into(),
         None => MembershipError::Damaged { path: path.clone(), reason },
     };
-    let Checked { content, crc32c } =
+    let MembershipEnvelope { content, crc32c } =
         serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
     if checksum(&content) != crc32c {
-        return Err(damaged("its checksum is wrong".to_owned()));
+        return Err(damaged("checksum mismatch".to_owned()));
     }
-    let Content { cluster, node, nodes, mode, membership, volume, generation, disk, .. } = content;
+    let MembershipRecord { cluster, node, nodes, mode, membership, volume, generation, disk, .. } = content;
     let found = format!("storage node {node} of {nodes} of the {mode} cluster {cluster}");
-    if found != place.describe() {
-        return Err(MembershipError::Foreign { path, found, wanted: place.describe() });
+    if found != identity.describe() {
+        return Err(MembershipError::IdentityMismatch { path, found, expected: identity.describe() });
     }
     let parse = |hex: &str| u64::from_str_radix(hex, 16).map_err(|error| damaged(error.to_string()));
     let volume = parse(&volume)?;
     let generation =
-        Generation { number: generation.unwrap_or(0), disk: disk.as_deref().map_or(Ok(0), parse)? };
+        DiskGeneration { number: generation.unwrap_or(0), disk: disk.as_deref().map_or(Ok(0), parse)? };
     let membership = match membership.as_str() {
         "empty" => Membership::Empty,
         "forming" => Membership::Forming(volume),
@@ -110,20 +115,21 @@ pub(crate) fn load(dir: &Path, place: &Place) -> Result<Option<(Membership, Gene
     Ok(Some((membership, generation)))
 }
 
-/// The identity of the volume that an intact membership file names, whichever node's file it is.
-pub(crate) fn volume_on(dir: &Path) -> Option<u64> {
-    let Checked { content, crc32c } = serde_json::from_slice(&disk::read(&dir.join(FILE)).ok()??).ok()?;
+/// Returns the volume ID from an intact membership file, regardless of which node it belongs to.
+pub(crate) fn read_volume_id(dir: &Path) -> Option<u64> {
+    let MembershipEnvelope { content, crc32c } =
+        serde_json::from_slice(&disk::read_if_exists(&dir.join(MEMBERSHIP_FILE)).ok()??).ok()?;
     let volume = u64::from_str_radix(&content.volume, 16).ok()?;
-    // 0 is an empty disk, or one that does not know which volume it has lost.
+    // ID 0 means an empty disk, or one that does not know which volume it has lost.
     (checksum(&content) == crc32c && volume != 0).then_some(volume)
 }
 
-/// Replaces the file, atomically and durably.
+/// Replaces the membership file atomically and durably.
 pub(crate) fn store(
     dir: &Path,
-    place: &Place,
+    identity: &NodeIdentity,
     membership: Membership,
-    generation: Generation,
+    generation: DiskGeneration,
 ) -> Result<(), MembershipError> {
     let (name, volume) = match membership {
         Membership::Empty => ("empty", 0),
@@ -131,20 +137,21 @@ pub(crate) fn store(
         Membership::Member(volume) => ("member", volume),
         Membership::Lost(volume) => ("lost", volume),
     };
-    let content = Content {
+    let content = MembershipRecord {
         format: VOLUME_FORMAT,
-        cluster: place.cluster.clone(),
-        node: place.id.0,
-        nodes: place.nodes,
-        mode: mode_name(place.mode).to_owned(),
+        cluster: identity.cluster.clone(),
+        node: identity.id.0,
+        nodes: identity.nodes,
+        mode: mode_name(identity.mode).to_owned(),
         membership: name.to_owned(),
         volume: format!("{volume:016x}"),
         generation: Some(generation.number),
         disk: Some(format!("{:016x}", generation.disk)),
     };
     let crc32c = checksum(&content);
-    let bytes = serde_json::to_vec_pretty(&Checked { content, crc32c }).expect("plain data becomes JSON");
-    let path = dir.join(FILE);
+    let bytes = serde_json::to_vec_pretty(&MembershipEnvelope { content, crc32c })
+        .expect("the membership serializes to JSON");
+    let path = dir.join(MEMBERSHIP_FILE);
     let temporary = dir.join("volume.json.new");
     let write = || {
         let mut file = File::create(&temporary)?;
@@ -153,11 +160,11 @@ pub(crate) fn store(
         std::fs::rename(&temporary, &path)?;
         disk::sync_dir(dir)
     };
-    Ok(write().map_err(failed("write", &path))?)
+    Ok(write().map_err(file_error("write", &path))?)
 }
 
-fn checksum(content: &Content) -> u32 {
-    crc32c::crc32c(&serde_json::to_vec(content).expect("plain data becomes JSON"))
+fn checksum(content: &MembershipRecord) -> u32 {
+    crc32c::crc32c(&serde_json::to_vec(content).expect("the membership serializes to JSON"))
 }
 
 #[cfg(test)]
@@ -165,32 +172,37 @@ mod tests {
     use super::*;
     use Membership::{Empty, Forming, Lost, Member};
 
-    fn place() -> Place {
-        Place { cluster: "shop".to_owned(), id: StorageId(1), nodes: 3, mode: Mode::SingleMaster }
-    }
-
-    #[test]
-    fn the_file_gives_back_what_was_stored() {
-        let dir = tempfile::tempdir().expect("temp dir");
-        assert!(matches!(load(dir.path(), &place()), Ok(None)));
-        for membership in [Empty, Forming(u64::MAX), Member(1), Lost(0)] {
-            let generation = Generation { number: 3, disk: u64::MAX };
-            store(dir.path(), &place(), membership, generation).expect("store");
-            assert_eq!(load(dir.path(), &place()).expect("load"), Some((membership, generation)));
+    fn identity() -> NodeIdentity {
+        NodeIdentity {
+            cluster: "shop".to_owned(),
+            id: StorageId(1),
+            nodes: 3,
+            mode: ClusterMode::SingleMaster,
         }
     }
 
     #[test]
-    fn a_changed_file_and_another_nodes_file_are_refused() {
+    fn membership_file_round_trips() {
         let dir = tempfile::tempdir().expect("temp dir");
-        store(dir.path(), &place(), Lost(5), Generation::default()).expect("store");
-        let other = Place { id: StorageId(2), ..place() };
-        assert!(matches!(load(dir.path(), &other), Err(MembershipError::Foreign { .. })));
-        let other = Place { mode: Mode::MultiMaster, ..place() };
-        assert!(matches!(load(dir.path(), &other), Err(MembershipError::Foreign { .. })));
-        let path = dir.path().join(FILE);
+        assert!(matches!(load(dir.path(), &identity()), Ok(None)));
+        for membership in [Empty, Forming(u64::MAX), Member(1), Lost(0)] {
+            let generation = DiskGeneration { number: 3, disk: u64::MAX };
+            store(dir.path(), &identity(), membership, generation).expect("store");
+            assert_eq!(load(dir.path(), &identity()).expect("load"), Some((membership, generation)));
+        }
+    }
+
+    #[test]
+    fn corrupted_file_and_other_nodes_file_are_rejected() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        store(dir.path(), &identity(), Lost(5), DiskGeneration::default()).expect("store");
+        let other = NodeIdentity { id: StorageId(2), ..identity() };
+        assert!(matches!(load(dir.path(), &other), Err(MembershipError::IdentityMismatch { .. })));
+        let other = NodeIdentity { mode: ClusterMode::MultiMaster, ..identity() };
+        assert!(matches!(load(dir.path(), &other), Err(MembershipError::IdentityMismatch { .. })));
+        let path = dir.path().join(MEMBERSHIP_FILE);
         let text = std::fs::read_to_string(&path).expect("read");
         std::fs::write(&path, text.replace("lost", "member")).expect("write");
-        assert!(matches!(load(dir.path(), &place()), Err(MembershipError::Damaged { .. })));
+        assert!(matches!(load(dir.path(), &identity()), Err(MembershipError::Damaged { .. })));
     }
 }

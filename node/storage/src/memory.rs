@@ -1,41 +1,45 @@
-//! How much memory there is to use.
+//! Memory limits derived from the container's cgroup and the host's memory.
 
-/// Where a container finds its limit: control groups of version 2, and of version 1.
+/// The memory limit files of cgroup v2 and cgroup v1.
 const CONTAINER_LIMITS: [&str; 2] =
     ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
-/// An instance needs no less beside rows.
-const OTHERS_BYTES: usize = 96 << 20;
+/// Minimum memory that an instance needs for everything other than rows.
+const OVERHEAD_BYTES_MIN: usize = 96 << 20;
 
-/// One part of so many of what the container has, or of a machine, which other instances and storage nodes use as well.
-/// No limit if nobody says how much there is.
-pub fn share(of_container: usize, of_machine: usize) -> usize {
-    let machine = total(&read("/proc/meminfo"));
-    let shares = [container().map(|bytes| bytes / of_container), machine.map(|bytes| bytes / of_machine)];
+/// Returns the container's memory limit divided by `container_divisor` or the host's memory divided by
+/// `host_divisor`, whichever is less. The host is shared with other nodes. Returns `usize::MAX` if neither is
+/// known.
+pub fn memory_share(container_divisor: usize, host_divisor: usize) -> usize {
+    let host = parse_mem_total(&read("/proc/meminfo"));
+    let shares =
+        [container_limit().map(|bytes| bytes / container_divisor), host.map(|bytes| bytes / host_divisor)];
     shares.into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
-/// What an instance's cached rows and open transactions may take together: what its container has, but for what threads,
-/// statements, packets and the feed need. No limit outside of a container.
-pub fn budget() -> usize {
-    container().map_or(usize::MAX, rest)
+/// Returns the memory available for an instance's cached rows and open transactions: the container's limit
+/// minus an allowance for threads, statements, packets and the feed. Unlimited outside a container.
+pub fn row_memory_budget() -> usize {
+    container_limit().map_or(usize::MAX, subtract_overhead)
 }
 
-fn rest(container: usize) -> usize {
-    (container - container / 4).min(container.saturating_sub(OTHERS_BYTES)).max(container / 2)
+fn subtract_overhead(container_limit: usize) -> usize {
+    (container_limit - container_limit / 4)
+        .min(container_limit.saturating_sub(OVERHEAD_BYTES_MIN))
+        .max(container_limit / 2)
 }
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
 
-/// What the container may use, if that is limited.
-fn container() -> Option<usize> {
+/// Returns the container's memory limit, if there is one.
+fn container_limit() -> Option<usize> {
     CONTAINER_LIMITS.iter().filter_map(|path| read(path).trim().parse::<usize>().ok()).min()
 }
 
-/// The machine's memory in bytes, from `/proc/meminfo`.
-fn total(meminfo: &str) -> Option<usize> {
+/// Parses the host's total memory, in bytes, from the contents of `/proc/meminfo`.
+fn parse_mem_total(meminfo: &str) -> Option<usize> {
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kibibytes: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
     Some(kibibytes << 10)
@@ -46,15 +50,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_container_keeps_more_for_what_is_no_row() {
-        let rests = [100, 256, 1024, 4096].map(|mebibytes| rest(mebibytes << 20) >> 20);
+    fn small_container_reserves_a_larger_share_for_overhead() {
+        let rests = [100, 256, 1024, 4096].map(|mebibytes| subtract_overhead(mebibytes << 20) >> 20);
         assert_eq!(rests, [50, 160, 768, 3072]);
     }
 
     #[test]
-    fn the_machines_memory_is_read_in_bytes() {
-        assert_eq!(total("MemTotal:       24576 kB\nMemFree:  1 kB\n"), Some(24 << 20));
-        assert_eq!(total("MemFree:  1 kB\n"), None);
-        assert!(share(2, 16) > 1 << 20, "this machine has some");
+    fn host_memory_is_parsed_in_bytes() {
+        assert_eq!(parse_mem_total("MemTotal:       24576 kB\nMemFree:  1 kB\n"), Some(24 << 20));
+        assert_eq!(parse_mem_total("MemFree:  1 kB\n"), None);
+        assert!(memory_share(2, 16) > 1 << 20, "this machine has some");
     }
 }

@@ -1,4 +1,4 @@
-//! Starts a storage node's threads and tasks, and stops them in order.
+//! Startup, recovery and orderly shutdown of a storage node's threads and tasks.
 
 use std::fs::File;
 use std::hash::{BuildHasher, Hasher};
@@ -10,69 +10,68 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use node_core::acceptor::{Acceptor, Action, Checkpoint, Record};
-use node_core::feed::record_bytes;
-use node_core::ids::{StorageId, Vector};
-use node_core::keeper::{self, Disk, Keeper, Limits};
-use node_core::membership::{Generation, lost};
-use node_core::quorum::{Mode, Quorum, QuorumError};
-use node_core::wire::{DecodeError, FeedItem, Membership, Reader, Wire};
+use node_core::acceptor::{Acceptor, AcceptorAction, AcceptorCheckpoint, LogRecord};
+use node_core::feed::payload_bytes;
+use node_core::ids::{StorageId, VersionVector};
+use node_core::membership::{DiskGeneration, lost};
+use node_core::quorum::{ClusterMode, Quorum, QuorumError};
+use node_core::state_machine::{self, DiskIdentity, StorageLimits, StorageStateMachine};
+use node_core::wire::{DecodeError, FeedItem, Membership, Wire, WireReader};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::accept_log::{AcceptLog, LogError};
-use crate::beginning;
-use crate::carrier;
+use crate::base_backup::{self, BaseBackupRequest, RestoreBackupError};
+use crate::bootstrap;
+use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
 use crate::config::StorageConfig;
-use crate::driver::{Driver, DriverError, LatestRows};
+use crate::driver::{AcceptorRows, DriverError, StorageDriver};
 use crate::formats::{self, FormatError};
-use crate::membership::{self, MembershipError, Place};
-use crate::reads::{READERS, chain};
-use crate::records::{RecordError, Records};
-use crate::rows::{RowStore, RowWriter, RowsError, RowsHandle};
-use crate::seed::{self, BeginError, SeedOrder};
-use crate::shared::Shared;
+use crate::membership::{self, MembershipError, NodeIdentity};
+use crate::reads::{READERS, error_chain};
+use crate::rows::{RowStore, RowStoreError, RowStoreHandle, RowWriter};
+use crate::shared::StorageContext;
 use crate::status::StorageStatus;
-use crate::{applier, disk, memory, peers, repair, scrub, server, topology};
+use crate::transport;
+use crate::{applier, damage, disk, memory, peers, scrub, server, topology};
 
-/// How often the figures of the status are looked at. A new membership is told at once.
+/// How often the status is refreshed. Membership changes are published immediately.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
-/// Decided items replayed from the log in one change of the rows.
+/// Number of replayed feed items applied to the row store in one batch.
 const REPLAY_ITEMS: usize = 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     #[error("{0}")]
     Config(String),
-    #[error("the volume is not possible")]
+    #[error("invalid quorum configuration")]
     Quorum(#[from] QuorumError),
     #[error("failed to listen on {0}")]
     Listen(SocketAddr, #[source] io::Error),
     #[error("failed to use the data directory {0:?}")]
     DataDir(PathBuf, #[source] io::Error),
-    #[error("the disk has a format that this build does not read")]
+    #[error("the disk has a format that this build does not support")]
     Format(#[from] FormatError),
-    #[error("failed to use the membership")]
+    #[error("failed to read or write the membership file")]
     Membership(#[from] MembershipError),
-    #[error("failed to use the accept log")]
+    #[error("failed to open the accept log")]
     Log(#[from] LogError),
     #[error("the accept log holds an unreadable record")]
     Record(#[from] DecodeError),
-    #[error("failed to use the bulk records")]
-    Records(#[from] RecordError),
-    #[error("failed to use the rows")]
-    Rows(#[from] RowsError),
-    /// The rows in this directory are not what was written, and this says why. They are marked: the node does not
-    /// vote until they are rebuilt.
+    #[error("failed to open the bulk payloads")]
+    BulkPayloads(#[from] BulkPayloadError),
+    #[error("row store error")]
+    Rows(#[from] RowStoreError),
+    /// The row store in this directory is damaged, for the given reason. It has been marked, and the node
+    /// does not vote until it is rebuilt.
     #[error(
-        "the rows in {0:?} are damaged: {1}; they are marked, and this storage node does not vote until \
-         they have been rebuilt from its peers; the accept log is whole"
+        "the rows in {0:?} are damaged: {1}; this storage node does not vote until they have been rebuilt from its peers; the accept log is intact"
     )]
     RowsDamaged(PathBuf, String),
-    #[error("cannot begin from a snapshot")]
-    Seed(#[from] BeginError),
+    #[error("cannot bootstrap from the base backup")]
+    Bootstrap(#[from] RestoreBackupError),
     #[error("the storage thread failed")]
     Driver(#[from] DriverError),
     #[error("failed to start a thread")]
@@ -81,25 +80,26 @@ pub enum StorageError {
     Panicked(&'static str),
 }
 
-/// Runs a storage node until `shutdown`, keeping `status` up to date and making the seeds that are ordered.
+/// Runs a storage node until `shutdown` is cancelled. Keeps `status` up to date and serves base backup
+/// requests.
 pub async fn run(
     config: StorageConfig,
     shutdown: CancellationToken,
     status: watch::Sender<Option<StorageStatus>>,
-    orders: mpsc::UnboundedReceiver<SeedOrder>,
+    backup_requests: mpsc::UnboundedReceiver<BaseBackupRequest>,
 ) -> Result<(), StorageError> {
     let address = config.listen;
     let listener = TcpListener::bind(address).await.map_err(|error| StorageError::Listen(address, error))?;
-    run_on(listener, config, shutdown, status, orders).await
+    run_with_listener(listener, config, shutdown, status, backup_requests).await
 }
 
-/// As [`run`], on a socket that listens already.
-pub async fn run_on(
+/// Like [`run`], with a socket that is already listening.
+pub async fn run_with_listener(
     listener: TcpListener,
     config: StorageConfig,
     shutdown: CancellationToken,
     status: watch::Sender<Option<StorageStatus>>,
-    orders: mpsc::UnboundedReceiver<SeedOrder>,
+    backup_requests: mpsc::UnboundedReceiver<BaseBackupRequest>,
 ) -> Result<(), StorageError> {
     let stop = shutdown.child_token();
     let opened = tokio::task::spawn_blocking({
@@ -108,7 +108,7 @@ pub async fn run_on(
     });
     let (_disk, shared, driver, writer, rows) =
         opened.await.map_err(|_| StorageError::Panicked("opening"))??;
-    let threads = Threads::start(&shared, driver, writer, rows)?;
+    let threads = NodeThreads::start(&shared, driver, writer, rows)?;
     let tasks = TaskTracker::new();
     let until_stopped = |task: futures::future::BoxFuture<'static, ()>| {
         let stop = stop.clone();
@@ -118,19 +118,23 @@ pub async fn run_on(
     };
     for (number, address) in (0..).zip(&config.peers) {
         if StorageId(number) != config.id {
-            until_stopped(Box::pin(peers::keep(shared.clone(), StorageId(number), address.clone())));
+            until_stopped(Box::pin(peers::maintain_connection(
+                shared.clone(),
+                StorageId(number),
+                address.clone(),
+            )));
         }
     }
-    until_stopped(Box::pin(topology::keep(shared.clone())));
-    until_stopped(Box::pin(scrub::keep(shared.clone())));
-    until_stopped(Box::pin(seed::take_orders(shared.clone(), orders)));
-    until_stopped(Box::pin(keep_status(shared.clone(), status)));
+    until_stopped(Box::pin(topology::run_topology_loop(shared.clone())));
+    until_stopped(Box::pin(scrub::run_scrubber(shared.clone())));
+    until_stopped(Box::pin(base_backup::serve_backup_requests(shared.clone(), backup_requests)));
+    until_stopped(Box::pin(publish_status_loop(shared.clone(), status)));
     let accept = {
         let (shared, tasks) = (shared.clone(), tasks.clone());
         move |accepted| drop(tasks.spawn(server::serve(shared.clone(), accepted)))
     };
-    carrier::serve(listener, shared.config.certificates.clone(), accept, stop.clone()).await;
-    // Nobody asks any more: what is queued is finished, made durable, and then the threads end.
+    transport::serve(listener, shared.config.certificates.clone(), accept, stop.clone()).await;
+    // No more requests arrive. Finish the queued work, make it durable and stop the threads.
     stop.cancel();
     tasks.close();
     tasks.wait().await;
@@ -142,7 +146,7 @@ pub async fn run_on(
     ended.map_err(|_| StorageError::Panicked("stopping"))?
 }
 
-async fn keep_status(shared: Arc<Shared>, status: watch::Sender<Option<StorageStatus>>) {
+async fn publish_status_loop(shared: Arc<StorageContext>, status: watch::Sender<Option<StorageStatus>>) {
     let mut membership = shared.membership_changed.subscribe();
     loop {
         let now = Some(shared.status());
@@ -151,43 +155,43 @@ async fn keep_status(shared: Arc<Shared>, status: watch::Sender<Option<StorageSt
             *last = now;
             changed
         });
-        // Either is fine.
+        // Wake up on a membership change or after the interval.
         drop(tokio::time::timeout(STATUS_INTERVAL, membership.changed()).await);
     }
 }
 
-type Thread = JoinHandle<Result<(), StorageError>>;
+type NodeThread = JoinHandle<Result<(), StorageError>>;
 
 fn spawn(
-    shared: &Arc<Shared>,
+    shared: &Arc<StorageContext>,
     name: &str,
-    body: impl FnOnce(&Shared) -> Result<(), StorageError> + Send + 'static,
-) -> Result<Thread, StorageError> {
+    body: impl FnOnce(&StorageContext) -> Result<(), StorageError> + Send + 'static,
+) -> Result<NodeThread, StorageError> {
     let (thread, shared) = (std::thread::Builder::new().name(name.to_owned()), shared.clone());
     thread.spawn(move || body(&shared)).map_err(StorageError::Spawn)
 }
 
-struct Threads {
-    records: Thread,
-    storage: Thread,
-    applier: Thread,
-    readers: Vec<Thread>,
-    rows: RowsHandle,
+struct NodeThreads {
+    records: NodeThread,
+    storage: NodeThread,
+    applier: NodeThread,
+    readers: Vec<NodeThread>,
+    rows: RowStoreHandle,
 }
 
-impl Threads {
+impl NodeThreads {
     fn start(
-        shared: &Arc<Shared>,
-        driver: Driver,
+        shared: &Arc<StorageContext>,
+        driver: StorageDriver,
         writer: RowWriter,
-        rows: RowsHandle,
-    ) -> Result<Threads, StorageError> {
+        rows: RowStoreHandle,
+    ) -> Result<NodeThreads, StorageError> {
         let records = spawn(shared, "records", |shared| {
-            shared.records.run();
+            shared.bulk_payloads.run();
             Ok(())
         })?;
         let storage = spawn(shared, "storage", |shared| {
-            // However it ends, the node does not go on without it.
+            // Stop the whole node whenever the storage thread exits.
             let _stop = shared.stop.clone().drop_guard();
             Ok(driver.run()?)
         })?;
@@ -195,11 +199,11 @@ impl Threads {
         let applier = spawn(shared, "rows", move |shared| {
             let _stop = shared.stop.clone().drop_guard();
             let ended = applier::run(shared, &written, writer).inspect_err(|error| {
-                repair::notice(shared, error);
-                tracing::error!(error = %chain(error), "the rows cannot be written");
-                shared.rows_queue.stop();
+                damage::stop_if_damaged(shared, error);
+                tracing::error!(error = %error_chain(error), "cannot write to the row store; stopping");
+                shared.apply_queue.stop();
             });
-            written.give_up();
+            written.abandon_reopen();
             Ok(ended?)
         })?;
         let reader = |_| {
@@ -210,18 +214,18 @@ impl Threads {
             })
         };
         let readers = (0..READERS).map(reader).collect::<Result<_, _>>()?;
-        Ok(Threads { records, storage, applier, readers, rows })
+        Ok(NodeThreads { records, storage, applier, readers, rows })
     }
 
-    /// Ends the threads in the order in which they feed each other.
-    fn stop(self, shared: &Shared) -> Result<(), StorageError> {
-        // Should the rows be closed for want of room, the storage thread need not wait for them any more.
-        self.rows.give_up();
-        shared.records.stop();
+    /// Stops the threads in pipeline order, producers before consumers.
+    fn stop(self, shared: &StorageContext) -> Result<(), StorageError> {
+        // If the row store is closed because the disk is full, the storage thread must stop waiting for it.
+        self.rows.abandon_reopen();
+        shared.bulk_payloads.stop();
         let mut ended = vec![("records", self.records.join())];
         shared.inbox.stop();
         ended.push(("storage", self.storage.join()));
-        shared.rows_queue.stop();
+        shared.apply_queue.stop();
         ended.push(("rows", self.applier.join()));
         shared.reads.stop();
         ended.extend(self.readers.into_iter().map(|reader| ("reader", reader.join())));
@@ -229,273 +233,308 @@ impl Threads {
     }
 }
 
-/// A number nobody else has: the hasher's keys come from the operating system's random numbers.
-pub(crate) fn random() -> u64 {
+/// Returns a random ID. The hasher's keys come from the operating system's random number generator.
+pub(crate) fn random_id() -> u64 {
     std::collections::hash_map::RandomState::new().build_hasher().finish()
 }
 
-type Opened = (File, Arc<Shared>, Driver, RowWriter, RowsHandle);
+type OpenedNode = (File, Arc<StorageContext>, StorageDriver, RowWriter, RowStoreHandle);
 
-/// Reads what the disk holds and rebuilds the acceptor from it.
-fn open(config: StorageConfig, stop: CancellationToken) -> Result<Opened, StorageError> {
+/// Opens the data directory and recovers the acceptor's state from it.
+fn open(config: StorageConfig, stop: CancellationToken) -> Result<OpenedNode, StorageError> {
     let nodes = config.peers.len();
     let quorum = Quorum::new(nodes, config.mode)?;
     if usize::from(config.id.0) >= nodes {
-        let reason = format!("there is no storage node {} in a volume of {nodes}", config.id.0);
+        let reason = format!("storage node ID {} is out of range for a volume of {nodes} nodes", config.id.0);
         return Err(StorageError::Config(reason));
     }
     let dir = config.data_dir.clone();
-    // Before anything is changed: opening any part of the disk may write to it.
-    formats::check(&dir)?;
+    // Check formats first, because opening any part of the disk may write to it.
+    formats::check_data_dir(&dir)?;
     let unusable = |error| StorageError::DataDir(dir.clone(), error);
     std::fs::create_dir_all(&dir).map_err(unusable)?;
-    // Whatever an earlier run has promised, it promised before this.
-    let (taken, started) = (disk::take(&dir).map_err(unusable)?, Instant::now());
-    let place = Place { cluster: config.cluster.clone(), id: config.id, nodes, mode: config.mode };
-    let (mut membership, generation) = load_membership(&dir, &place)?;
-    let damage = repair::damage(&dir).map_err(unusable)?;
+    // Any lease granted by an earlier incarnation started before this instant.
+    let (dir_lock, started) = (disk::lock_dir(&dir).map_err(unusable)?, Instant::now());
+    let identity = NodeIdentity { cluster: config.cluster.clone(), id: config.id, nodes, mode: config.mode };
+    let (mut membership, generation) = load_membership(&dir, &identity)?;
+    let damage = damage::read_marker(&dir).map_err(unusable)?;
     if let Some(reason) = &damage {
-        tracing::error!(%reason, "the rows are damaged: this disk is readmitted as a new one");
+        tracing::error!(%reason, "the row store is damaged; this disk will be readmitted as a new disk");
         membership = lost(membership);
     }
-    let seed = seed::begin(&dir, membership)?;
+    let backup_vector = base_backup::restore_bootstrap_backup(&dir, membership)?;
     let (store, mut writer) = open_rows(&dir, damage.is_some())?;
-    let handle = RowsHandle::new(store);
+    let handle = RowStoreHandle::new(store);
     let mut acceptor = Acceptor::new(quorum);
-    let claims_max = (config.mode == Mode::MultiMaster).then(|| memory::share(2, 16));
-    let records = Arc::new(Records::open(&dir.join("records"), claims_max)?);
-    let mut rows = LatestRows::new(handle.clone(), records.clone());
+    let claims_max = (config.mode == ClusterMode::MultiMaster).then(|| memory::memory_share(2, 16));
+    let records = Arc::new(BulkPayloadStore::open(&dir.join("records"), claims_max)?);
+    let mut rows = AcceptorRows::new(handle.clone(), records.clone());
     let applied_before = writer.reached().clone();
-    let mut waiting = Waiting::default();
-    let seeded = seed.is_some();
-    if let Some(at) = seed {
-        begin_at(at, &dir, &mut acceptor, &mut rows, &mut writer)?;
+    let mut unapplied = UnappliedItems::default();
+    let bootstrapped = backup_vector.is_some();
+    if let Some(at) = backup_vector {
+        init_from_base_backup(at, &dir, &mut acceptor, &mut rows, &mut writer)?;
     }
     let member = matches!(membership, Membership::Member(_));
     let mut log = match membership {
         Membership::Lost(_) => None,
-        _ => open_log(&dir, member, &mut acceptor, &mut rows, &mut writer, &records, &mut waiting)?,
+        _ => open_log(&dir, member, &mut acceptor, &mut rows, &mut writer, &records, &mut unapplied)?,
     };
     if member
         && log.is_some()
-        && let Some(reason) = keeper::objection(place.id, generation, &acceptor, &applied_before)
+        && let Some(reason) =
+            state_machine::detect_lost_state(identity.id, generation, &acceptor, &applied_before)
     {
-        tracing::error!(%reason, "not voting");
+        tracing::error!(%reason, "this storage node will not vote until it is readmitted");
         log = None;
     }
     if log.is_none() {
         membership = lost(membership);
         acceptor = Acceptor::new(quorum);
-        // Damaged rows are not noted here: their mark stays until they are copied anew.
+        // Row store damage is not written to the membership file, because its marker file stays until the
+        // rows have been copied again.
         if damage.is_none() {
-            membership::store(&dir, &place, membership, generation)?;
+            membership::store(&dir, &identity, membership, generation)?;
         }
     }
-    if seeded
+    if bootstrapped
         && membership == Membership::Empty
-        && let Some(volume) = beginning::founded_volume(&dir).map_err(unusable)?
+        && let Some(volume) = bootstrap::founded_volume(&dir).map_err(unusable)?
     {
         membership = Membership::Member(volume);
-        membership::store(&dir, &place, membership, generation)?;
-        beginning::forget_founder(&dir).and_then(|()| seed::forget(&dir)).map_err(unusable)?;
+        membership::store(&dir, &identity, membership, generation)?;
+        bootstrap::remove_founder_file(&dir)
+            .and_then(|()| base_backup::remove_bootstrap_backup(&dir))
+            .map_err(unusable)?;
     }
-    tracing::info!(?membership, applied = %writer.applied(), undecided = acceptor.undecided(), "storage opened");
+    tracing::info!(?membership, applied = %writer.applied(), undecided = acceptor.undecided_count(), "storage opened");
     let applied = writer.applied().clone();
-    acceptor.applied(&applied);
-    acceptor.forget_applied(&mut rows);
-    rows.check()?;
-    let shared = Shared::new(config, started, membership, &writer, records, stop);
+    acceptor.on_rows_applied(&applied);
+    acceptor.prune_applied_versions(&mut rows);
+    rows.take_error()?;
+    let shared = StorageContext::new(config, started, membership, &writer, records, stop);
     let shared = Arc::new(shared);
-    if waiting.full {
-        shared.set_rows_stuck(Some(shared.describe_full()));
+    if unapplied.disk_full {
+        shared.set_stall_reason(Some(shared.disk_full_message()));
     }
-    if waiting.items.is_empty() {
+    if unapplied.items.is_empty() {
         shared.feed.reset(acceptor.ordering().ordered().clone());
     } else {
-        // The rows get them later, and subscribers from memory.
-        shared.rows_queue.push(waiting.items.iter().cloned());
-        shared.feed.push(waiting.items, &applied);
+        // The row store applies these items later, and subscribers get them from memory.
+        shared.apply_queue.push(unapplied.items.iter().cloned());
+        shared.feed.push(unapplied.items, &applied);
     }
-    let segment = log.as_ref().and_then(AcceptLog::newest);
-    let disk =
-        Disk { id: place.id, run: shared.run, name: random(), membership, generation, damage, segment };
-    let keeper = Keeper::new(disk, acceptor, Limits::default());
-    let driver = Driver::new(shared.clone(), place, keeper, rows, log);
-    Ok((taken, shared, driver, writer, handle))
+    let segment = log.as_ref().and_then(AcceptLog::active_generation);
+    let disk = DiskIdentity {
+        id: identity.id,
+        incarnation: shared.incarnation,
+        random_id: random_id(),
+        membership,
+        generation,
+        damage,
+        segment,
+    };
+    let state_machine = StorageStateMachine::new(disk, acceptor, StorageLimits::default());
+    let driver = StorageDriver::new(shared.clone(), identity, state_machine, rows, log);
+    Ok((dir_lock, shared, driver, writer, handle))
 }
 
-/// The rows are a seed's: they are complete, and nothing has happened since.
-fn begin_at(
-    at: Vector,
+/// Initializes the acceptor and the row store from a restored base backup at `at`.
+fn init_from_base_backup(
+    at: VersionVector,
     dir: &Path,
     acceptor: &mut Acceptor,
-    rows: &mut LatestRows,
+    rows: &mut AcceptorRows,
     writer: &mut RowWriter,
 ) -> Result<(), StorageError> {
     if *writer.applied() != at {
         let (dir, found) = (dir.to_owned(), Box::new(writer.applied().clone()));
-        return Err(BeginError::Other { dir, found, said: Box::new(at) }.into());
+        return Err(RestoreBackupError::VectorMismatch { dir, found, expected: Box::new(at) }.into());
     }
-    writer.begin_from_seed()?;
-    acceptor.replay(Record::Checkpoint(Checkpoint::seeded(&at)), rows, &mut Vec::new());
+    writer.init_from_base_backup()?;
+    acceptor.replay(LogRecord::Checkpoint(AcceptorCheckpoint::for_base_backup(&at)), rows, &mut Vec::new());
     Ok(())
 }
 
-fn load_membership(dir: &Path, place: &Place) -> Result<(Membership, Generation), StorageError> {
-    match membership::load(dir, place) {
+fn load_membership(
+    dir: &Path,
+    identity: &NodeIdentity,
+) -> Result<(Membership, DiskGeneration), StorageError> {
+    match membership::load(dir, identity) {
         Ok(Some(found)) => Ok(found),
         Ok(None) if dir.join("log").exists() => {
-            tracing::error!("the membership file is gone although there is a log: not voting");
-            Ok((Membership::Lost(0), Generation::default()))
+            tracing::error!(
+                "the membership file is missing although an accept log exists; this storage node will not vote until it is readmitted"
+            );
+            Ok((Membership::Lost(0), DiskGeneration::default()))
         }
         Ok(None) => {
-            membership::store(dir, place, Membership::Empty, Generation::default())?;
-            Ok((Membership::Empty, Generation::default()))
+            membership::store(dir, identity, Membership::Empty, DiskGeneration::default())?;
+            Ok((Membership::Empty, DiskGeneration::default()))
         }
         Err(error @ MembershipError::Damaged { .. }) => {
-            tracing::error!(error = %chain(&error), "not voting");
-            Ok((Membership::Lost(0), Generation::default()))
+            tracing::error!(error = %error_chain(&error), "the membership file is damaged; this storage node will not vote until it is readmitted");
+            Ok((Membership::Lost(0), DiskGeneration::default()))
         }
         Err(error) => Err(error.into()),
     }
 }
 
-/// Opens the rows. Damaged ones are marked; those marked already that cannot be opened are put aside.
+/// Opens the row store. If it is damaged, writes the damage marker. If it was already marked and cannot be
+/// opened, quarantines it and creates an empty one.
 fn open_rows(dir: &Path, marked: bool) -> Result<(RowStore, RowWriter), StorageError> {
     let path = dir.join("rows");
     let reason = match RowStore::open(&path) {
-        Err(error) if error.is_damage() => chain(&error),
+        Err(error) if error.is_corruption() => error_chain(&error),
         opened => return Ok(opened?),
     };
     let failed = |error| StorageError::DataDir(dir.to_owned(), error);
     if !marked {
-        repair::mark(dir, &reason).map_err(failed)?;
+        damage::write_marker(dir, &reason).map_err(failed)?;
         return Err(StorageError::RowsDamaged(path, reason));
     }
-    let aside = repair::put_aside(dir).map_err(failed)?;
-    tracing::error!(%reason, aside = %aside.display(), "the damaged rows cannot be opened: they are put aside");
+    let aside = damage::quarantine_row_store(dir).map_err(failed)?;
+    tracing::error!(%reason, aside = %aside.display(), "the damaged row store cannot be opened and has been quarantined");
     Ok(RowStore::open(&path)?)
 }
 
-/// What was decided and is not in the rows when the node begins to vote.
+/// Decided transactions that are not yet applied to the row store when the node starts voting.
 #[derive(Default)]
-struct Waiting {
+struct UnappliedItems {
     items: Vec<FeedItem>,
-    /// For want of room.
-    full: bool,
+    /// Whether a full disk prevented applying the items.
+    disk_full: bool,
 }
 
-/// Opens and replays the log, and begins a new segment. What the rows cannot take now is left in `waiting`.
-/// `None`: promises are lost, and the node with them.
+/// Opens and replays the accept log, then starts a new segment. Items that cannot be applied now are left in
+/// `unapplied`. Returns `None` if the log has lost promises, so the node must be readmitted.
 fn open_log(
     dir: &Path,
     member: bool,
     acceptor: &mut Acceptor,
-    rows: &mut LatestRows,
+    rows: &mut AcceptorRows,
     writer: &mut RowWriter,
-    records: &Records,
-    waiting: &mut Waiting,
+    records: &BulkPayloadStore,
+    unapplied: &mut UnappliedItems,
 ) -> Result<Option<AcceptLog>, StorageError> {
-    let begin = writer.applied().clone();
-    let mut replay =
-        Replay { dir, acceptor, rows, writer, records, items: Vec::new(), waiting, begin, first: true };
+    let initial_applied = writer.applied().clone();
+    let mut replay = LogReplay {
+        dir,
+        acceptor,
+        rows,
+        writer,
+        records,
+        items: Vec::new(),
+        unapplied,
+        initial_applied,
+        first: true,
+    };
     let mut replayed = Ok(());
     let opened = AcceptLog::open(&dir.join("log"), &mut |record| {
         if replayed.is_ok() {
-            replayed = replay.record(record);
+            replayed = replay.replay_record(record);
         }
     });
-    replayed.and_then(|()| replay.apply())?;
-    rows.check()?;
+    replayed.and_then(|()| replay.apply_pending())?;
+    rows.take_error()?;
     let mut log = match opened {
         Ok(log) if log.is_empty() && member => {
-            tracing::error!("the accept log is gone: not voting");
+            tracing::error!(
+                "the accept log is missing; this storage node will not vote until it is readmitted"
+            );
             return Ok(None);
         }
         Err(error @ LogError::Damaged { .. }) => {
-            tracing::error!(error = %chain(&error), "not voting");
+            tracing::error!(error = %error_chain(&error), "the accept log is damaged; this storage node will not vote until it is readmitted");
             return Ok(None);
         }
         opened => opened?,
     };
     let persisted = match writer.persist() {
-        Err(error) if error.is_full() || error.is_poisoned() => false,
-        persisted => persisted.map(|()| waiting.items.is_empty())?,
+        Err(error) if error.is_disk_full() || error.is_poisoned() => false,
+        persisted => persisted.map(|()| unapplied.items.is_empty())?,
     };
     let checkpoint: Vec<Bytes> = acceptor.checkpoint_records().iter().map(Wire::to_bytes).collect();
-    match log.begin_segment(&checkpoint) {
+    match log.start_segment(&checkpoint) {
         Ok(generation) if persisted => log.drop_before(generation)?,
-        // Older segments go once the rows are durable.
+        // Older segments are dropped later, once the rows are durable.
         Ok(_) => {}
-        // The disk is full: the node reads, and begins the segment when there is room.
-        Err(error) if error.is_full() => {
-            tracing::error!(error = %chain(&error), "no room for the accept log")
+        // The disk is full. The node serves reads and starts the segment once there is space.
+        Err(error) if error.is_disk_full() => {
+            tracing::error!(error = %error_chain(&error), "not enough disk space for the accept log")
         }
         Err(error) => return Err(error.into()),
     }
     Ok(Some(log))
 }
 
-/// Rebuilds acceptor and rows from the log.
-struct Replay<'a> {
+/// Rebuilds the acceptor and the row store from the accept log.
+struct LogReplay<'a> {
     dir: &'a Path,
     acceptor: &'a mut Acceptor,
-    rows: &'a mut LatestRows,
+    rows: &'a mut AcceptorRows,
     writer: &'a mut RowWriter,
-    records: &'a Records,
+    records: &'a BulkPayloadStore,
     items: Vec<FeedItem>,
-    /// Everything from the first item on that takes long to write, or that they had no room for.
-    waiting: &'a mut Waiting,
-    /// What the rows included before.
-    begin: Vector,
+    /// All items from the first one that is huge or did not fit on the disk.
+    unapplied: &'a mut UnappliedItems,
+    /// The row store's applied position before the replay.
+    initial_applied: VersionVector,
     first: bool,
 }
 
-impl Replay<'_> {
-    fn record(&mut self, record: Bytes) -> Result<(), StorageError> {
-        let record = Record::get(&mut Reader::new(record))?;
-        if let (true, Record::Checkpoint(checkpoint)) = (std::mem::take(&mut self.first), &record)
-            && !self.begin.covers(&checkpoint.ordered)
+impl LogReplay<'_> {
+    fn replay_record(&mut self, record: Bytes) -> Result<(), StorageError> {
+        let record = LogRecord::get(&mut WireReader::new(record))?;
+        if let (true, LogRecord::Checkpoint(checkpoint)) = (std::mem::take(&mut self.first), &record)
+            && !self.initial_applied.covers(&checkpoint.ordered)
         {
-            // Segments go only once the rows are durable: these rows have lost something since.
+            // Segments are dropped only after the rows are durable, so the row store must have lost data
+            // since.
             let reason = format!(
-                "the rows include {}, and the accept log begins at {}: what lies between is lost here",
-                self.begin, checkpoint.ordered
+                "the row store ends at {}, but the accept log starts at {}: the transactions in between are lost on this node",
+                self.initial_applied, checkpoint.ordered
             );
-            repair::mark(self.dir, &reason)
+            damage::write_marker(self.dir, &reason)
                 .map_err(|error| StorageError::DataDir(self.dir.to_owned(), error))?;
             return Err(StorageError::RowsDamaged(self.dir.join("rows"), reason));
         }
         let (mut actions, mut large) = (Vec::new(), false);
         self.acceptor.replay(record, self.rows, &mut actions);
         for action in actions {
-            if let Action::Feed(items) = action {
-                large |= items.iter().any(|item| record_bytes(item) > 0);
+            if let AcceptorAction::Feed(items) = action {
+                large |= items.iter().any(|item| payload_bytes(item) > 0);
                 self.items.extend(items);
             }
         }
         if large || self.items.len() >= REPLAY_ITEMS {
-            self.apply()?;
+            self.apply_pending()?;
         }
         Ok(())
     }
-    fn apply(&mut self) -> Result<(), StorageError> {
+    fn apply_pending(&mut self) -> Result<(), StorageError> {
         let items = std::mem::take(&mut self.items);
         let missing = |item: &&FeedItem| {
-            let (seat, to) = item.reaches();
-            self.writer.applied().get(seat) < to
+            let (writer_slot, to) = item.end_position();
+            self.writer.applied().get(writer_slot) < to
         };
-        // A huge transaction is written while the node votes.
-        if !self.waiting.items.is_empty() || items.iter().filter(missing).any(applier::is_huge) {
-            self.waiting.items.extend(items);
+        // Defer a huge transaction, so that the node can vote while it is written.
+        if !self.unapplied.items.is_empty() || items.iter().filter(missing).any(applier::is_huge) {
+            self.unapplied.items.extend(items);
             return Ok(());
         }
-        let applied = applier::apply(self.writer, self.records, &items, &Vector::new(), &applier::AWAITED);
-        match applied.and_then(|()| self.writer.write_if_due()) {
-            Err(error) if error.is_full() || error.is_poisoned() => {
-                tracing::error!(error = %chain(&error), "no room for the rows: they wait");
-                self.waiting.items.extend(items);
-                self.waiting.full = true;
+        let applied = applier::apply_items(
+            self.writer,
+            self.records,
+            &items,
+            &VersionVector::new(),
+            &applier::FOREGROUND,
+        );
+        match applied.and_then(|()| self.writer.flush_if_due()) {
+            Err(error) if error.is_disk_full() || error.is_poisoned() => {
+                tracing::error!(error = %error_chain(&error), "not enough disk space for the row store; deferring the replay");
+                self.unapplied.items.extend(items);
+                self.unapplied.disk_full = true;
                 Ok(())
             }
             applied => Ok(applied?),

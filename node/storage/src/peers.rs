@@ -1,56 +1,56 @@
-//! Connections to the other storage nodes: one task a peer, which asks for its status and passes on what it
-//! answers.
+//! Outgoing connections to the other storage nodes. One task per peer polls its status and forwards its
+//! replies to the storage thread.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use node_core::ids::StorageId;
-use node_core::wire::{Membership, Peer, Reply, Request};
+use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 
-use crate::carrier::{self, CarrierError, Receiver, Sender};
-use crate::reads::chain;
-use crate::shared::{Shared, Work};
+use crate::reads::error_chain;
+use crate::shared::{StorageContext, StorageInput};
+use crate::transport::{self, Receiver, Sender, TransportError};
 
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
-/// While neither side has anything new.
-const QUIET_INTERVAL: Duration = Duration::from_secs(3);
-/// While a volume forms, everybody waits for it.
+/// Status interval while neither node's status changes.
+const IDLE_INTERVAL: Duration = Duration::from_secs(3);
+/// Status interval while the volume is forming, which the whole cluster waits for.
 const FORMING_INTERVAL: Duration = Duration::from_millis(40);
 const RETRY_FIRST: Duration = Duration::from_millis(40);
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// After a refusal: somebody has to change a configuration first.
+/// Retry delay after a peer refuses the connection, which usually needs a configuration change.
 const REFUSED_RETRY: Duration = Duration::from_secs(5);
 
-/// Keeps a connection to a peer until the node stops.
-pub(crate) async fn keep(shared: Arc<Shared>, peer: StorageId, address: String) {
+/// Maintains a connection to a peer until the node stops.
+pub(crate) async fn maintain_connection(shared: Arc<StorageContext>, peer: StorageId, address: String) {
     let mut retry = RETRY_FIRST;
     loop {
-        let wait = match carrier::connect(&address, shared.config.certificates.as_deref()).await {
+        let wait = match transport::connect(&address, shared.config.certificates.as_deref()).await {
             Ok((sender, receiver)) => {
                 retry = RETRY_FIRST;
-                let end = talk(&shared, peer, sender, receiver).await;
+                let end = exchange_status(&shared, peer, sender, receiver).await;
                 *shared.peers[peer.0 as usize].lock() = None;
-                shared.inbox.push(Work::PeerDown(peer));
+                shared.inbox.push(StorageInput::PeerDown(peer));
                 let refusal = match &end {
                     Ok(refusal) => refusal.clone(),
-                    Err(error) => error.other_version(),
+                    Err(error) => error.incompatibility_reason(),
                 };
                 if let Some(reason) = refusal {
-                    tracing::warn!(peer = peer.0, %address, %reason, "a storage node refuses this one");
+                    tracing::warn!(peer = peer.0, %address, %reason, "a peer refused the connection from this storage node");
                     REFUSED_RETRY
                 } else {
                     if let Err(error) = end {
-                        tracing::info!(peer = peer.0, error = %chain(&error), "storage peer lost");
+                        tracing::info!(peer = peer.0, error = %error_chain(&error), "lost the connection to a storage peer");
                     }
                     retry
                 }
             }
-            Err(error @ (CarrierError::Untrusted(_) | CarrierError::Unencrypted(_))) => {
-                tracing::warn!(peer = peer.0, %address, %error, "a storage node is not one of this cluster");
+            Err(error @ (TransportError::Untrusted(_) | TransportError::Unencrypted(_))) => {
+                tracing::warn!(peer = peer.0, %address, %error, "cannot authenticate a peer as a storage node of this cluster");
                 REFUSED_RETRY
             }
             Err(error) => {
-                tracing::debug!(peer = peer.0, error = %chain(&error), "storage peer not reachable");
+                tracing::debug!(peer = peer.0, error = %error_chain(&error), "storage peer not reachable");
                 retry = (retry * 2).min(RETRY_MAX);
                 retry
             }
@@ -59,32 +59,33 @@ pub(crate) async fn keep(shared: Arc<Shared>, peer: StorageId, address: String) 
     }
 }
 
-/// Talks to a peer until the connection ends; why, if the peer refuses or is not who it should be.
-async fn talk(
-    shared: &Shared,
+/// Exchanges status with a peer until the connection ends. Returns a reason if the peer refuses the
+/// connection or has the wrong ID.
+async fn exchange_status(
+    shared: &StorageContext,
     peer: StorageId,
     sender: Sender<Request>,
     mut receiver: Receiver<Reply>,
-) -> Result<Option<String>, CarrierError> {
-    let hello = Peer::Storage { id: shared.config.id, run: shared.run };
+) -> Result<Option<String>, TransportError> {
+    let hello = PeerIdentity::Storage { id: shared.config.id, incarnation: shared.incarnation };
     let mut changed = shared.membership_changed.subscribe();
     let cluster = shared.config.cluster.clone();
     if sender.send(&Request::Hello { peer: hello, cluster }).is_err() {
         return Ok(None);
     }
     *shared.peers[peer.0 as usize].lock() = Some(sender.clone());
-    // What this node and the peer said last.
-    let (mut said, mut answered) = (None, None);
-    let mut news = true;
+    // The last status sent and the last status received.
+    let (mut last_sent, mut last_received) = (None, None);
+    let mut status_changed = true;
     loop {
         let membership = *shared.membership.lock();
         let status = Request::Status { membership, settled: shared.published.lock().settled.clone() };
         if sender.send(&status).is_err() {
             return Ok(None);
         }
-        news |= said.replace(status.clone()) != Some(status);
+        status_changed |= last_sent.replace(status.clone()) != Some(status);
         let interval = match membership {
-            Membership::Member(_) if !std::mem::take(&mut news) => QUIET_INTERVAL,
+            Membership::Member(_) if !std::mem::take(&mut status_changed) => IDLE_INTERVAL,
             Membership::Member(_) | Membership::Lost(_) => STATUS_INTERVAL,
             Membership::Empty | Membership::Forming(_) => FORMING_INTERVAL,
         };
@@ -100,12 +101,12 @@ async fn talk(
                         return Ok(Some(reason));
                     }
                     if let Some(status) = replies.iter().find(|reply| matches!(reply, Reply::StatusIs { .. }))
-                        && answered.as_ref() != Some(status)
+                        && last_received.as_ref() != Some(status)
                     {
-                        (answered, news) = (Some(status.clone()), true);
+                        (last_received, status_changed) = (Some(status.clone()), true);
                     }
-                    shared.scrub.take_answers(peer, &mut replies);
-                    shared.inbox.push(Work::Replies { peer, replies });
+                    shared.scrub.route_digest_replies(peer, &mut replies);
+                    shared.inbox.push(StorageInput::Replies { peer, replies });
                 }
             }
         }
@@ -116,7 +117,7 @@ fn refusal(peer: StorageId, replies: &[Reply]) -> Option<String> {
     replies.iter().find_map(|reply| match reply {
         Reply::Refused { reason } => Some(reason.clone()),
         Reply::Welcome { id, .. } if *id != peer => {
-            Some(format!("storage node {} answers where {} should be", id.0, peer.0))
+            Some(format!("connected to storage node {}, but expected storage node {}", id.0, peer.0))
         }
         _ => None,
     })

@@ -1,4 +1,4 @@
-//! Reads of rows: a small pool of threads, and the queue of reads that wait for rows to be applied.
+//! Row reads: a small thread pool, and the queue of reads that are waiting for transactions to be applied.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,176 +6,185 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node_core::feed::txn_bytes;
-use node_core::ids::{Key, Outcome, RecordId, TxnId, Vector};
-use node_core::purge::WIRE_SINCE;
-use node_core::wire::{FeedItem, ReadBlock, Reply};
+use node_core::ids::{BulkPayloadId, Key, TxnId, TxnOutcome, VersionVector};
+use node_core::purge::MIN_WIRE_VERSION;
+use node_core::wire::{BlockRequest, FeedItem, Reply};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
+use crate::bulk_payloads::BulkPayloadStore;
 use crate::connection::Connection;
-use crate::records::Records;
-use crate::repair;
-use crate::rows::{RowsError, RowsHandle};
-use crate::shared::Shared;
-use crate::status::count;
+use crate::damage;
+use crate::rows::{RowStoreError, RowStoreHandle};
+use crate::shared::StorageContext;
+use crate::status::add_to_counter;
 
-/// Threads that read rows.
+/// Number of reader threads.
 pub(crate) const READERS: usize = 2;
-/// Reads that may wait; more are refused.
+/// Maximum number of reads waiting for transactions to be applied. Further reads are refused.
 const WAITING_MAX: usize = 10_000;
-/// Jobs that may wait for a reader; more of what others ask for is refused.
+/// Maximum number of jobs waiting for a reader thread. Further remote requests are refused.
 const JOBS_MAX: usize = 10_000;
-/// Records that one answer to a peer holds, in bytes: it asks for the rest again.
+/// Maximum size of the transactions in one catch-up reply. The peer requests the rest again.
 const FETCHED_BYTES_MAX: usize = 8 << 20;
-/// How long a read waits for the rows before it is refused.
+/// How long a read waits for transactions to be applied before it is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// What a node of a release from before purging is told once the volume purges.
+/// The refusal sent to a node whose release predates purging, once the volume purges.
 pub(crate) const RELEASE_TOO_OLD: &str = "the volume purges deleted rows, which this node's release does not support: upgrade it to the release of the storage nodes";
 
-enum Job {
-    /// Rows, for an instance.
-    Block { connection: Arc<Connection>, request: ReadBlock },
-    /// Anything else.
-    Work(Box<dyn FnOnce(&RowsHandle) + Send>),
+enum ReadJob {
+    /// A block read for an instance.
+    Block { connection: Arc<Connection>, request: BlockRequest },
+    /// Any other work that needs the row store.
+    Work(Box<dyn FnOnce(&RowStoreHandle) + Send>),
 }
 
-struct Waiting {
+struct WaitingRead {
     connection: Arc<Connection>,
-    request: ReadBlock,
+    request: BlockRequest,
     until: Instant,
 }
 
 #[derive(Default)]
-struct Queue {
-    jobs: VecDeque<Job>,
-    waiting: Vec<Waiting>,
-    applied: Vector,
+struct ReadQueue {
+    jobs: VecDeque<ReadJob>,
+    waiting: Vec<WaitingRead>,
+    applied: VersionVector,
     stopped: bool,
 }
 
-impl Queue {
-    /// Starts the reads that waited and are `ready`.
-    fn start(&mut self, ready: impl Fn(&ReadBlock) -> bool) {
+impl ReadQueue {
+    /// Moves the waiting reads that satisfy `ready` to the job queue.
+    fn release_ready(&mut self, ready: impl Fn(&BlockRequest) -> bool) {
         let ready = self.waiting.extract_if(.., |waiting| ready(&waiting.request));
-        self.jobs.extend(ready.map(|Waiting { connection, request, .. }| Job::Block { connection, request }));
+        self.jobs.extend(
+            ready.map(|WaitingRead { connection, request, .. }| ReadJob::Block { connection, request }),
+        );
     }
 }
 
 #[derive(Default)]
-pub(crate) struct Reads {
-    queue: Mutex<Queue>,
+pub(crate) struct ReaderPool {
+    queue: Mutex<ReadQueue>,
     changed: Condvar,
 }
 
-impl Reads {
-    /// Has a reader do something for somebody else, unless too much waits: whoever is not answered asks again, or
+impl ReaderPool {
+    /// Queues work for a remote request, or drops it if the queue is full. The requester then retries or uses
     /// another node.
-    pub(crate) fn offer(&self, work: impl FnOnce(&RowsHandle) + Send + 'static) {
+    pub(crate) fn try_submit(&self, work: impl FnOnce(&RowStoreHandle) + Send + 'static) {
         let mut queue = self.queue.lock();
         if queue.jobs.len() < JOBS_MAX {
-            queue.jobs.push_back(Job::Work(Box::new(work)));
+            queue.jobs.push_back(ReadJob::Work(Box::new(work)));
             drop(queue);
             self.changed.notify_one();
         }
     }
-    /// Has a reader look something up for this node. `None`: the node stops.
-    pub(crate) async fn ask<T: Send + 'static>(
+    /// Runs `read` on a reader thread and returns its result, or `None` if the node is stopping.
+    pub(crate) async fn execute<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&RowsHandle) -> T + Send + 'static,
+        read: impl FnOnce(&RowStoreHandle) -> T + Send + 'static,
     ) -> Option<T> {
         let (answer, result) = oneshot::channel();
-        // If whoever asks has left, nobody takes the answer.
-        let work = move |rows: &RowsHandle| drop(answer.send(read(rows)));
-        self.queue.lock().jobs.push_back(Job::Work(Box::new(work)));
+        // The send fails only if the caller has stopped waiting.
+        let work = move |rows: &RowStoreHandle| drop(answer.send(read(rows)));
+        self.queue.lock().jobs.push_back(ReadJob::Work(Box::new(work)));
         self.changed.notify_one();
         result.await.ok()
     }
-    /// Takes a read of rows. True if it has to wait for rows to be applied.
-    pub(crate) fn read(&self, connection: Arc<Connection>, request: ReadBlock, now: Instant) -> bool {
+    /// Queues a block read. Returns true if it must wait for transactions to be applied.
+    pub(crate) fn submit_block_read(
+        &self,
+        connection: Arc<Connection>,
+        request: BlockRequest,
+        now: Instant,
+    ) -> bool {
         let mut queue = self.queue.lock();
         if queue.jobs.len() >= JOBS_MAX {
             drop(queue);
-            refuse(&connection, request.id, "too many reads wait at the storage node");
+            refuse_read(&connection, request.id, "too many reads are queued on the storage node");
             return false;
         }
         if queue.applied.covers(&request.at_least) {
-            queue.jobs.push_back(Job::Block { connection, request });
+            queue.jobs.push_back(ReadJob::Block { connection, request });
             drop(queue);
             self.changed.notify_one();
             return false;
         }
         if queue.waiting.len() >= WAITING_MAX {
             drop(queue);
-            refuse(&connection, request.id, "too many reads wait for rows");
+            refuse_read(&connection, request.id, "too many reads are waiting for transactions to be applied");
             return false;
         }
-        queue.waiting.push(Waiting { connection, request, until: now + WAIT_MAX });
+        queue.waiting.push(WaitingRead { connection, request, until: now + WAIT_MAX });
         true
     }
-    /// The rows include everything up to `applied`: starts the reads that waited for it.
-    pub(crate) fn set_applied(&self, applied: &Vector) {
+    /// Records the row store's applied position and releases the reads that were waiting for it.
+    pub(crate) fn set_applied(&self, applied: &VersionVector) {
         let mut queue = self.queue.lock();
         queue.applied = applied.clone();
         if queue.waiting.is_empty() {
             return;
         }
-        queue.start(|request| applied.covers(&request.at_least));
+        queue.release_ready(|request| applied.covers(&request.at_least));
         drop(queue);
         self.changed.notify_all();
     }
-    /// The rows include what is `done` as well, and will include `missing` next, which takes long: starts the reads whose
-    /// rows none of that touches.
-    pub(crate) fn pass(&self, done: &[FeedItem], missing: impl FnOnce() -> Vec<FeedItem>) {
-        if !self.anybody_waits() {
+    /// Releases waiting reads during a slow apply. `done` has been applied and `missing` is next, so a read
+    /// can proceed if nothing in `missing` touches its range.
+    pub(crate) fn release_unaffected(&self, done: &[FeedItem], missing: impl FnOnce() -> Vec<FeedItem>) {
+        if !self.has_waiting_reads() {
             return;
         }
         let missing = missing();
         let mut queue = self.queue.lock();
         let mut reach = queue.applied.clone();
-        for (seat, to) in done.iter().chain(&missing).map(FeedItem::reaches) {
-            reach.advance(seat, to);
+        for (writer_slot, to) in done.iter().chain(&missing).map(FeedItem::end_position) {
+            reach.advance(writer_slot, to);
         }
-        queue.start(|request| {
-            reach.covers(&request.at_least) && !missing.iter().any(|item| touches(item, request))
+        queue.release_ready(|request| {
+            reach.covers(&request.at_least) && !missing.iter().any(|item| affects_read(item, request))
         });
         drop(queue);
         self.changed.notify_all();
     }
-    /// Sends those away that have waited too long: to come again, unless the rows are `stuck`. Forgets what nobody waits
-    /// for.
-    pub(crate) fn expire(&self, now: Instant, stuck: Option<&str>) {
-        let expired: Vec<Waiting> = {
+    /// Expires reads that have waited too long or whose connection has closed. The client is told to retry,
+    /// or refused if `stall_reason` is set.
+    pub(crate) fn expire(&self, now: Instant, stall_reason: Option<&str>) {
+        let expired: Vec<WaitingRead> = {
             let mut queue = self.queue.lock();
             if queue.waiting.is_empty() {
                 return;
             }
-            let over = |waiting: &mut Waiting| waiting.until <= now || waiting.connection.sender.is_closed();
-            queue.waiting.extract_if(.., over).collect()
+            let is_expired =
+                |waiting: &mut WaitingRead| waiting.until <= now || waiting.connection.sender.is_closed();
+            queue.waiting.extract_if(.., is_expired).collect()
         };
-        for Waiting { connection, request: ReadBlock { id, .. }, .. } in expired {
-            match stuck {
-                Some(reason) => refuse(&connection, id, reason),
+        for WaitingRead { connection, request: BlockRequest { id, .. }, .. } in expired {
+            match stall_reason {
+                Some(reason) => refuse_read(&connection, id, reason),
                 None => _ = connection.sender.send(&Reply::ReadLater { id }),
             }
         }
     }
-    /// The low-water mark, held back by the reads that are queued: what they were promised stays until they are done.
-    pub(crate) fn hold(&self, low: &Vector) -> Vector {
+    /// Lowers the low-water mark to cover the queued reads, so that the versions they need are kept until
+    /// they finish.
+    pub(crate) fn limit_low_water_mark(&self, low: &VersionVector) -> VersionVector {
         let queue = self.queue.lock();
         let queued = queue.jobs.iter().filter_map(|job| match job {
-            Job::Block { request, .. } => Some(&request.from),
-            Job::Work(_) => None,
+            ReadJob::Block { request, .. } => Some(&request.from),
+            ReadJob::Work(_) => None,
         });
         let waiting = queue.waiting.iter().map(|waiting| &waiting.request.from);
-        let asked = queued.chain(waiting).filter(|from| !from.is_empty());
-        asked.fold(low.clone(), |low, from| low.meet(from))
+        let snapshots = queued.chain(waiting).filter(|from| !from.is_empty());
+        snapshots.fold(low.clone(), |low, from| low.meet(from))
     }
-    /// True if reads wait for rows.
-    pub(crate) fn anybody_waits(&self) -> bool {
+    /// Returns whether any read is waiting for transactions to be applied.
+    pub(crate) fn has_waiting_reads(&self) -> bool {
         !self.queue.lock().waiting.is_empty()
     }
-    /// Lets the readers end; what nobody has begun is dropped.
+    /// Stops the reader threads and drops the jobs that have not started.
     pub(crate) fn stop(&self) {
         let mut queue = self.queue.lock();
         queue.stopped = true;
@@ -183,8 +192,8 @@ impl Reads {
         drop(queue);
         self.changed.notify_all();
     }
-    /// Does jobs until [`Reads::stop`].
-    pub(crate) fn run(&self, shared: &Shared, store: &RowsHandle) {
+    /// Runs jobs until [`ReaderPool::stop`] is called.
+    pub(crate) fn run(&self, shared: &StorageContext, store: &RowStoreHandle) {
         loop {
             let job = {
                 let mut queue = self.queue.lock();
@@ -199,21 +208,21 @@ impl Reads {
                 }
             };
             let read = || match job {
-                Job::Block { connection, request } => {
+                ReadJob::Block { connection, request } => {
                     read_block(shared, store, &connection, &request);
-                    count(&shared.counters.blocks, 1);
+                    add_to_counter(&shared.counters.blocks, 1);
                 }
-                Job::Work(work) => work(store),
+                ReadJob::Work(work) => work(store),
             };
             if catch_unwind(AssertUnwindSafe(read)).is_err() {
-                tracing::error!("a read has panicked: whoever asked asks another storage node");
+                tracing::error!("a read panicked; the client will retry on another storage node");
             }
         }
     }
 }
 
-/// Whether the read may find something that the item changes.
-fn touches(item: &FeedItem, ReadBlock { start, end, .. }: &ReadBlock) -> bool {
+/// Returns whether the feed item may change a row in the read's key range.
+fn affects_read(item: &FeedItem, BlockRequest { start, end, .. }: &BlockRequest) -> bool {
     let FeedItem::Commit(txn) = item else { return false };
     let before_end = |key: &Key| end.as_ref().is_none_or(|end| key < end);
     match &txn.bulk {
@@ -225,79 +234,98 @@ fn touches(item: &FeedItem, ReadBlock { start, end, .. }: &ReadBlock) -> bool {
     }
 }
 
-/// Answers a read with a reason instead of rows.
-pub(crate) fn refuse(connection: &Connection, id: u64, reason: &str) {
-    // A closed connection needs no answer.
+/// Replies to a read with a refusal.
+pub(crate) fn refuse_read(connection: &Connection, id: u64, reason: &str) {
+    // Ignore the error: a closed connection needs no reply.
     let _ = connection.sender.send(&Reply::ReadRefused { id, reason: reason.to_owned() });
 }
 
-fn read_block(shared: &Shared, store: &RowsHandle, connection: &Connection, request: &ReadBlock) {
+fn read_block(
+    shared: &StorageContext,
+    store: &RowStoreHandle,
+    connection: &Connection,
+    request: &BlockRequest,
+) {
     if connection.sender.is_closed() {
         return;
     }
     match store.read(|store| store.read_block(request)) {
-        Ok(block) if block.purged && connection.version < WIRE_SINCE => {
-            refuse(connection, request.id, RELEASE_TOO_OLD)
+        Ok(block) if block.purged && connection.version < MIN_WIRE_VERSION => {
+            refuse_read(connection, request.id, RELEASE_TOO_OLD)
         }
         Ok(mut block) => {
-            // What the rows lack of that does not touch these: [`Reads::pass`].
+            // Any unapplied transactions up to `at_least` do not touch these rows. See
+            // [`ReaderPool::release_unaffected`].
             block.at.join(&request.at_least);
             let _ = connection.sender.send_bulk(&Reply::Block(block));
         }
-        Err(error @ RowsError::TooOld) => refuse(connection, request.id, &error.to_string()),
-        Err(RowsError::Closed { .. }) => {
-            refuse(connection, request.id, "the storage node opens its rows again after a failed write");
+        Err(error @ RowStoreError::SnapshotTooOld) => refuse_read(connection, request.id, &error.to_string()),
+        Err(RowStoreError::Closed { .. }) => {
+            refuse_read(
+                connection,
+                request.id,
+                "the storage node is reopening its row store after a failed write",
+            );
         }
         Err(error) => {
-            tracing::error!(error = %chain(&error), "a block cannot be read");
-            refuse(connection, request.id, "the storage node cannot read its rows");
-            repair::notice(shared, &error);
+            tracing::error!(error = %error_chain(&error), "failed to read a block");
+            refuse_read(connection, request.id, "the storage node cannot read its row store");
+            damage::stop_if_damaged(shared, &error);
         }
     }
 }
 
-/// Answers a peer with outcomes and records. A commit whose record is not here is left out: the asker asks elsewhere.
-/// What is too much for one answer is left out as well: the asker asks again.
-pub(crate) fn read_bodies(
-    records: &Records,
-    store: &RowsHandle,
+/// Sends a peer the outcomes and bodies of the transactions it missed. Bodies that are unavailable here or do
+/// not fit into one reply are omitted, and the peer requests them again.
+pub(crate) fn send_transaction_bodies(
+    records: &BulkPayloadStore,
+    store: &RowStoreHandle,
     connection: &Connection,
     id: u64,
-    known: Vec<(TxnId, Outcome)>,
+    known: Vec<(TxnId, TxnOutcome)>,
 ) {
     let (mut bodies, mut bytes) = (Vec::new(), 0);
-    for (txn, _) in known.iter().filter(|(_, outcome)| *outcome == Outcome::Commit) {
+    for (txn, _) in known.iter().filter(|(_, outcome)| *outcome == TxnOutcome::Commit) {
         if bytes >= FETCHED_BYTES_MAX {
             break;
         }
         match store.read(|store| store.txn(*txn)) {
-            Ok(Some(body)) if records.has_of(&body) => {
+            Ok(Some(body)) if records.has_payload_for(&body) => {
                 bytes += txn_bytes(&body);
                 bodies.push(body);
             }
-            // One that names a bulk record is of no use without.
+            // A body is useless without its bulk payload.
             Ok(_) => {}
-            Err(error) => tracing::error!(%txn, error = %chain(&error), "a record cannot be read"),
+            Err(error) => {
+                tracing::error!(%txn, error = %error_chain(&error), "failed to read a transaction record")
+            }
         }
     }
     let _ = connection.sender.send_bulk(&Reply::Fetched { id, known, bodies });
 }
 
-/// Answers a peer that lacks a bulk record with a piece of it.
-pub(crate) fn read_piece(shared: &Shared, connection: &Connection, record: RecordId, from: u64) {
-    let reply = match shared.records.piece(record, from) {
+/// Sends a peer one fragment of a bulk payload.
+pub(crate) fn send_payload_fragment(
+    shared: &StorageContext,
+    connection: &Connection,
+    record: BulkPayloadId,
+    from: u64,
+) {
+    let reply = match shared.bulk_payloads.read_fragment(record, from) {
         Ok(Some((total, bytes))) => Reply::Piece { record, total, from, bytes },
-        Ok(None) => Reply::Unheld { record, reason: "the bulk record is not here".to_owned() },
+        Ok(None) => {
+            Reply::Unheld { record, reason: "this storage node does not have the bulk payload".to_owned() }
+        }
         Err(error) => {
-            tracing::error!(error = %chain(&error), "a bulk record cannot be read");
-            Reply::Unheld { record, reason: "the bulk record cannot be read".to_owned() }
+            tracing::error!(error = %error_chain(&error), "failed to read a bulk payload");
+            Reply::Unheld { record, reason: "the storage node cannot read the bulk payload".to_owned() }
         }
     };
     let _ = connection.sender.send_bulk(&reply);
 }
 
-/// An error with everything that caused it, on one line.
-pub fn chain(error: &dyn std::error::Error) -> String {
+/// Formats an error and its sources on one line.
+pub fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -310,24 +338,24 @@ pub fn chain(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use node_core::ids::{Epoch, RunId, Seat, Seq};
-    use node_core::txn::{Bulk, KeyRange, Txn, Write};
+    use node_core::ids::{Epoch, Incarnation, Seq, WriterSlot};
+    use node_core::txn::{BulkPayloadRef, KeyRange, Txn, Write};
 
     use super::*;
 
     #[test]
-    fn a_read_waits_only_for_what_touches_its_rows() {
+    fn read_waits_only_for_transactions_that_touch_its_range() {
         let key = |text: &str| Key::copy_from_slice(text.as_bytes());
-        let id = TxnId { seat: Seat(0), epoch: Epoch(1), seq: Seq(1) };
+        let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
         let writes = ["b", "f"].map(|name| Write { key: key(name), base: None, value: None }).into();
         let small = Txn { id, writes, ..Txn::default() };
-        let record = RecordId { run: RunId(1), number: 1 };
+        let record = BulkPayloadId { incarnation: Incarnation(1), number: 1 };
         let ranges = [("b", "c"), ("f", "g")].map(|(a, b)| KeyRange { first: key(a), last: key(b) });
-        let bulk = Bulk { record, bytes: 1, ranges: ranges.into() };
+        let bulk = BulkPayloadRef { record, bytes: 1, ranges: ranges.into() };
         let large = Txn { writes: Vec::new(), bulk: Some(Arc::new(bulk)), ..small.clone() };
         let touched = |txn: &Txn, start: &str, end: Option<&str>| {
-            let request = ReadBlock { start: key(start), end: end.map(key), ..ReadBlock::default() };
-            touches(&FeedItem::Commit(Arc::new(txn.clone())), &request)
+            let request = BlockRequest { start: key(start), end: end.map(key), ..BlockRequest::default() };
+            affects_read(&FeedItem::Commit(Arc::new(txn.clone())), &request)
         };
         for txn in [&small, &large] {
             assert!(
@@ -341,10 +369,10 @@ mod tests {
     }
 
     #[test]
-    fn work_beyond_the_limit_is_not_taken() {
-        let reads = Reads::default();
+    fn jobs_beyond_the_queue_limit_are_dropped() {
+        let reads = ReaderPool::default();
         for _ in 0..=JOBS_MAX {
-            reads.offer(|_| ());
+            reads.try_submit(|_| ());
         }
         assert_eq!(reads.queue.lock().jobs.len(), JOBS_MAX);
     }

@@ -1,20 +1,21 @@
-//! A seed of a moment: an older one, and what has happened until then (`docs/rfcs/0013-archive.md`).
+//! Builds a base backup for a point in time by replaying the change log on top of an older base backup
+//! (`docs/rfcs/0013-archive.md`).
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use node_archive::{Archive, ArchiveError, Entry, Found, Mark, Moment};
-use node_base_backup::{Seed, SeedError};
-use node_core::wire::{FeedItem, ReadBlock};
+use node_archive::{Archive, ArchiveError, ChunkEntry, RestorePoint, RestoreSource, TimeIndexEntry};
+use node_base_backup::{BaseBackup, BaseBackupError};
+use node_core::wire::{BlockRequest, FeedItem};
 
 use crate::applier;
-use crate::disk::removed;
+use crate::base_backup;
+use crate::bulk_payloads::{BulkPayloadError, BulkPayloadStore};
+use crate::disk::ignore_not_found;
 use crate::formats::{self, FormatError, ROWS_FORMAT};
-use crate::records::{RecordError, Records};
-use crate::rows::{RowStore, RowsError};
-use crate::seed;
+use crate::rows::{RowStore, RowStoreError};
 
-/// How much of a seed's rows is in memory at once while they are read.
+/// Block size for reading the rows of a base backup.
 const READ_BYTES: u32 = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -22,66 +23,89 @@ pub enum RebuildError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     #[error(transparent)]
-    Seed(#[from] SeedError),
-    #[error("the rows of the archive have a format that this build does not read")]
+    BaseBackup(#[from] BaseBackupError),
+    #[error("the archived rows have a format that this build does not support")]
     Format(#[from] FormatError),
-    #[error("the rows cannot be read or written")]
-    Rows(#[from] RowsError),
-    #[error("the records of large transactions cannot be used")]
-    Records(#[from] RecordError),
-    #[error("cannot make room in {0:?}")]
+    #[error("cannot read or write the row store")]
+    Rows(#[from] RowStoreError),
+    #[error("cannot read the bulk payloads of large transactions")]
+    BulkPayloads(#[from] BulkPayloadError),
+    #[error("cannot prepare the directory {0:?}")]
     Dir(PathBuf, #[source] io::Error),
 }
 
-/// Which moment a seed is of; nothing if there is none.
-pub fn moment_of(seed: &Path) -> Option<Moment> {
-    Seed::open(seed).ok().map(|seed| Moment(seed.about().made))
+/// Returns the point in time of the base backup in a directory, or `None` if it cannot be opened.
+pub fn base_backup_time(backup: &Path) -> Option<RestorePoint> {
+    BaseBackup::open(backup).ok().map(|backup| RestorePoint(backup.manifest().created_at_ms))
 }
 
-/// Makes a seed of the last marked moment that is no later than the wanted one. `into`: an empty directory, on the disk of the
-/// archive where that is to take no room. Every file is verified first: the seed is complete, or there is none.
-pub fn rebuild(archive: &Path, wanted: Moment, into: &Path) -> Result<Mark, RebuildError> {
-    let found = Archive::of(archive).find_verified(wanted)?;
+/// Builds a base backup for the latest indexed time at or before `target_time`. `into` is an empty directory.
+/// If it is on the archive's disk, files are hard-linked and need no extra space. All inputs are verified
+/// first, so the result is complete or the call fails.
+pub fn rebuild(
+    archive: &Path,
+    target_time: RestorePoint,
+    into: &Path,
+) -> Result<TimeIndexEntry, RebuildError> {
+    let source = Archive::new(archive).find_verified(target_time)?;
     let work = into.with_added_extension("work");
-    let built = build(&found, &work, into);
-    removed(std::fs::remove_dir_all(&work)).map_err(|error| RebuildError::Dir(work, error))?;
-    built.map(|()| found.mark)
+    let built = replay_change_log(&source, &work, into);
+    ignore_not_found(std::fs::remove_dir_all(&work)).map_err(|error| RebuildError::Dir(work, error))?;
+    built.map(|()| source.time_entry)
 }
 
-fn build(found: &Found, work: &Path, into: &Path) -> Result<(), RebuildError> {
-    let (about, low) = (found.seed.about(), &found.mark.at);
-    formats::check_newer(found.seed.dir(), u64::from(about.rows_format), ROWS_FORMAT)?;
+fn replay_change_log(source: &RestoreSource, work: &Path, into: &Path) -> Result<(), RebuildError> {
+    let (manifest, low) = (source.base_backup.manifest(), &source.time_entry.at);
+    formats::check_supported(source.base_backup.dir(), u64::from(manifest.rows_format), ROWS_FORMAT)?;
     let unusable = |error| RebuildError::Dir(work.to_owned(), error);
-    removed(std::fs::remove_dir_all(work)).map_err(unusable)?;
-    found.seed.lay(work)?;
+    ignore_not_found(std::fs::remove_dir_all(work)).map_err(unusable)?;
+    source.base_backup.restore_files(work)?;
     let (_store, mut writer) = RowStore::open(&work.join("rows"))?;
-    let records = Records::open(&share_records(found, work).map_err(unusable)?, None)?;
-    for chunk in &found.chunks {
-        for entry in found.entries(chunk)? {
-            let Entry::Items(items) = entry else { continue };
-            applier::apply(&mut writer, &records, &found.mark.of(items), low, &applier::AWAITED)?;
-            writer.write_if_due()?;
+    let records = BulkPayloadStore::open(&link_bulk_payloads(source, work).map_err(unusable)?, None)?;
+    for chunk in &source.chunks {
+        for entry in source.read_entries(chunk)? {
+            let ChunkEntry::Items(items) = entry else { continue };
+            applier::apply_items(
+                &mut writer,
+                &records,
+                &source.time_entry.filter_items(items),
+                low,
+                &applier::FOREGROUND,
+            )?;
+            writer.flush_if_due()?;
         }
     }
-    let end: Vec<FeedItem> = low.iter().map(|(seat, to)| FeedItem::Advance { seat, to }).collect();
-    writer.take(&end, low);
-    let files = writer.hand_out()?;
-    let about = seed::about(&files.at, about.cluster.clone(), about.volume.clone(), found.mark.asked);
-    Ok(seed::write(files, about, into)?)
+    let end: Vec<FeedItem> =
+        low.iter().map(|(writer_slot, to)| FeedItem::Advance { writer_slot, to }).collect();
+    writer.apply(&end, low);
+    let files = writer.capture_files()?;
+    let manifest = base_backup::new_manifest(
+        &files.at,
+        manifest.cluster.clone(),
+        manifest.volume.clone(),
+        source.time_entry.requested_at,
+    );
+    Ok(base_backup::write_base_backup(files, manifest, into)?)
 }
 
-/// Verifies a seed, opens it as a storage node would, and passes every live key and its value to `visit`. `work`: a directory for
-/// temporary files, which is removed afterwards.
-pub fn read_rows(seed: &Seed, work: &Path, mut visit: impl FnMut(&[u8], &[u8])) -> Result<(), RebuildError> {
-    let clear =
-        || removed(std::fs::remove_dir_all(work)).map_err(|error| RebuildError::Dir(work.to_owned(), error));
-    formats::check_newer(seed.dir(), u64::from(seed.about().rows_format), ROWS_FORMAT)?;
-    seed.verify()?;
+/// Verifies a base backup, opens it as a storage node would, and passes every live key and value to `visit`.
+/// `work` is a temporary directory, which is removed afterwards.
+pub fn read_rows(
+    backup: &BaseBackup,
+    work: &Path,
+    mut visit: impl FnMut(&[u8], &[u8]),
+) -> Result<(), RebuildError> {
+    let clear = || {
+        ignore_not_found(std::fs::remove_dir_all(work))
+            .map_err(|error| RebuildError::Dir(work.to_owned(), error))
+    };
+    formats::check_supported(backup.dir(), u64::from(backup.manifest().rows_format), ROWS_FORMAT)?;
+    backup.verify()?;
     clear()?;
     let mut read = || -> Result<(), RebuildError> {
-        seed.lay(work)?;
+        backup.restore_files(work)?;
         let (store, _writer) = RowStore::open(&work.join("rows"))?;
-        let mut request = ReadBlock { bytes_max: READ_BYTES, newest: true, ..ReadBlock::default() };
+        let mut request = BlockRequest { bytes_max: READ_BYTES, newest: true, ..BlockRequest::default() };
         loop {
             let block = store.read_block(&request)?;
             for row in &block.rows {
@@ -97,11 +121,12 @@ pub fn read_rows(seed: &Seed, work: &Path, mut visit: impl FnMut(&[u8], &[u8])) 
     clear().and(read)
 }
 
-/// Gives the archive's records to nobody else: whoever opens some may remove what is not whole.
-fn share_records(found: &Found, work: &Path) -> io::Result<PathBuf> {
+/// Hard-links the archive's bulk payloads into a private directory, because opening a payload directory
+/// deletes incomplete files.
+fn link_bulk_payloads(source: &RestoreSource, work: &Path) -> io::Result<PathBuf> {
     let dir = work.join("records");
     std::fs::create_dir_all(&dir)?;
-    for entry in std::fs::read_dir(&found.records)? {
+    for entry in std::fs::read_dir(&source.bulk_payload_dir)? {
         let entry = entry?;
         if entry.path().extension().is_some_and(|end| end == "rec") {
             std::fs::hard_link(entry.path(), dir.join(entry.file_name()))?;

@@ -1,16 +1,17 @@
-//! The rows: what decided transactions wrote, off the commit path; the newest in memory ([`memory`]), all others in an
-//! embedded LSM store (fjall).
+//! The row store, to which decided transactions are applied off the commit path. The newest rows are in the
+//! [`memtable`], and all others in an embedded LSM tree (fjall).
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
 //! | `latest` | row key | newest version |
-//! | `history` | row key, escaped, then height, falling | superseded version, and who superseded it |
-//! | `txns` | seat, epoch, seq | record of a committed transaction |
-//! | `meta` | name | applied vector, and what a flush under way leads to; from where on records are kept; what was set aside; what is purged; format |
+//! | `history` | escaped row key, then descending height | superseded version, and the transaction that superseded it |
+//! | `txns` | writer slot, epoch, sequence number | record of a committed transaction |
+//! | `meta` | name | applied vector, target of a running flush, record retention, quarantine list, purge horizon, format version |
 //!
-//! Invariants: the store's applied vector follows what it includes, so that after a crash the accept log brings the
-//! rest, and applying a transaction again changes nothing; a superseded version stays until every snapshot anybody may
-//! still read sees its successor.
+//! Invariants:
+//! - The stored applied vector is written after the data it covers. After a crash the accept log supplies the
+//!   rest, and applying a transaction twice has no effect.
+//! - A superseded version is kept until every snapshot that may still be read sees its successor.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,126 +21,127 @@ use bytes::{Bytes, BytesMut};
 use fjall::compaction::Leveled;
 use fjall::config::{BloomConstructionPolicy, FilterPolicy, FilterPolicyEntry, PartitioningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
-use node_core::ids::{Key, Position, Seat, TxnId, Vector, Ver};
-use node_core::purge::{Stage, is_purgeable};
+use node_core::ids::{Key, KeyVersion, StreamPosition, TxnId, VersionVector, WriterSlot};
+use node_core::purge::{PurgeStage, is_purgeable};
 use node_core::storable;
 use node_core::txn::{SharedTxn, changes_bytes};
 use node_core::wire::{
-    Block, DecodeError, FeedItem, ReadBlock, Reader, RowVersion, RowVersions, Wire, Writer,
+    BlockRequest, DecodeError, FeedItem, RowBlock, RowVersion, RowVersions, Wire, WireReader, WireWriter,
 };
 
+use crate::bulk_payloads::BulkPayloadError;
 use crate::disk;
 use crate::formats::{self, FormatError, ROWS_FORMAT, UNPURGED_ROWS_FORMAT};
-use crate::records::RecordError;
 
-mod aside;
+mod backup_files;
 mod compaction;
+mod compaction_filter;
 mod digest;
 mod export;
-mod filter;
-mod hand_out;
 mod handle;
 mod journal;
 mod keys;
-mod memory;
+mod memtable;
 mod purge;
+mod quarantine;
 mod retention;
 mod scan;
-mod search;
+mod sorted_lookup;
 #[cfg(test)]
 mod tests;
 mod writer;
 
-pub(crate) use aside::{Aside, Left};
-pub(crate) use digest::{Digest, digest};
+pub(crate) use backup_files::RowStoreFiles;
+pub(crate) use digest::{RangeDigest, digest};
 pub use export::{ExportError, ExportFilter, export};
-pub(crate) use hand_out::Files;
-pub(crate) use handle::RowsHandle;
-pub(crate) use writer::{FLUSH_BYTES, Fix, Huge, RowWriter};
+pub(crate) use handle::RowStoreHandle;
+pub(crate) use quarantine::{Quarantine, QuarantinedWrite};
+pub(crate) use writer::{FLUSH_BYTES, HugeWriteProgress, RowRepair, RowWriter};
 
-use filter::Purged;
-use memory::{Latest, Memory};
+use compaction_filter::PurgeState;
+use memtable::{Memtable, MemtableLookup};
 
-/// The largest block, whatever a request asks for.
+/// Maximum size of a block, regardless of the size requested.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
-/// Records of committed transactions kept for subscribers and peers that are behind.
+/// Maximum size of the transaction records kept for subscribers and peers that are behind.
 const RETAINED_BYTES: u64 = 256 << 20;
 const CACHE_BYTES: u64 = 8 << 20;
 const MEMTABLE_BYTES: u64 = 8 << 20;
 const SMALL_MEMTABLE_BYTES: u64 = 4 << 20;
-/// How large the files are that compaction leaves, and how many flushes it merges with them at once. With small files, what
-/// an import appends to a table is rarely written again because of the index entries beside it, which lie anywhere.
+/// Target SSTable size, and the number of flushed files that one compaction merges. With small files, rows
+/// that an import appends are rarely rewritten because of the scattered index entries next to them.
 const ROW_TABLES: (u64, u8) = (16 << 20, 16);
 const RECORD_TABLES: (u64, u8) = (8 << 20, 4);
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 
-/// Of the store.
+/// Number of levels in the LSM tree.
 const LEVELS: usize = 7;
 
-/// No less than the bytes of a version or an id at the start of a value.
-const HEAD_BYTES_MAX: usize = 64;
+/// Upper bound for the size of the version or transaction ID at the start of a stored value.
+const VALUE_HEADER_BYTES_MAX: usize = 64;
 
-const APPLIED: &str = "applied";
-/// A flush leads to here: some of it may be in the store.
-const REACHED: &str = "reached";
-/// Of each seat, records after this position are kept.
-const RETAINED_FROM: &str = "retained-from";
-/// Snapshots from here on find every version they may see: older versions were removed, perhaps in an earlier run of
-/// the node, or never were here, since rows are copied with their newest versions only.
-const COMPLETE_FROM: &str = "complete-from";
-/// What was decided and is not here.
-const ASIDE: &str = "aside";
-const FORMAT: &str = "format";
-/// The horizon: tombstones up to here may be gone. Absent until the volume purges.
-const PURGED: &str = "purged";
-/// About how many bytes of deleted rows wait for a compaction.
-const GARBAGE: &str = "garbage";
-/// The first and the last key of a range in which the store has only garbage, while its files are deleted.
-const DROPPING: &str = "dropping";
+const META_APPLIED: &str = "applied";
+/// Metadata key for the target vector of a running flush. Some data up to it may already be on disk.
+const META_REACHED: &str = "reached";
+/// Metadata key for the position, per writer slot, after which transaction records are kept.
+const META_RETAINED_FROM: &str = "retained-from";
+/// Metadata key for the oldest readable snapshot. Older versions were removed, possibly before a restart, or
+/// were never present because a full copy transfers only the newest versions.
+const META_COMPLETE_FROM: &str = "complete-from";
+/// Metadata key for the list of committed writes that could not be stored.
+const META_QUARANTINE: &str = "aside";
+const META_FORMAT: &str = "format";
+/// Metadata key for the purge horizon, up to which tombstones may have been removed. Absent until purging is
+/// active.
+const META_PURGED: &str = "purged";
+/// Metadata key for the estimated bytes of deleted rows that await compaction.
+const META_GARBAGE: &str = "garbage";
+/// Metadata key for the first and last key of a garbage-only range whose files are being deleted.
+const META_DROPPING: &str = "dropping";
 
 #[derive(Debug, thiserror::Error)]
-pub enum RowsError {
-    #[error("failed to {action} the rows in {path:?}")]
+pub enum RowStoreError {
+    #[error("failed to {action} the row store in {path:?}")]
     Store { action: &'static str, path: PathBuf, source: Box<fjall::Error> },
-    #[error("a stored {what} cannot be read")]
+    #[error("cannot decode a stored {what}")]
     Decode { what: &'static str, source: DecodeError },
-    /// A write failed earlier, and the rows are being opened again.
-    #[error("the rows in {0:?} are closed after a failed write")]
+    /// An earlier write failed, and the row store is being reopened.
+    #[error("the row store in {0:?} is closed after a failed write")]
     Closed(PathBuf),
-    /// Opened again after a failed write, they include less than before: the log has the rest, and gives it to
-    /// them at the next start.
-    #[error("the rows came back with {found} instead of {had} after a failed write")]
-    Older { had: Box<Vector>, found: Box<Vector> },
-    #[error("the changes of a large transaction cannot be read")]
-    Record(#[source] RecordError),
-    #[error("the snapshot is older than what the storage node keeps")]
-    TooOld,
-    #[error("the rows have a format that this build does not read")]
+    /// The row store lost transactions when it was reopened after a failed write. They are replayed from the
+    /// accept log at the next start.
+    #[error("the row store reopened at {found} instead of {had} after a failed write")]
+    Regressed { had: Box<VersionVector>, found: Box<VersionVector> },
+    #[error("cannot read the bulk payload of a large transaction")]
+    BulkPayload(#[source] BulkPayloadError),
+    #[error("the snapshot is older than the row versions that the storage node retains")]
+    SnapshotTooOld,
+    #[error("the row store has a format that this build does not support")]
     Format(#[from] FormatError),
 }
 
-impl RowsError {
-    /// True if the disk is full: nothing is wrong with the rows, and the same write may work later.
-    pub(crate) fn is_full(&self) -> bool {
-        let RowsError::Store { source, .. } = self else { return false };
+impl RowStoreError {
+    /// Returns whether the disk is full. The row store is then intact, and the same write may succeed later.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        let RowStoreError::Store { source, .. } = self else { return false };
         match &**source {
             fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => {
-                disk::is_full(error)
+                disk::is_disk_full(error)
             }
             _ => false,
         }
     }
-    /// True if an earlier write failed, perhaps one in the background: the store only reads until it is
-    /// opened again.
+    /// Returns whether an earlier write, possibly in the background, has failed. The row store is then
+    /// read-only until it is reopened.
     pub(crate) fn is_poisoned(&self) -> bool {
-        matches!(self, RowsError::Store { source, .. } if matches!(**source, fjall::Error::Poisoned))
+        matches!(self, RowStoreError::Store { source, .. } if matches!(**source, fjall::Error::Poisoned))
     }
-    /// True if what is stored is not what was written.
-    pub(crate) fn is_damage(&self) -> bool {
+    /// Returns whether the error indicates corrupted data on disk.
+    pub(crate) fn is_corruption(&self) -> bool {
         match self {
-            RowsError::Decode { .. } => true,
-            RowsError::Record(error) => !matches!(error, RecordError::Io { .. }),
-            RowsError::Store { source, .. } => match &**source {
+            RowStoreError::Decode { .. } => true,
+            RowStoreError::BulkPayload(error) => !matches!(error, BulkPayloadError::Io { .. }),
+            RowStoreError::Store { source, .. } => match &**source {
                 // An empty or truncated file fails a seek or a read before any checksum is compared.
                 fjall::Error::Storage(fjall::LsmError::Io(error)) => matches!(
                     error.kind(),
@@ -158,7 +160,7 @@ impl RowsError {
     }
 }
 
-/// Reads rows; clones share one store.
+/// Read access to the row store. Clones share the same database.
 #[derive(Clone)]
 pub(crate) struct RowStore {
     path: PathBuf,
@@ -167,135 +169,150 @@ pub(crate) struct RowStore {
     history: Keyspace,
     txns: Keyspace,
     meta: Keyspace,
-    memory: Memory,
-    purged: Arc<Purged>,
+    memtable: Memtable,
+    purged: Arc<PurgeState>,
 }
 
-/// A piece of the decided history, read back from the records, in an order in which it can be applied, and what the
-/// reader has after it. More may follow.
-pub(crate) type Backlog = (Vec<FeedItem>, Vector);
+/// A batch of decided transactions read back from their records, in an applicable order, and the subscriber's
+/// position after it.
+pub(crate) type Backlog = (Vec<FeedItem>, VersionVector);
 
 impl RowStore {
-    /// Opens the store in `path`, made if absent.
-    pub(crate) fn open(path: &Path) -> Result<(RowStore, RowWriter), RowsError> {
+    /// Opens the row store in `path`, creating it if necessary.
+    pub(crate) fn open(path: &Path) -> Result<(RowStore, RowWriter), RowStoreError> {
         RowStore::open_with(path, None)
     }
-    /// As [`RowStore::open`], going on with what is in memory.
-    fn open_with(path: &Path, memory: Option<Memory>) -> Result<(RowStore, RowWriter), RowsError> {
-        journal::forget_clearings(path).map_err(|error| failed("open", path)(error.into()))?;
-        let purged = Arc::new(Purged::default());
+    /// Like [`RowStore::open`], but keeps an existing memtable.
+    fn open_with(path: &Path, memory: Option<Memtable>) -> Result<(RowStore, RowWriter), RowStoreError> {
+        journal::trim_through_last_clear(path).map_err(|error| store_error("open", path)(error.into()))?;
+        let purged = Arc::new(PurgeState::default());
         let filtered = purged.clone();
         let db = Database::builder(path)
-            .with_compaction_filter_factories(Arc::new(move |name| filter::for_keyspace(name, &filtered)))
+            .with_compaction_filter_factories(Arc::new(move |name| {
+                compaction_filter::for_keyspace(name, &filtered)
+            }))
             .cache_size(CACHE_BYTES)
             .worker_threads(1)
-            // Its journal is short-lived, and every node of the volume would compress the same.
+            // Do not compress the journal: it is short-lived, and every storage node would repeat the same
+            // work.
             .journal_compression(fjall::CompressionType::None)
             .max_journaling_size(JOURNAL_BYTES_MAX)
             .open()
-            .map_err(failed("open", path))?;
+            .map_err(store_error("open", path))?;
         let keyspace = |name: &str, memtable: u64, (table, merged): (u64, u8)| {
-            db.keyspace(name, || options(memtable, table, merged)).map_err(failed("open", path))
+            db.keyspace(name, || keyspace_options(memtable, table, merged)).map_err(store_error("open", path))
         };
         let store = RowStore {
             path: path.to_owned(),
             latest: keyspace("latest", MEMTABLE_BYTES, ROW_TABLES)?,
             history: keyspace("history", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
-            // Small files, since they are deleted whole: see `RowWriter::delete_dropped`.
+            // Use small files, because they are deleted whole. See `RowWriter::delete_dropped_files`.
             txns: keyspace("txns", MEMTABLE_BYTES, RECORD_TABLES)?,
             meta: keyspace("meta", SMALL_MEMTABLE_BYTES, ROW_TABLES)?,
-            memory: memory.clone().unwrap_or_default(),
+            memtable: memory.clone().unwrap_or_default(),
             purged,
             db,
         };
         let format = store.check_format()?;
         if memory.is_none() {
-            let complete_from = store.note(COMPLETE_FROM, "vector of complete versions")?;
-            let retained_from = store.note(RETAINED_FROM, "retention")?;
-            store.memory.begin(store.stored()?, complete_from, retained_from);
-            store.memory.aside().begin(store.note(ASIDE, "list of what was set aside")?);
+            let complete_from = store.read_meta(META_COMPLETE_FROM, "vector of complete versions")?;
+            let retained_from = store.read_meta(META_RETAINED_FROM, "retention")?;
+            store.memtable.reset(store.stored_vector()?, complete_from, retained_from);
+            store.memtable.quarantine().reset(store.read_meta(META_QUARANTINE, "quarantine list")?);
         }
-        store.load_purged(format)?;
+        store.load_purge_state(format)?;
         let writer = RowWriter::new(store.clone())?;
         Ok((store, writer))
     }
-    /// Refuses rows of a newer format; notes the format of the others, and returns it.
-    fn check_format(&self) -> Result<u32, RowsError> {
-        // None: they are from before there was one.
-        let found: u32 = self.note(FORMAT, "format")?;
-        formats::check_newer(&self.path, u64::from(found), ROWS_FORMAT)?;
+    /// Rejects a newer format version. Otherwise records the format version and returns it.
+    fn check_format(&self) -> Result<u32, RowStoreError> {
+        // A row store from before format versions has no entry, which reads as 0.
+        let found: u32 = self.read_meta(META_FORMAT, "format")?;
+        formats::check_supported(&self.path, u64::from(found), ROWS_FORMAT)?;
         let format = found.max(UNPURGED_ROWS_FORMAT);
         if found != format {
-            self.meta.insert(FORMAT, &encode(&format)[..]).map_err(self.failed("change"))?;
+            self.meta.insert(META_FORMAT, &encode(&format)[..]).map_err(self.store_error("change"))?;
         }
-        formats::note_rows(&self.path, format)?;
+        formats::write_rows_format(&self.path, format)?;
         Ok(format)
     }
     #[cfg(test)]
-    pub(crate) fn set_format(&self, format: Option<u32>) -> Result<(), RowsError> {
+    pub(crate) fn set_format(&self, format: Option<u32>) -> Result<(), RowStoreError> {
         match format {
-            Some(format) => self.meta.insert(FORMAT, &encode(&format)[..]).map_err(self.failed("change")),
-            None => self.meta.remove(FORMAT).map_err(self.failed("change")),
+            Some(format) => {
+                self.meta.insert(META_FORMAT, &encode(&format)[..]).map_err(self.store_error("change"))
+            }
+            None => self.meta.remove(META_FORMAT).map_err(self.store_error("change")),
         }
     }
-    /// The newest version of a key; a tombstone counts. One that a snapshot at `known` sees need not be found.
-    pub(crate) fn latest(&self, key: &Key, known: &Vector) -> Result<Option<Ver>, RowsError> {
-        match self.memory.latest(key, known) {
-            Latest::Here(ver) => return Ok(Some(ver)),
-            Latest::Known => return Ok(None),
-            Latest::Stored if !storable::takes_key(key) => return Ok(None),
-            Latest::Stored => {}
+    /// Returns the newest version of a key, including tombstones. May return `None` for a version that is
+    /// visible at `known`.
+    pub(crate) fn latest(
+        &self,
+        key: &Key,
+        known: &VersionVector,
+    ) -> Result<Option<KeyVersion>, RowStoreError> {
+        match self.memtable.latest(key, known) {
+            MemtableLookup::Hit(ver) => return Ok(Some(ver)),
+            MemtableLookup::CoveredBySnapshot => return Ok(None),
+            MemtableLookup::Miss if !storable::is_key_storable(key) => return Ok(None),
+            MemtableLookup::Miss => {}
         }
-        let value = self.latest.get(key).map_err(self.failed("read"))?;
-        // The version stands first; the value behind it is not needed.
-        value.map(|value| decode("row version", &value[..value.len().min(HEAD_BYTES_MAX)])).transpose()
+        let value = self.latest.get(key).map_err(self.store_error("read"))?;
+        // Decode only the version at the start, not the value after it.
+        value
+            .map(|value| decode("row version", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]))
+            .transpose()
     }
-    /// What was decided and is not here.
-    pub(crate) fn aside(&self) -> Aside {
-        self.memory.aside()
+    /// Returns the list of committed writes that could not be stored.
+    pub(crate) fn quarantine(&self) -> Quarantine {
+        self.memtable.quarantine()
     }
-    /// What was committed after `known`, if all of it is in memory with its changes.
-    pub(crate) fn since(&self, known: &Vector) -> Option<Vec<SharedTxn>> {
-        self.memory.since(known)
+    /// Returns the transactions committed after `known`, if all of them are in the memtable with their
+    /// writes.
+    pub(crate) fn committed_since(&self, known: &VersionVector) -> Option<Vec<SharedTxn>> {
+        self.memtable.committed_since(known)
     }
-    /// The rows of a range, with every version that a snapshot from `request.from` on may see. Once the volume purges,
-    /// rows that are deleted for all of these snapshots are left out.
-    pub(crate) fn read_block(&self, request: &ReadBlock) -> Result<Block, RowsError> {
+    /// Reads a key range with every version that a snapshot at or after `request.from` may see. Once purging
+    /// is active, rows that are deleted in all those snapshots are omitted.
+    pub(crate) fn read_block(&self, request: &BlockRequest) -> Result<RowBlock, RowStoreError> {
         let (start, end) = (request.start.clone(), request.end.clone());
         let limit = (request.bytes_max as usize).min(BLOCK_BYTES_MAX);
         let mut scan = self.scan((&start, end.as_ref()), request.reverse, limit)?;
         if !request.newest && !request.from.covers(&scan.complete_from) {
-            return Err(RowsError::TooOld);
+            return Err(RowStoreError::SnapshotTooOld);
         }
-        // After the scan has begun: whatever it lacks was purged before.
-        let purged = self.stage() == Stage::Active;
-        let mut block = Block { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
+        // Read the stage after starting the scan, so that it accounts for any tombstone that the scan misses.
+        let purged = self.purge_stage() == PurgeStage::Active;
+        let mut block =
+            RowBlock { id: request.id, start, end, rows: Vec::new(), at: scan.at.clone(), purged };
         let oldest = if request.newest { scan.at.clone() } else { request.from.clone() };
         let (mut bytes, mut last) = (0, Key::new());
         while let Some(found) = scan.next_row()? {
             if bytes > 0 && bytes >= limit {
                 match request.reverse {
-                    // The last row visited is the first key covered.
+                    // In a reverse scan, the last row visited is the first key that the block covers.
                     true => block.start = last,
                     false => block.end = Some(found.key),
                 }
-                scan.border = None;
+                scan.limit_key = None;
                 break;
             }
             last = found.key.clone();
-            if purged && is_purgeable(found.version(), &oldest) {
-                // It counts a little, so that a read of a long deleted range ends in time.
+            if purged && is_purgeable(found.newest_version(), &oldest) {
+                // Count one byte per skipped row, so that a read of a long deleted range still ends in
+                // bounded time.
                 bytes += 1;
                 continue;
             }
             let row = match request.newest {
-                true => found.newest(),
-                false => scan.versions(found, &request.from)?,
+                true => found.into_newest(),
+                false => scan.load_versions(found, &request.from)?,
             };
             bytes += row_bytes(&row);
             block.rows.push(row);
         }
-        if let Some(border) = scan.border.take() {
+        if let Some(border) = scan.limit_key.take() {
             *(if request.reverse { &mut block.start } else { block.end.get_or_insert_default() }) = border;
         }
         if request.reverse {
@@ -303,55 +320,73 @@ impl RowStore {
         }
         Ok(block)
     }
-    /// The record of a committed transaction, if it is still here.
-    pub(crate) fn txn(&self, txn: TxnId) -> Result<Option<SharedTxn>, RowsError> {
-        if let Some(record) = self.memory.txn(txn) {
+    /// Returns the record of a committed transaction, if it is still retained.
+    pub(crate) fn txn(&self, txn: TxnId) -> Result<Option<SharedTxn>, RowStoreError> {
+        if let Some(record) = self.memtable.txn(txn) {
             return Ok(Some(record));
         }
         if self.purged.records.read().sees(txn) {
             return Ok(None);
         }
-        self.get(&self.txns, keys::txn(txn), "transaction")
+        self.get(&self.txns, keys::txn_key(txn), "transaction")
     }
-    /// The decided history from `from` on, about `bytes_max` of it; `None` if records from there on are gone.
-    pub(crate) fn backlog(&self, from: &Vector, bytes_max: usize) -> Result<Option<Backlog>, RowsError> {
-        // In this order: what leaves memory in between is in the snapshot.
-        let end = self.memory.applied();
-        let memory = |(seat, to)| (seat, to, self.memory.txns(seat, from.get(seat), to));
-        let newest: Vec<_> = end.iter().filter(|(seat, to)| from.get(*seat) < *to).map(memory).collect();
+    /// Reads about `bytes_max` of the decided transactions after `from`. Returns `None` if their records have
+    /// been dropped.
+    pub(crate) fn read_backlog(
+        &self,
+        from: &VersionVector,
+        bytes_max: usize,
+    ) -> Result<Option<Backlog>, RowStoreError> {
+        // Read the memtable before taking the snapshot, so that records flushed in between are in the
+        // snapshot.
+        let end = self.memtable.applied();
+        let from_memtable =
+            |(writer_slot, to)| (writer_slot, to, self.memtable.txns(writer_slot, from.get(writer_slot), to));
+        let newest: Vec<_> =
+            end.iter().filter(|(writer_slot, to)| from.get(*writer_slot) < *to).map(from_memtable).collect();
         let snapshot = self.db.snapshot();
-        // After the snapshot: whatever that lacks had been dropped before.
-        let retained = self.memory.retained_from();
-        let kept = |(seat, kept_from): &(Seat, Position)| from.get(*seat) >= *kept_from;
+        // Read the retention position after taking the snapshot, so that it accounts for any record that the
+        // snapshot lacks.
+        let retained = self.memtable.retained_from();
+        let kept =
+            |(writer_slot, kept_from): &(WriterSlot, StreamPosition)| from.get(*writer_slot) >= *kept_from;
         if !retained.iter().all(kept) {
             return Ok(None);
         }
         let mut streams = Vec::new();
-        for (seat, to, newest) in newest {
-            let range = keys::after(seat, from.get(seat))..keys::after(seat, to);
+        for (writer_slot, to, newest) in newest {
+            let range =
+                keys::txn_key_after(writer_slot, from.get(writer_slot))..keys::txn_key_after(writer_slot, to);
             let (stored, newest) = (snapshot.range(&self.txns, range), newest.into_iter().peekable());
-            streams.push(SeatBacklog { seat, to, stored, newest, next: None });
+            streams.push(WriterSlotBacklog { writer_slot, to, stored, newest, next: None });
         }
-        let mut backlog = Merge { at: from.clone(), items: Vec::new(), bytes: 0 };
+        let mut backlog = BacklogMerge { at: from.clone(), items: Vec::new(), bytes: 0 };
         for stream in &mut streams {
             stream.advance(self, &mut backlog.at)?;
         }
         while backlog.bytes < bytes_max {
             let before = backlog.items.len();
             for stream in &mut streams {
-                while backlog.bytes < bytes_max && stream.take(self, &mut backlog)? {}
+                while backlog.bytes < bytes_max && stream.emit_if_ready(self, &mut backlog)? {}
             }
             if backlog.items.len() == before {
                 break;
             }
         }
-        let reached = |(seat, _): (Seat, Position)| FeedItem::Advance { seat, to: backlog.at.get(seat) };
+        let reached = |(writer_slot, _): (WriterSlot, StreamPosition)| FeedItem::Advance {
+            writer_slot,
+            to: backlog.at.get(writer_slot),
+        };
         let mut items = backlog.items;
-        items.extend(end.iter().filter(|(seat, _)| from.get(*seat) < backlog.at.get(*seat)).map(reached));
+        items.extend(
+            end.iter()
+                .filter(|(writer_slot, _)| from.get(*writer_slot) < backlog.at.get(*writer_slot))
+                .map(reached),
+        );
         Ok(Some((items, backlog.at)))
     }
-    /// Every file that holds sorted rows, with the checksum that it had when it was written.
-    pub(crate) fn tables(&self) -> Vec<(PathBuf, u128)> {
+    /// Returns every SSTable file with the checksum recorded when it was written.
+    pub(crate) fn sstable_files(&self) -> Vec<(PathBuf, u128)> {
         use fjall::AbstractTree;
         let mut tables = Vec::new();
         for keyspace in [&self.latest, &self.history, &self.txns, &self.meta] {
@@ -363,8 +398,8 @@ impl RowStore {
         }
         tables
     }
-    fn failed(&self, action: &'static str) -> impl Fn(fjall::Error) -> RowsError {
-        failed(action, &self.path)
+    fn store_error(&self, action: &'static str) -> impl Fn(fjall::Error) -> RowStoreError {
+        store_error(action, &self.path)
     }
 
     fn get<T: Wire>(
@@ -372,49 +407,49 @@ impl RowStore {
         keyspace: &Keyspace,
         key: impl AsRef<[u8]>,
         what: &'static str,
-    ) -> Result<Option<T>, RowsError> {
-        let value = keyspace.get(key).map_err(self.failed("read"))?;
+    ) -> Result<Option<T>, RowStoreError> {
+        let value = keyspace.get(key).map_err(self.store_error("read"))?;
         value.map(|value| decode(what, &value)).transpose()
     }
 
-    /// What the store says of itself.
-    fn note<T: Wire + Default>(&self, name: &str, what: &'static str) -> Result<T, RowsError> {
+    /// Reads a value from the `meta` keyspace, or its default if it is absent.
+    fn read_meta<T: Wire + Default>(&self, name: &str, what: &'static str) -> Result<T, RowStoreError> {
         Ok(self.get(&self.meta, name, what)?.unwrap_or_default())
     }
 
-    /// What the rows in the store include.
-    fn stored(&self) -> Result<Vector, RowsError> {
-        self.note(APPLIED, "applied vector")
+    /// Returns the applied vector of the data on disk.
+    fn stored_vector(&self) -> Result<VersionVector, RowStoreError> {
+        self.read_meta(META_APPLIED, "applied vector")
     }
 
-    fn sync(&self) -> Result<(), RowsError> {
-        self.db.persist(PersistMode::SyncData).map_err(self.failed("sync"))
+    fn sync(&self) -> Result<(), RowStoreError> {
+        self.db.persist(PersistMode::SyncData).map_err(self.store_error("sync"))
     }
 }
 
-struct Merge {
-    at: Vector,
+struct BacklogMerge {
+    at: VersionVector,
     items: Vec<FeedItem>,
     bytes: usize,
 }
 
-/// The committed transactions of one seat that a subscriber has not seen.
-struct SeatBacklog {
-    seat: Seat,
-    to: Position,
+/// The committed transactions of one writer slot that a subscriber has not received yet.
+struct WriterSlotBacklog {
+    writer_slot: WriterSlot,
+    to: StreamPosition,
     stored: fjall::Iter,
-    /// Those in memory; some may be in the store by now.
+    /// The records from the memtable. Some may have been flushed since.
     newest: std::iter::Peekable<std::vec::IntoIter<SharedTxn>>,
     next: Option<(SharedTxn, usize)>,
 }
 
-impl SeatBacklog {
-    /// Looks at the next record; everything of the seat before it is an aborted hole.
-    fn advance(&mut self, store: &RowStore, at: &mut Vector) -> Result<(), RowsError> {
+impl WriterSlotBacklog {
+    /// Loads the next record, and advances `at` over the aborted transactions before it.
+    fn advance(&mut self, store: &RowStore, at: &mut VersionVector) -> Result<(), RowStoreError> {
         self.next = None;
         let stored = match self.stored.next() {
             Some(guard) => {
-                let value = guard.value().map_err(store.failed("read"))?;
+                let value = guard.value().map_err(store.store_error("read"))?;
                 let txn: SharedTxn = decode("transaction", &value)?;
                 while self.newest.next_if(|newest| newest.id <= txn.id).is_some() {}
                 Some((txn, value.len()))
@@ -427,18 +462,18 @@ impl SeatBacklog {
         if let Some((txn, bytes)) = stored {
             let mut before = txn.id.position();
             before.seq.0 -= 1;
-            at.advance(self.seat, before);
+            at.advance(self.writer_slot, before);
             self.next = Some((txn, bytes));
         } else {
-            at.advance(self.seat, self.to);
+            at.advance(self.writer_slot, self.to);
         }
         Ok(())
     }
-    /// Hands out the next record if everything it depends on has been.
-    fn take(&mut self, store: &RowStore, merge: &mut Merge) -> Result<bool, RowsError> {
+    /// Moves the next record to `merge` if all its dependencies are already there. Returns whether it did.
+    fn emit_if_ready(&mut self, store: &RowStore, merge: &mut BacklogMerge) -> Result<bool, RowStoreError> {
         let ready = self.next.as_ref().is_some_and(|(txn, _)| merge.at.covers(&txn.deps));
         let Some((txn, bytes)) = self.next.take_if(|_| ready) else { return Ok(false) };
-        merge.at.advance(self.seat, txn.id.position());
+        merge.at.advance(self.writer_slot, txn.id.position());
         merge.items.push(FeedItem::Commit(txn));
         merge.bytes += bytes;
         self.advance(store, &mut merge.at)?;
@@ -446,36 +481,38 @@ impl SeatBacklog {
     }
 }
 
-/// For `map_err`: what was tried, and where.
-fn failed(action: &'static str, path: &Path) -> impl Fn(fjall::Error) -> RowsError {
-    move |source| RowsError::Store { action, path: path.to_owned(), source: Box::new(source) }
+/// Returns a `map_err` adapter that records the failed action and the row store's path.
+fn store_error(action: &'static str, path: &Path) -> impl Fn(fjall::Error) -> RowStoreError {
+    move |source| RowStoreError::Store { action, path: path.to_owned(), source: Box::new(source) }
 }
 
-fn decode<T: Wire>(what: &'static str, value: &[u8]) -> Result<T, RowsError> {
-    T::get(&mut Reader::new(Bytes::copy_from_slice(value)))
-        .map_err(|source| RowsError::Decode { what, source })
+fn decode<T: Wire>(what: &'static str, value: &[u8]) -> Result<T, RowStoreError> {
+    T::get(&mut WireReader::new(Bytes::copy_from_slice(value)))
+        .map_err(|source| RowStoreError::Decode { what, source })
 }
 
-/// How a keyspace is kept; one that is there already stays as it was made.
-fn options(memtable: u64, table: u64, merged: u8) -> KeyspaceCreateOptions {
+/// Returns the options for creating a keyspace. An existing keyspace keeps its original options.
+fn keyspace_options(memtable: u64, table: u64, merged: u8) -> KeyspaceCreateOptions {
     let strategy = Leveled::default().with_table_target_size(table).with_l0_threshold(merged);
-    let filter = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
-    // Rows are looked up one by one only if they are there, and then most are at the last level.
-    let filters = [vec![filter; LEVELS - 1], vec![FilterPolicyEntry::None]].concat();
-    // In one piece those of a large table would be more than the cache takes, and be read anew for each row.
-    let in_pieces = PartitioningPolicy::new([false, true]);
+    let bloom_filter = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
+    // The last level has no Bloom filter: point lookups are for rows that exist, and most rows are in that
+    // level.
+    let filters = [vec![bloom_filter; LEVELS - 1], vec![FilterPolicyEntry::None]].concat();
+    // Partition filters and indexes. Otherwise those of a large SSTable would not fit into the cache and
+    // would be reread for every row.
+    let partitioning = PartitioningPolicy::new([false, true]);
     KeyspaceCreateOptions::default()
-        .filter_block_partitioning_policy(in_pieces.clone())
-        .index_block_partitioning_policy(in_pieces)
+        .filter_block_partitioning_policy(partitioning.clone())
+        .index_block_partitioning_policy(partitioning)
         .max_memtable_size(memtable)
         .compaction_strategy(Arc::new(strategy))
         .filter_policy(FilterPolicy::new(filters))
 }
 
 fn encode(value: &impl Wire) -> BytesMut {
-    // Most rows fit into that.
+    // This capacity is enough for most rows.
     let mut out = BytesMut::with_capacity(256);
-    value.put(&mut Writer::new(&mut out));
+    value.put(&mut WireWriter::new(&mut out));
     out
 }
 
@@ -487,14 +524,14 @@ fn version_bytes(version: &RowVersion) -> usize {
     16 + version.value.as_ref().map_or(0, Bytes::len)
 }
 
-/// Writes rows of a storage node that is stopped as nothing that was decided would, or removes them: for tests of what
-/// finds that.
+/// Overwrites or deletes rows of a stopped storage node, bypassing the protocol. For tests of corruption
+/// detection.
 #[doc(hidden)]
-pub fn falsify(path: &Path, rows: Vec<(Key, Option<RowVersion>)>) -> Result<(), RowsError> {
+pub fn corrupt_rows(path: &Path, rows: Vec<(Key, Option<RowVersion>)>) -> Result<(), RowStoreError> {
     let (_store, mut writer) = RowStore::open(path)?;
     for (key, right) in rows {
         let found = writer.read_latest(&key)?;
-        writer.repair(&[Fix { key, found, right }])?;
+        writer.repair(&[RowRepair { key, found, expected: right }])?;
     }
     Ok(())
 }

@@ -1,18 +1,18 @@
-//! Looks, slowly and all the time, for what a disk has changed behind our back, and repairs it.
+//! Background scrubbing: continuously and slowly checks the disk for silent corruption, and repairs it.
 //!
 //! A pass has three stages:
 //!
-//! 1. *log*: every batch of the accept log is read again and its checksum compared. The acceptor has all of
-//!    it in memory: a damaged segment is replaced by a checkpoint in a new one.
-//! 2. *tables*: every file of sorted rows is read again and its checksum compared. A wrong one means that
-//!    the rows must be rebuilt from a peer ([`crate::repair`]).
-//! 3. *rows*: ranges of rows are compared with what peers had at the same vector. Whoever differs from the
-//!    majority of at least three is wrong, and takes the rows from the majority; if that is this node, here;
-//!    if it is another one, by its own pass.
+//! 1. *log*: verifies the checksum of every batch in the accept log. The acceptor holds the same state in
+//!    memory, so a damaged segment is replaced by a checkpoint in a new one.
+//! 2. *tables*: verifies the checksum of every SSTable. A mismatch means that the rows must be rebuilt from a
+//!    peer ([`crate::damage`]).
+//! 3. *rows*: compares key ranges with the peers at the same version vector. A node that differs from the
+//!    majority of at least three nodes copies the majority's rows. Each node repairs only itself, in its own
+//!    pass.
 //!
-//! Files are read past the system's cache. A pass reads no more than so many bytes a second, and pauses while
-//! others wait for the storage node. Not read again: fjall's journal, whose content is in memory and, until
-//! it has been written into a table, mostly in the accept log as well.
+//! Files are read bypassing the page cache. A pass is rate-limited, and pauses while the storage node is
+//! busy. fjall's journal is not checked: its content is also in memory and, until it is flushed, mostly in
+//! the accept log.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -23,105 +23,105 @@ use node_core::wire::Reply;
 use node_locks::Mutex;
 use tokio::sync::mpsc;
 
-use crate::shared::Shared;
-use crate::status::count;
+use crate::shared::StorageContext;
+use crate::status::add_to_counter;
 
 pub(crate) mod compare;
 mod files;
 
-/// Read at once, and counted against the rate, in bytes.
-const PIECE_BYTES: usize = 1 << 20;
-/// Requests that wait for the storage thread from which on a pass pauses.
+/// Size of each file read, and the unit of rate limiting.
+const READ_BYTES: usize = 1 << 20;
+/// A pass pauses while more requests than this are queued for the storage thread.
 const BUSY_REQUESTS: usize = 1_000;
-/// Decided items that wait for the rows from which on a pass pauses.
+/// A pass pauses while more feed items than this are queued for the row store.
 const BUSY_ROWS: usize = 10_000;
-/// How often a paused pass looks whether it may go on.
-const PAUSE: Duration = Duration::from_millis(100);
-/// A pass pauses no longer than this before each piece: a node that is always busy is looked at as well.
+/// How often a paused pass checks whether it may continue.
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum pause before each read, so that a permanently busy node is still scrubbed.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// How a storage node looks for damage.
+/// Schedule and rate limit of scrubbing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubConfig {
-    /// From the start to the first pass.
-    pub first: Duration,
-    /// From the end of a pass to the next.
+    /// Delay from startup to the first pass.
+    pub initial_delay: Duration,
+    /// Delay from the end of one pass to the start of the next.
     pub period: Duration,
-    /// Bytes read a second, at most.
+    /// Maximum read rate.
     pub bytes_per_second: u64,
 }
 
 impl Default for ScrubConfig {
     fn default() -> ScrubConfig {
         ScrubConfig {
-            first: Duration::from_secs(60),
+            initial_delay: Duration::from_secs(60),
             period: Duration::from_secs(6 * 3600),
             bytes_per_second: 8 << 20,
         }
     }
 }
 
-/// What the search for damage is at.
+/// The progress and latest finding of scrubbing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScrubStatus {
-    /// What a pass reads at present: the log, tables or rows.
+    /// The stage of the running pass: `log`, `tables` or `rows`.
     pub stage: Option<&'static str>,
-    /// What was found last, for a person.
+    /// A human-readable description of the most recent problem found.
     pub last_finding: Option<String>,
 }
 
-/// The part of a pass that others see and talk to.
+/// The scrubbing state that is shared with other tasks.
 #[derive(Default)]
-pub(crate) struct Scrub {
+pub(crate) struct ScrubState {
     status: Mutex<ScrubStatus>,
-    /// Who waits for peers' answers.
-    asking: Mutex<Option<mpsc::UnboundedSender<(StorageId, Reply)>>>,
+    /// Receives the peers' digest replies while a comparison is waiting for them.
+    reply_sender: Mutex<Option<mpsc::UnboundedSender<(StorageId, Reply)>>>,
 }
 
-impl Scrub {
+impl ScrubState {
     pub(crate) fn status(&self) -> ScrubStatus {
         self.status.lock().clone()
     }
-    fn finding(&self, finding: String, kind: &AtomicU64) {
+    fn record_finding(&self, finding: String, kind: &AtomicU64) {
         self.status.lock().last_finding = Some(finding);
-        count(kind, 1);
+        add_to_counter(kind, 1);
     }
-    /// Takes answers to questions of a pass out of what a peer says.
-    pub(crate) fn take_answers(&self, peer: StorageId, replies: &mut Vec<Reply>) {
+    /// Removes the digest replies from a peer's `replies` and forwards them to the running pass.
+    pub(crate) fn route_digest_replies(&self, peer: StorageId, replies: &mut Vec<Reply>) {
         if !replies.iter().any(|reply| matches!(reply, Reply::DigestIs { .. })) {
             return;
         }
-        let asking = self.asking.lock().clone();
+        let reply_sender = self.reply_sender.lock().clone();
         for reply in replies.extract_if(.., |reply| matches!(reply, Reply::DigestIs { .. })) {
-            if let Some(asking) = &asking {
-                // Whoever asked may have gone on.
-                let _ = asking.send((peer, reply));
+            if let Some(reply_sender) = &reply_sender {
+                // The pass may have stopped waiting for this reply.
+                let _ = reply_sender.send((peer, reply));
             }
         }
     }
 }
 
-/// Looks for damage until the task is dropped.
-pub(crate) async fn keep(shared: Arc<Shared>) {
-    tokio::time::sleep(shared.config.scrub.first).await;
+/// Runs scrub passes until the task is dropped.
+pub(crate) async fn run_scrubber(shared: Arc<StorageContext>) {
+    tokio::time::sleep(shared.config.scrub.initial_delay).await;
     loop {
         if !shared.is_member() {
-            // Nothing here counts until it is one; damage that is known is not to be found again.
-            tokio::time::sleep(shared.config.scrub.first.max(PAUSE)).await;
+            // A non-member's data is about to be replaced, and known damage should not be reported again.
+            tokio::time::sleep(shared.config.scrub.initial_delay.max(PAUSE_POLL_INTERVAL)).await;
             continue;
         }
         let stage = |stage| shared.scrub.status.lock().stage = stage;
         let before = shared.counters.now();
         let started = Instant::now();
-        let mut pace = Pace::new(&shared);
+        let mut throttle = ScrubThrottle::new(&shared);
         stage(Some("log"));
-        files::log(&shared, &mut pace).await;
+        files::scrub_log(&shared, &mut throttle).await;
         stage(Some("tables"));
-        files::tables(&shared, &mut pace).await;
+        files::scrub_sstables(&shared, &mut throttle).await;
         stage(Some("rows"));
-        compare::rows(&shared, &mut pace).await;
+        compare::scrub_rows(&shared, &mut throttle).await;
         stage(None);
-        count(&shared.counters.scrub_passes, 1);
+        add_to_counter(&shared.counters.scrub_passes, 1);
         let after = shared.counters.now();
         tracing::info!(
             seconds = started.elapsed().as_secs(),
@@ -132,36 +132,36 @@ pub(crate) async fn keep(shared: Arc<Shared>) {
             ranges_skipped = after.scrub_ranges_skipped - before.scrub_ranges_skipped,
             ranges_wrong = after.scrub_ranges_wrong - before.scrub_ranges_wrong,
             rows_repaired = after.scrub_rows_repaired - before.scrub_rows_repaired,
-            "looked through the disk"
+            "scrub pass finished"
         );
         tokio::time::sleep(shared.config.scrub.period).await;
     }
 }
 
-/// Keeps a pass slow, and out of the way of others.
-struct Pace {
-    shared: Arc<Shared>,
-    /// When what has been read so far is paid for.
-    paid: Instant,
+/// Limits the read rate of a scrub pass and pauses it while the node is busy.
+struct ScrubThrottle {
+    shared: Arc<StorageContext>,
+    /// The time at which the rate limit allows the next read.
+    next_read_at: Instant,
 }
 
-impl Pace {
-    fn new(shared: &Arc<Shared>) -> Pace {
-        Pace { shared: shared.clone(), paid: Instant::now() }
+impl ScrubThrottle {
+    fn new(shared: &Arc<StorageContext>) -> ScrubThrottle {
+        ScrubThrottle { shared: shared.clone(), next_read_at: Instant::now() }
     }
-    /// Waits until this many bytes more may be read. `nodes`: how many have read them, since what this one asks of others
-    /// they ask of it at the same time.
-    async fn pay(&mut self, bytes: usize, nodes: usize) {
-        count(&self.shared.counters.scrub_bytes, bytes as u64);
+    /// Accounts for `bytes` and waits as the rate limit requires. The bytes count `nodes` times, because the
+    /// peers send this node the same requests that it sends them.
+    async fn consume(&mut self, bytes: usize, nodes: usize) {
+        add_to_counter(&self.shared.counters.scrub_bytes, bytes as u64);
         let rate = self.shared.config.scrub.bytes_per_second.max(1);
-        // Time that was not used is lost: after a pause there is no burst.
-        let price = Duration::from_secs_f64((bytes * nodes) as f64 / rate as f64);
-        self.paid = self.paid.max(Instant::now()) + price;
-        tokio::time::sleep_until(self.paid.into()).await;
+        // Unused time does not accumulate, so there is no burst after a pause.
+        let delay = Duration::from_secs_f64((bytes * nodes) as f64 / rate as f64);
+        self.next_read_at = self.next_read_at.max(Instant::now()) + delay;
+        tokio::time::sleep_until(self.next_read_at.into()).await;
         let end = Instant::now() + PAUSE_MAX;
-        let busy = || self.shared.inbox.len() > BUSY_REQUESTS || self.shared.rows_queue.len() > BUSY_ROWS;
+        let busy = || self.shared.inbox.len() > BUSY_REQUESTS || self.shared.apply_queue.len() > BUSY_ROWS;
         while busy() && Instant::now() < end {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(PAUSE_POLL_INTERVAL).await;
         }
     }
 }

@@ -1,52 +1,52 @@
-//! Connections to this node: who they are, and which thread answers what.
+//! Serves incoming connections: authenticates each peer and dispatches its requests.
 //!
-//! Heartbeats and the first message are answered here, so that they never wait for the disk; rows go to
-//! the readers, the feed of an instance to a task of its own, everything else to the storage thread.
+//! Heartbeats and the initial `Hello` are answered here, so that they never wait for the disk. Row reads go
+//! to the reader threads, each subscription to its own task, and everything else to the storage thread.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use node_core::feed::{Next, Subscriber};
-use node_core::ids::{ConnectionId, Vector};
-use node_core::instances::{Heard, Standing};
-use node_core::purge::{Stage, WIRE_SINCE};
-use node_core::wire::{Encoded, Peer, Reply, Request};
+use node_core::connected_instances::{HeartbeatInfo, HeartbeatOutcome};
+use node_core::feed::{FeedSubscriber, NextDelivery};
+use node_core::ids::{ConnectionId, VersionVector};
+use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
+use node_core::wire::{EncodeOnce, PeerIdentity, Reply, Request};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::carrier::{Accepted, CarrierError};
-use crate::certificates::Part;
+use crate::base_backup;
+use crate::bulk_payloads::{BulkPayloadError, PayloadFragment};
+use crate::certificates::NodeRole;
 use crate::connection::Connection;
-use crate::reads::{RELEASE_TOO_OLD, chain, read_piece, refuse};
-use crate::records::{Piece, RecordError};
-use crate::rows::{Backlog, RowsHandle};
+use crate::reads::{RELEASE_TOO_OLD, error_chain, refuse_read, send_payload_fragment};
+use crate::rows::{Backlog, RowStoreHandle};
 use crate::scrub::compare;
-use crate::seed;
-use crate::shared::{Shared, Work};
+use crate::shared::{StorageContext, StorageInput};
+use crate::transport::{IncomingConnection, TransportError};
 
-/// How long a new connection may take to say who it is.
+/// How long a new connection may take to send `Hello`.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections served at a time; more are refused. Instances and storage nodes have one each.
+/// Maximum number of concurrent connections. Each instance and each storage node uses one.
 pub(crate) const CONNECTIONS_MAX: usize = 256;
-/// Decided history read back at once.
+/// Amount of the stored feed that is read at once for a subscriber that is behind.
 const BACKLOG_BYTES: usize = 1 << 20;
-/// An archive gets what was decided over so long in one message, of at most so much: waking it for each round of votes would
-/// cost as much as a replica does.
-const ARCHIVE_GATHERS: Duration = Duration::from_millis(25);
+/// The feed for an archive is batched over this interval, up to [`ARCHIVE_MESSAGE_BYTES`] per message. Waking
+/// the archive for every round of votes would cost as much as a replica does.
+const ARCHIVE_BATCH_DELAY: Duration = Duration::from_millis(25);
 const ARCHIVE_MESSAGE_BYTES: usize = 256 << 10;
 
 /// Serves a connection until it closes.
-pub(crate) async fn serve(shared: Arc<Shared>, accepted: Accepted) {
-    let Accepted { remote, sender, mut receiver } = accepted;
+pub(crate) async fn serve(shared: Arc<StorageContext>, accepted: IncomingConnection) {
+    let IncomingConnection { remote, sender, mut receiver } = accepted;
     let refuse = |reason: String| {
         tracing::warn!(?remote, %reason, "connection refused");
         let _ = sender.send(&Reply::Refused { reason });
         sender.close();
     };
-    let Ok(_place) = shared.connections.try_acquire() else {
-        return refuse(format!("the storage node has {CONNECTIONS_MAX} connections, and takes no more"));
+    let Ok(_permit) = shared.connections.try_acquire() else {
+        return refuse(format!("the storage node has reached its limit of {CONNECTIONS_MAX} connections"));
     };
     let greeting = tokio::time::timeout(HELLO_TIMEOUT, receiver.recv());
     let greeting = tokio::select! {
@@ -55,16 +55,19 @@ pub(crate) async fn serve(shared: Arc<Shared>, accepted: Accepted) {
     };
     let mut first = match greeting {
         Ok(Ok(Some(first))) => first,
-        Ok(Err(error)) => return error.other_version().map_or((), refuse),
-        // Silent for too long, or closed: nobody is there to be told.
+        Ok(Err(error)) => return error.incompatibility_reason().map_or((), refuse),
+        // The peer timed out or disconnected, so there is no point in sending a reason.
         Ok(Ok(None)) | Err(_) => return,
     };
     let Request::Hello { peer, cluster } = first.remove(0) else {
-        let _ = sender.send(&Reply::Refused { reason: "a connection begins with Hello".to_owned() });
+        let _ = sender
+            .send(&Reply::Refused { reason: "the first message on a connection must be Hello".to_owned() });
         return sender.close();
     };
-    let objection = objection(&shared, &peer, &cluster);
-    if let Some(reason) = objection.or_else(|| mistrust(&shared, &peer, receiver.certificate())) {
+    let rejection = check_peer_identity(&shared, &peer, &cluster);
+    if let Some(reason) =
+        rejection.or_else(|| check_peer_certificate(&shared, &peer, receiver.peer_certificate()))
+    {
         return refuse(reason);
     }
     let connection = Arc::new(Connection {
@@ -72,46 +75,56 @@ pub(crate) async fn serve(shared: Arc<Shared>, accepted: Accepted) {
         peer,
         version: sender.version(),
         sender,
-        seed_wanted: Notify::new(),
-        told: node_locks::Mutex::default(),
+        backup_requested: Notify::new(),
+        sent_generations: node_locks::Mutex::default(),
     });
     let membership = *shared.membership.lock();
     let welcome = Reply::Welcome {
         id: shared.config.id,
-        run: shared.run,
+        incarnation: shared.incarnation,
         membership,
         zone: shared.config.zone.clone(),
     };
     let _ = connection.sender.send(&welcome);
     tracing::info!(peer = ?connection.peer, ?remote, "connected");
-    if matches!(connection.peer, Peer::Instance { .. }) {
-        shared.instances.lock().connected(&connection, shared.millis(Instant::now()));
+    if matches!(connection.peer, PeerIdentity::Instance { .. }) {
+        shared.instances.lock().add_connection(&connection, shared.to_millis(Instant::now()));
         shared.topology_changed.notify_one();
     }
-    let wanted = watch::Sender::new(None);
-    let feeding = subscriptions(shared.clone(), connection.clone(), wanted.subscribe());
+    let subscription = watch::Sender::new(None);
+    let feeding = serve_subscriptions(shared.clone(), connection.clone(), subscription.subscribe());
     let _feeding = AbortOnDropHandle::new(tokio::spawn(feeding));
-    let _seeding = matches!(connection.peer, Peer::Archive { .. })
-        .then(|| AbortOnDropHandle::new(tokio::spawn(seed::hand_over(shared.clone(), connection.clone()))));
+    let _backup_sender = matches!(connection.peer, PeerIdentity::Archive { .. }).then(|| {
+        AbortOnDropHandle::new(tokio::spawn(base_backup::send_backups_to_archive(
+            shared.clone(),
+            connection.clone(),
+        )))
+    });
     let end = tokio::select! {
-        end = receive(&shared, &connection, first, &mut receiver, &wanted) => Some(end),
+        end = receive_requests(&shared, &connection, first, &mut receiver, &subscription) => Some(end),
         () = shared.stop.cancelled() => None,
     };
-    // What this node ends itself, the instance may not know of yet.
-    let ended =
-        matches!(end, Some(Ok(()) | Err(CarrierError::Broken { .. }))) && !connection.sender.was_cut();
+    // If this node closed the connection, the instance may not know that yet.
+    let closed_by_peer =
+        matches!(end, Some(Ok(()) | Err(TransportError::Broken { .. }))) && !connection.sender.was_aborted();
     connection.sender.close();
-    if matches!(connection.peer, Peer::Instance { .. }) {
-        shared.instances.lock().disconnected(&connection, ended, shared.millis(Instant::now()));
+    if matches!(connection.peer, PeerIdentity::Instance { .. }) {
+        shared.instances.lock().remove_connection(
+            &connection,
+            closed_by_peer,
+            shared.to_millis(Instant::now()),
+        );
         shared.topology_changed.notify_one();
     }
     match end {
         Some(Ok(())) | None => tracing::info!(peer = ?connection.peer, "disconnected"),
-        Some(Err(error)) => tracing::info!(peer = ?connection.peer, error = %chain(&error), "disconnected"),
+        Some(Err(error)) => {
+            tracing::info!(peer = ?connection.peer, error = %error_chain(&error), "disconnected")
+        }
     }
 }
 
-fn objection(shared: &Shared, peer: &Peer, cluster: &str) -> Option<String> {
+fn check_peer_identity(shared: &StorageContext, peer: &PeerIdentity, cluster: &str) -> Option<String> {
     if cluster != shared.config.cluster {
         return Some(format!(
             "this storage node belongs to cluster {}, not {cluster}",
@@ -119,43 +132,49 @@ fn objection(shared: &Shared, peer: &Peer, cluster: &str) -> Option<String> {
         ));
     }
     match peer {
-        Peer::Storage { id, .. } if *id == shared.config.id => {
-            Some(format!("storage node {} exists twice", id.0))
+        PeerIdentity::Storage { id, .. } if *id == shared.config.id => {
+            Some(format!("the peer has the same storage node ID as this node ({})", id.0))
         }
-        Peer::Storage { id, .. } if id.0 as usize >= shared.config.peers.len() => {
-            Some(format!("there is no storage node {} in a volume of {}", id.0, shared.config.peers.len()))
-        }
-        Peer::Storage { .. } | Peer::Instance { .. } | Peer::Archive { .. } => None,
+        PeerIdentity::Storage { id, .. } if id.0 as usize >= shared.config.peers.len() => Some(format!(
+            "storage node ID {} is out of range for a volume of {} nodes",
+            id.0,
+            shared.config.peers.len()
+        )),
+        PeerIdentity::Storage { .. } | PeerIdentity::Instance { .. } | PeerIdentity::Archive { .. } => None,
     }
 }
 
-/// Why the certificate that somebody has shown is not one for what it says to be.
-fn mistrust(shared: &Shared, peer: &Peer, shown: Option<CertificateDer<'_>>) -> Option<String> {
-    let part = match peer {
-        Peer::Storage { .. } => Part::Storage,
-        Peer::Instance { .. } | Peer::Archive { .. } => Part::Instance,
+/// Returns a reason for refusal if the peer's certificate does not match the role that it claims.
+fn check_peer_certificate(
+    shared: &StorageContext,
+    peer: &PeerIdentity,
+    presented: Option<CertificateDer<'_>>,
+) -> Option<String> {
+    let role = match peer {
+        PeerIdentity::Storage { .. } => NodeRole::Storage,
+        PeerIdentity::Instance { .. } | PeerIdentity::Archive { .. } => NodeRole::Instance,
     };
-    shared.config.certificates.as_ref()?.objection(shown, part)
+    shared.config.certificates.as_ref()?.rejection_reason(presented, role)
 }
 
-/// A subscription's number, and what the subscriber has.
-type Subscription = (u64, Vector);
+/// A subscription's number and the subscriber's starting position.
+type Subscription = (u64, VersionVector);
 
-async fn receive(
-    shared: &Arc<Shared>,
+async fn receive_requests(
+    shared: &Arc<StorageContext>,
     connection: &Arc<Connection>,
     mut requests: Vec<Request>,
-    receiver: &mut crate::carrier::Receiver<Request>,
-    wanted: &watch::Sender<Option<Subscription>>,
-) -> Result<(), CarrierError> {
+    receiver: &mut crate::transport::Receiver<Request>,
+    subscription: &watch::Sender<Option<Subscription>>,
+) -> Result<(), TransportError> {
     loop {
         let mut rest = Vec::with_capacity(requests.len());
         for request in requests {
-            rest.extend(answer(shared, connection, request, wanted));
+            rest.extend(dispatch_request(shared, connection, request, subscription));
         }
         if !rest.is_empty() {
-            shared.inbox.push(Work::Requests { connection: connection.clone(), requests: rest });
-            shared.inbox.room().await;
+            shared.inbox.push(StorageInput::Requests { connection: connection.clone(), requests: rest });
+            shared.inbox.wait_for_space().await;
         }
         requests = match receiver.recv().await? {
             Some(requests) => requests,
@@ -164,74 +183,84 @@ async fn receive(
     }
 }
 
-/// Answers what the network side can; gives back what the storage thread has to.
-fn answer(
-    shared: &Arc<Shared>,
+/// Handles a request that does not need the storage thread. Otherwise returns the request.
+fn dispatch_request(
+    shared: &Arc<StorageContext>,
     connection: &Arc<Connection>,
     request: Request,
-    wanted: &watch::Sender<Option<Subscription>>,
+    subscription: &watch::Sender<Option<Subscription>>,
 ) -> Option<Request> {
     match request {
         Request::Heartbeat { beat, role, epoch, applied, low, lag_us } => {
-            let Peer::Instance { run, .. } = connection.peer else { return None };
-            let standing = Standing { role, epoch, applied, low, lag_us };
-            let now = shared.millis(Instant::now());
-            let Heard { news, lease } =
-                shared.instances.lock().known.heard(run, connection.id, standing, now);
+            let PeerIdentity::Instance { incarnation: run, .. } = connection.peer else { return None };
+            let report = HeartbeatInfo { role, epoch, applied, low, lag_us };
+            let now = shared.to_millis(Instant::now());
+            let HeartbeatOutcome { should_broadcast: notification, lease } =
+                shared.instances.lock().registry.on_heartbeat(run, connection.id, report, now);
             let _ = connection.sender.send(&Reply::Beat { beat, lease });
-            if *shared.stage.lock() == Stage::Active {
+            if *shared.purge_stage.lock() == PurgeStage::Active {
                 let _ = connection.sender.send(&Reply::Purging);
             }
-            if news {
+            if notification {
                 shared.topology_changed.notify_one();
             }
         }
         Request::Applied(applied) => {
-            let Peer::Instance { run, .. } = connection.peer else { return None };
-            let others = shared.instances.lock().applied(connection, &applied);
-            let news = Reply::Applied { run, applied };
-            let mut news = Encoded::new(&news);
+            let PeerIdentity::Instance { incarnation: run, .. } = connection.peer else { return None };
+            let others = shared.instances.lock().record_applied(connection, &applied);
+            let notification = Reply::Applied { incarnation: run, applied };
+            let mut notification = EncodeOnce::new(&notification);
             for other in others {
-                let _ = other.sender.send_encoded(other.version, &news.in_version(other.version));
+                let _ =
+                    other.sender.send_encoded(other.version, &notification.encode_for_version(other.version));
             }
         }
-        Request::Subscribe { number, from } => _ = wanted.send_replace(Some((number, from))),
-        Request::Unsubscribe => _ = wanted.send_replace(None),
+        Request::Subscribe { number, from } => _ = subscription.send_replace(Some((number, from))),
+        Request::Unsubscribe => _ = subscription.send_replace(None),
         Request::Read(read) => {
             if !shared.is_member() {
-                refuse(connection, read.id, "the storage node is not a member of the volume");
+                refuse_read(connection, read.id, "the storage node is not a member of the volume");
             } else if !read.newest && !read.from.is_empty() && !read.from.covers(&shared.low.lock()) {
-                refuse(connection, read.id, "the snapshot is older than what the storage node keeps");
-            } else if shared.reads.read(connection.clone(), read, Instant::now()) {
-                shared.rows_queue.hurry();
-                shared.inbox.push(Work::Hurry);
+                refuse_read(
+                    connection,
+                    read.id,
+                    "the snapshot is older than the row versions that the storage node retains",
+                );
+            } else if shared.reads.submit_block_read(connection.clone(), read, Instant::now()) {
+                shared.apply_queue.expedite();
+                shared.inbox.push(StorageInput::ReadWaiting);
             }
         }
-        question @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
-            // Whoever is not answered leaves this node out. What is not a member's counts for nothing.
+        digest_request @ (Request::Digest { .. } | Request::LiveDigest { .. }) => {
+            // A non-member's rows must not count, so it does not reply and the peer compares without it.
             if shared.is_member() {
                 let (own, connection) = (shared.clone(), connection.clone());
-                shared.reads.offer(move |rows| compare::answer(&own, rows, &connection, &question));
+                shared.reads.try_submit(move |rows| {
+                    compare::handle_digest_request(&own, rows, &connection, &digest_request)
+                });
             }
         }
         Request::Piece { record, total, from, bytes } => {
-            take_piece(shared, connection, Piece { record, total, from, bytes });
+            handle_payload_fragment(shared, connection, PayloadFragment { record, total, from, bytes });
         }
-        Request::Forget(record) => shared.records.forget(record),
+        Request::Forget(record) => shared.bulk_payloads.discard(record),
         Request::Pull { record, from } => {
-            // Whoever is not answered asks another node.
+            // If the job is dropped, the requester tries another node.
             let (own, connection) = (shared.clone(), connection.clone());
-            shared.reads.offer(move |_| read_piece(&own, &connection, record, from));
+            shared.reads.try_submit(move |_| send_payload_fragment(&own, &connection, record, from));
         }
-        Request::Mark(id) => mark(shared, connection, id),
-        Request::Seed(_) => connection.seed_wanted.notify_one(),
-        Request::About { tier, reads } => {
-            let Peer::Instance { run, .. } = connection.peer else { return None };
-            if shared.instances.lock().known.about(run, connection.id, tier, reads) {
+        Request::TimeIndex(id) => handle_time_index_request(shared, connection, id),
+        Request::BaseBackup(_) => connection.backup_requested.notify_one(),
+        Request::InstanceAttributes { tier, reads } => {
+            let PeerIdentity::Instance { incarnation: run, .. } = connection.peer else { return None };
+            if shared.instances.lock().registry.set_attributes(run, connection.id, tier, reads) {
                 shared.topology_changed.notify_one();
             }
         }
-        Request::Join(..) if connection.version < WIRE_SINCE && *shared.stage.lock() != Stage::Inactive => {
+        Request::Join(..)
+            if connection.version < MIN_WIRE_VERSION
+                && *shared.purge_stage.lock() != PurgeStage::Inactive =>
+        {
             let _ = connection.sender.send(&Reply::Refused { reason: RELEASE_TOO_OLD.to_owned() });
         }
         Request::Hello { .. } => {}
@@ -240,21 +269,22 @@ fn answer(
     None
 }
 
-/// Says where the rows are once they have everything that is acknowledged by now.
-fn mark(shared: &Arc<Shared>, connection: &Arc<Connection>, id: u64) {
-    shared.archive.lock().heard(Instant::now());
+/// Replies to an archive's time index request with the applied vector, once that covers all transactions
+/// acknowledged so far.
+fn handle_time_index_request(shared: &Arc<StorageContext>, connection: &Arc<Connection>, id: u64) {
+    shared.archive.lock().last_contact(Instant::now());
     let (own, connection) = (shared.clone(), connection.clone());
-    shared.inbox.push(Work::Cut(Box::new(move |cut| {
-        if cut.is_ok() {
+    shared.inbox.push(StorageInput::Checkpoint(Box::new(move |checkpoint| {
+        if checkpoint.is_ok() {
             let at = own.applied.lock().clone();
-            let _ = connection.sender.send(&Reply::Marked { id, at });
+            let _ = connection.sender.send(&Reply::TimeIndexed { id, at });
         }
     })));
 }
 
-/// Has a piece of a bulk record written, and says how much of it is here then.
-fn take_piece(shared: &Shared, connection: &Arc<Connection>, piece: Piece) {
-    let (record, connection) = (piece.record, connection.clone());
+/// Queues a bulk payload fragment for writing, and then replies with the number of bytes stored.
+fn handle_payload_fragment(shared: &StorageContext, connection: &Arc<Connection>, fragment: PayloadFragment) {
+    let (record, connection) = (fragment.record, connection.clone());
     let refusing = match shared.is_member() {
         true => shared.published.lock().refusing.clone(),
         false => Some("the storage node is not a member of the volume".to_owned()),
@@ -264,100 +294,109 @@ fn take_piece(shared: &Shared, connection: &Arc<Connection>, piece: Piece) {
         return;
     }
     let id = shared.config.id.0;
-    let answer = move |written: Result<u64, RecordError>| {
+    let on_written = move |written: Result<u64, BulkPayloadError>| {
         let reply = match written {
             Ok(upto) => Reply::Held { record, upto },
-            // The node takes other transactions, and this one once others are decided.
-            Err(error @ RecordError::Crowded { .. }) => {
+            // The node still accepts other transactions, and will accept this one once others are decided.
+            Err(error @ BulkPayloadError::TooManyRows { .. }) => {
                 Reply::Refused { reason: format!("storage node {id}: {error}") }
             }
             Err(error) => {
-                tracing::error!(error = %chain(&error), "a bulk record cannot be written");
-                Reply::Unheld { record, reason: format!("storage node {id}: {}", chain(&error)) }
+                tracing::error!(error = %error_chain(&error), "failed to write a bulk payload");
+                Reply::Unheld { record, reason: format!("storage node {id}: {}", error_chain(&error)) }
             }
         };
         let _ = connection.sender.send(&reply);
     };
-    shared.records.push(piece, Box::new(answer));
+    shared.bulk_payloads.push(fragment, Box::new(on_written));
 }
 
-/// Sends the decided history of the newest subscription, until the connection closes.
-async fn subscriptions(
-    shared: Arc<Shared>,
+/// Streams the feed for the connection's most recent subscription until the connection closes.
+async fn serve_subscriptions(
+    shared: Arc<StorageContext>,
     connection: Arc<Connection>,
-    mut wanted: watch::Receiver<Option<Subscription>>,
+    mut subscription: watch::Receiver<Option<Subscription>>,
 ) {
-    while wanted.changed().await.is_ok() {
-        let Some((number, from)) = wanted.borrow_and_update().clone() else { continue };
-        // Not `wanted` itself, which has to see the change in the next round.
-        let mut newer = wanted.clone();
+    while subscription.changed().await.is_ok() {
+        let Some((number, from)) = subscription.borrow_and_update().clone() else { continue };
+        // Use a clone, because `subscription` itself must still see the change in the next iteration.
+        let mut newer = subscription.clone();
         let fed = tokio::select! {
-            fed = feed(&shared, &connection, number, from) => fed,
+            fed = stream_feed(&shared, &connection, number, from) => fed,
             _ = newer.changed() => continue,
         };
         if let Err(error) = fed {
-            tracing::warn!(peer = ?connection.peer, reason = %chain(&*error), "a subscriber is cut off");
-            return connection.sender.cut();
+            tracing::warn!(peer = ?connection.peer, reason = %error_chain(&*error), "disconnecting a feed subscriber");
+            return connection.sender.abort();
         }
     }
 }
 
-type Failed = Box<dyn std::error::Error + Send + Sync>;
+type FeedError = Box<dyn std::error::Error + Send + Sync>;
 
-async fn feed(shared: &Shared, connection: &Connection, number: u64, at: Vector) -> Result<(), Failed> {
+async fn stream_feed(
+    shared: &StorageContext,
+    connection: &Connection,
+    number: u64,
+    at: VersionVector,
+) -> Result<(), FeedError> {
     connection.sender.send_bulk(&Reply::Subscribed { number })?;
     let mut changed = shared.feed.watch();
-    let mut subscriber = Subscriber::new(at);
-    let gathers = matches!(connection.peer, Peer::Archive { .. });
-    if gathers {
+    let mut subscriber = FeedSubscriber::new(at);
+    let is_archive = matches!(connection.peer, PeerIdentity::Archive { .. });
+    if is_archive {
         let mut archive = shared.archive.lock();
         archive.sent = subscriber.at().clone();
-        archive.heard(Instant::now());
+        archive.last_contact(Instant::now());
     }
     loop {
-        if gathers {
+        if is_archive {
             shared.archive.lock().sent = subscriber.at().clone();
         }
         let next = subscriber.next(&changed.borrow_and_update());
         match next {
-            Next::Chunk(chunk) if gathers => {
+            NextDelivery::Chunk(chunk) if is_archive => {
                 connection.sender.ready().await?;
-                let gathered = subscriber.gathered(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
+                let gathered = subscriber.coalesce_chunks(&chunk, &changed.borrow(), ARCHIVE_MESSAGE_BYTES);
                 connection.sender.send_bulk(&gathered)?;
             }
-            Next::Chunk(chunk) => {
+            NextDelivery::Chunk(chunk) => {
                 connection.sender.ready().await?;
                 let version = connection.version;
                 connection.sender.send_encoded_bulk(version, chunk.encoded(subscriber.at(), version))?;
-                subscriber.sent(&chunk);
+                subscriber.mark_sent(&chunk);
             }
-            Next::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
-            Next::Stored(from) => match stored(shared, from).await? {
+            NextDelivery::Reset(at) => connection.sender.send_bulk(&Reply::FeedReset { at })?,
+            NextDelivery::FromRowStore(from) => match read_stored_feed(shared, from).await? {
                 Some((items, to)) => {
                     connection.sender.ready().await?;
                     let low = shared.low.lock().clone();
                     connection.sender.send_bulk(&Reply::Feed { items, low })?;
-                    subscriber.stored(&to);
+                    subscriber.mark_stored_sent(&to);
                 }
-                None => subscriber.gone(),
+                None => subscriber.history_lost(),
             },
-            Next::Wait => {
+            NextDelivery::Wait => {
                 if changed.changed().await.is_err() {
                     return Ok(());
                 }
-                if gathers {
-                    tokio::time::sleep(ARCHIVE_GATHERS).await;
+                if is_archive {
+                    tokio::time::sleep(ARCHIVE_BATCH_DELAY).await;
                 }
             }
         }
     }
 }
 
-/// A piece of the history that is stored.
-async fn stored(shared: &Shared, from: Vector) -> Result<Option<Backlog>, Failed> {
-    let read = move |rows: &RowsHandle| rows.read_patiently(|store| store.backlog(&from, BACKLOG_BYTES));
-    match shared.reads.ask(read).await.ok_or("the node is stopping")?? {
-        Some((items, _)) if items.is_empty() => Err("the stored history has a gap".into()),
-        piece => Ok(piece),
+/// Reads the next batch of the feed from the row store's transaction records.
+async fn read_stored_feed(
+    shared: &StorageContext,
+    from: VersionVector,
+) -> Result<Option<Backlog>, FeedError> {
+    let read =
+        move |rows: &RowStoreHandle| rows.read_when_open(|store| store.read_backlog(&from, BACKLOG_BYTES));
+    match shared.reads.execute(read).await.ok_or("the node is stopping")?? {
+        Some((items, _)) if items.is_empty() => Err("the stored transaction records have a gap".into()),
+        fragment => Ok(fragment),
     }
 }

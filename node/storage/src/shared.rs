@@ -1,4 +1,4 @@
-//! What the threads and tasks of one storage node share.
+//! State shared by the threads and tasks of a storage node.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,86 +7,95 @@ use std::time::{Duration, Instant};
 
 use node_core::coordinator::Millis;
 use node_core::feed::txn_bytes;
-use node_core::ids::{Epoch, RecordId, RunId, Seat, Seq, StorageId, Vector};
-use node_core::purge::Stage;
-use node_core::wire::{Membership, Reply, Request, SeatInfo};
+use node_core::ids::{BulkPayloadId, Epoch, Incarnation, Seq, StorageId, VersionVector, WriterSlot};
+use node_core::purge::PurgeStage;
+use node_core::wire::{Membership, Reply, Request, WriterSlotInfo};
 use node_locks::{Condvar, Mutex};
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::accept_log::Segment;
-use crate::applier::RowsQueue;
-use crate::carrier::Sender;
+use crate::applier::ApplyQueue;
+use crate::bulk_payloads::BulkPayloadStore;
 use crate::config::StorageConfig;
 use crate::connection::Connection;
 use crate::disk;
-use crate::feed::Feed;
-use crate::instances::Registry;
-use crate::node::random;
-use crate::reads::Reads;
-use crate::records::Records;
-use crate::rows::{Aside, RowWriter};
-use crate::scrub::Scrub;
+use crate::feed::SharedFeed;
+use crate::instances::InstanceConnections;
+use crate::node::random_id;
+use crate::reads::ReaderPool;
+use crate::rows::{Quarantine, RowWriter};
+use crate::scrub::ScrubState;
 use crate::server::CONNECTIONS_MAX;
 use crate::status::{Counters, StorageStatus};
+use crate::transport::Sender;
 
-/// Requests that may wait for the storage thread before connections are read no further.
+/// Connections stop being read while this many requests are queued for the storage thread.
 const INBOX_REQUESTS_MAX: usize = 20_000;
-/// And how many bytes of records in them, about.
+/// Connections also stop being read while the queued transactions reach about this size.
 const INBOX_BYTES_MAX: usize = 64 << 20;
 
-/// For so long after the archive was last heard of, history that it has not received is kept up to the usual limit.
-const ARCHIVE_AWAITED: Duration = Duration::from_secs(24 * 3600);
+/// For this long after the archive's last request, transaction records that it has not received are kept, up
+/// to the normal retention limit.
+const ARCHIVE_RETENTION_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// How far the archive has come with the history of this node.
+/// How much of this node's feed the archive has received.
 #[derive(Default)]
 pub(crate) struct ArchiveProgress {
-    /// Sent, though perhaps to a process that is stuck.
-    pub(crate) sent: Vector,
-    /// What had been sent when the archive last asked for something, and when that was.
-    heard: Option<(Vector, Instant)>,
+    /// The position sent so far. The archive may be stuck and not have processed it.
+    pub(crate) sent: VersionVector,
+    /// The position that had been sent at the archive's last request, and the time of that request.
+    last_contact: Option<(VersionVector, Instant)>,
 }
 
 impl ArchiveProgress {
-    pub(crate) fn heard(&mut self, now: Instant) {
-        self.heard = Some((self.sent.clone(), now));
+    pub(crate) fn last_contact(&mut self, now: Instant) {
+        self.last_contact = Some((self.sent.clone(), now));
     }
-    pub(crate) fn received(&self, now: Instant) -> Option<Vector> {
-        self.heard.as_ref().filter(|(_, at)| now < *at + ARCHIVE_AWAITED).map(|(sent, _)| sent.clone())
+    pub(crate) fn received(&self, now: Instant) -> Option<VersionVector> {
+        self.last_contact
+            .as_ref()
+            .filter(|(_, at)| now < *at + ARCHIVE_RETENTION_TIMEOUT)
+            .map(|(sent, _)| sent.clone())
     }
 }
 
-/// Something for the storage thread.
-pub(crate) enum Work {
-    /// Requests of a connection, in order.
+/// An input for the storage thread.
+pub(crate) enum StorageInput {
+    /// Requests from one connection, in order.
     Requests { connection: Arc<Connection>, requests: Vec<Request> },
-    /// What another storage node answered.
+    /// Replies from another storage node.
     Replies { peer: StorageId, replies: Vec<Reply> },
-    /// The connection to another storage node is gone.
+    /// The connection to another storage node was lost.
     PeerDown(StorageId),
-    /// A read waits for rows.
-    Hurry,
-    /// So much of a bulk record that was asked of a peer is here now.
-    Pulled { record: RecordId, upto: u64 },
-    /// All rows of a disk that joins are durable.
-    Copied,
-    /// Which segments of the accept log matter now?
-    LogSegments(oneshot::Sender<Vec<Segment>>),
-    /// A segment of the accept log is damaged. The answer: whether it was part of the log, and is replaced.
-    LogDamaged { generation: u64, answer: oneshot::Sender<bool> },
-    /// Somebody waits until the rows include everything that has been acknowledged by now; or hears why that takes too long.
-    Cut(CutAnswer),
+    /// A read is waiting for transactions to be applied.
+    ReadWaiting,
+    /// A bulk payload being fetched from a peer is now stored up to this offset.
+    PayloadProgress { record: BulkPayloadId, upto: u64 },
+    /// The full copy of a disk being readmitted is durable.
+    CopyFinished,
+    /// Requests the list of live accept log segments.
+    ListLogSegments(oneshot::Sender<Vec<Segment>>),
+    /// Reports a damaged accept log segment. The reply says whether it was still part of the log and is being
+    /// replaced.
+    LogDamaged { generation: u64, reply: oneshot::Sender<bool> },
+    /// Requests a callback once the row store includes all transactions acknowledged so far, or with an error
+    /// if that takes too long.
+    Checkpoint(CheckpointCallback),
 }
 
-/// What is to be done then, in no time.
-pub(crate) type CutAnswer = Box<dyn FnOnce(Result<(), String>) + Send>;
+/// Called on the storage thread when a checkpoint is reached or fails. Must not block.
+pub(crate) type CheckpointCallback = Box<dyn FnOnce(Result<(), String>) + Send>;
 
-impl Work {
-    /// How many requests it counts as, and how many bytes of records they bring, about.
+impl StorageInput {
+    /// Returns the number of requests and the approximate bytes that this input counts towards the inbox
+    /// limits.
     fn size(&self) -> (usize, usize) {
         match self {
-            Work::Requests { requests, .. } => (requests.len(), requests.iter().map(request_bytes).sum()),
-            Work::Replies { replies, .. } => (replies.len(), replies.iter().map(reply_bytes).sum()),
+            StorageInput::Requests { requests, .. } => {
+                (requests.len(), requests.iter().map(request_bytes).sum())
+            }
+            StorageInput::Replies { replies, .. } => (replies.len(), replies.iter().map(reply_bytes).sum()),
             _ => (1, 0),
         }
     }
@@ -105,23 +114,23 @@ fn request_bytes(request: &Request) -> usize {
         Request::Accept { body: Some(txn), .. }
         | Request::Prepare { body: Some(txn), .. }
         | Request::Decide { body: Some(txn), .. } => txn_bytes(txn),
-        Request::Activate(closing) | Request::Activated(closing) => {
-            closing.bodies.iter().map(|txn| txn_bytes(txn)).sum()
+        Request::Activate(closure) | Request::Activated(closure) => {
+            closure.bodies.iter().map(|txn| txn_bytes(txn)).sum()
         }
         _ => 0,
     }
 }
 
 #[derive(Default)]
-struct Waiting {
-    work: VecDeque<Work>,
+struct InboxState {
+    work: VecDeque<StorageInput>,
     requests: usize,
     bytes: usize,
     stopped: bool,
 }
 
-impl Waiting {
-    fn full(&self) -> bool {
+impl InboxState {
+    fn is_full(&self) -> bool {
         self.requests >= INBOX_REQUESTS_MAX || self.bytes >= INBOX_BYTES_MAX
     }
 }
@@ -129,16 +138,16 @@ impl Waiting {
 /// The storage thread's queue.
 #[derive(Default)]
 pub(crate) struct Inbox {
-    waiting: Mutex<Waiting>,
+    state: Mutex<InboxState>,
     arrived: Condvar,
-    room: Notify,
+    wait_for_space: Notify,
 }
 
 impl Inbox {
-    pub(crate) fn push(&self, work: Work) {
+    pub(crate) fn push(&self, work: StorageInput) {
         let (requests, bytes) = work.size();
         let was_empty = {
-            let mut waiting = self.waiting.lock();
+            let mut waiting = self.state.lock();
             waiting.requests += requests;
             waiting.bytes += bytes;
             waiting.work.push_back(work);
@@ -148,164 +157,165 @@ impl Inbox {
             self.arrived.notify_one();
         }
     }
-    /// Waits until the queue may grow.
-    pub(crate) async fn room(&self) {
+    /// Waits until the inbox is below its limits.
+    pub(crate) async fn wait_for_space(&self) {
         loop {
-            let room = self.room.notified();
-            tokio::pin!(room);
-            room.as_mut().enable();
-            if !self.waiting.lock().full() {
+            let space_available = self.wait_for_space.notified();
+            tokio::pin!(space_available);
+            space_available.as_mut().enable();
+            if !self.state.lock().is_full() {
                 return;
             }
-            room.await;
+            space_available.await;
         }
     }
-    /// Everything queued; waits for something until `deadline`. `None` once stopped and empty.
-    pub(crate) fn take(&self, deadline: Option<Instant>) -> Option<VecDeque<Work>> {
-        let mut waiting = self.waiting.lock();
+    /// Takes all queued inputs, waiting until `deadline` if there are none. Returns `None` once the inbox is
+    /// stopped and empty.
+    pub(crate) fn take_all(&self, deadline: Option<Instant>) -> Option<VecDeque<StorageInput>> {
+        let mut waiting = self.state.lock();
         while waiting.work.is_empty() {
             if waiting.stopped {
                 return None;
             }
-            let late;
-            (waiting, late) = match deadline {
+            let timed_out;
+            (waiting, timed_out) = match deadline {
                 None => (self.arrived.wait(waiting), false),
                 Some(deadline) => self.arrived.wait_until(waiting, deadline),
             };
-            if late {
+            if timed_out {
                 break;
             }
         }
-        let full = waiting.full();
+        let full = waiting.is_full();
         waiting.requests = 0;
         waiting.bytes = 0;
         let work = std::mem::take(&mut waiting.work);
         drop(waiting);
         if full {
-            self.room.notify_waiters();
+            self.wait_for_space.notify_waiters();
         }
         Some(work)
     }
     pub(crate) fn stop(&self) {
-        self.waiting.lock().stopped = true;
+        self.state.lock().stopped = true;
         self.arrived.notify_one();
     }
     pub(crate) fn len(&self) -> usize {
-        self.waiting.lock().requests
+        self.state.lock().requests
     }
 }
 
-/// What the storage thread tells the others about the acceptor, a moment late.
+/// The acceptor state that the storage thread publishes to other threads, with a short delay.
 #[derive(Clone, Default)]
-pub(crate) struct Published {
-    pub(crate) settled: Vec<(Seat, Epoch, Seq)>,
+pub(crate) struct AcceptorStatus {
+    pub(crate) settled: Vec<(WriterSlot, Epoch, Seq)>,
     pub(crate) undecided: usize,
     pub(crate) log_bytes: u64,
     pub(crate) refusing: Option<String>,
-    /// How many disks came before this one.
+    /// The disk generation: the number of earlier disks with this node's ID.
     pub(crate) generation: u64,
 }
 
-/// What the threads and tasks of one storage node share.
-pub(crate) struct Shared {
+/// State shared by the threads and tasks of a storage node.
+pub(crate) struct StorageContext {
     pub(crate) config: StorageConfig,
-    pub(crate) run: RunId,
-    /// The clock of the state machines begins here: when this process took its disk.
+    pub(crate) incarnation: Incarnation,
+    /// When this process locked its data directory. The state machines measure time from here.
     started: Instant,
     pub(crate) inbox: Inbox,
     pub(crate) membership: Mutex<Membership>,
-    /// Wakes the tasks that ask peers, when this node's membership has changed.
+    /// Wakes the peer tasks when this node's membership changes.
     pub(crate) membership_changed: tokio::sync::watch::Sender<()>,
-    pub(crate) instances: Mutex<Registry>,
-    pub(crate) seats: Mutex<Vec<SeatInfo>>,
-    /// Seats or instances changed.
+    pub(crate) instances: Mutex<InstanceConnections>,
+    pub(crate) writer_slots: Mutex<Vec<WriterSlotInfo>>,
+    /// Notified when the writer slots or the connected instances change.
     pub(crate) topology_changed: Notify,
-    pub(crate) feed: Feed,
-    pub(crate) reads: Reads,
-    pub(crate) records: Arc<Records>,
-    pub(crate) rows_queue: RowsQueue,
-    /// What the rows do not take.
-    pub(crate) aside: Aside,
-    /// Why the rows cannot be written at present.
-    pub(crate) rows_stuck: Mutex<Option<String>>,
-    /// Why the rows have to be rebuilt: the node stops.
+    pub(crate) feed: SharedFeed,
+    pub(crate) reads: ReaderPool,
+    pub(crate) bulk_payloads: Arc<BulkPayloadStore>,
+    pub(crate) apply_queue: ApplyQueue,
+    /// Committed writes that the row store could not store.
+    pub(crate) quarantine: Quarantine,
+    /// Why the row store is currently unwritable, if it is.
+    pub(crate) stall_reason: Mutex<Option<String>>,
+    /// Why the row store must be rebuilt. If this is set, the node is stopping.
     pub(crate) damage: Mutex<Option<String>>,
-    pub(crate) scrub: Scrub,
-    /// What the rows include.
-    pub(crate) applied: Mutex<Vector>,
-    /// What they include durably.
-    pub(crate) durable: Mutex<Vector>,
-    /// The oldest snapshot anybody reads.
-    pub(crate) low: Mutex<Vector>,
-    /// The durable stage of the rows.
-    pub(crate) stage: Mutex<Stage>,
-    /// [`node_core::keeper::Keeper::history_delivered`].
-    pub(crate) delivered: Mutex<Vector>,
+    pub(crate) scrub: ScrubState,
+    /// The row store's applied vector.
+    pub(crate) applied: Mutex<VersionVector>,
+    /// The row store's durable applied vector.
+    pub(crate) durable: Mutex<VersionVector>,
+    /// The low-water mark: the oldest snapshot that any instance reads.
+    pub(crate) low: Mutex<VersionVector>,
+    /// The row store's durable purge stage.
+    pub(crate) purge_stage: Mutex<PurgeStage>,
+    /// The position up to which the feed has been delivered to all peers and the archive.
+    pub(crate) delivered: Mutex<VersionVector>,
     pub(crate) archive: Mutex<ArchiveProgress>,
     /// Connections to the other storage nodes, by number.
     pub(crate) peers: Vec<Mutex<Option<Sender<Request>>>>,
-    pub(crate) published: Mutex<Published>,
+    pub(crate) published: Mutex<AcceptorStatus>,
     pub(crate) counters: Counters<AtomicU64>,
-    /// Connections that may be served beside those that are.
+    /// One permit for each further connection that may be accepted.
     pub(crate) connections: Semaphore,
     pub(crate) next_connection: AtomicU64,
-    /// Held by who sends an archive a seed.
-    pub(crate) handing_over: tokio::sync::Mutex<()>,
+    /// Held while a base backup is being sent to an archive.
+    pub(crate) backup_transfer_lock: tokio::sync::Mutex<()>,
     pub(crate) stop: CancellationToken,
 }
 
-impl Shared {
+impl StorageContext {
     pub(crate) fn new(
         config: StorageConfig,
         started: Instant,
         membership: Membership,
         rows: &RowWriter,
-        records: Arc<Records>,
+        bulk_payloads: Arc<BulkPayloadStore>,
         stop: CancellationToken,
-    ) -> Shared {
+    ) -> StorageContext {
         let (applied, durable) = (rows.applied().clone(), rows.durable().clone());
-        let reads = Reads::default();
+        let reads = ReaderPool::default();
         reads.set_applied(&applied);
         let opened = started.elapsed().as_millis();
-        Shared {
-            run: RunId(random()),
+        StorageContext {
+            incarnation: Incarnation(random_id()),
             started,
             inbox: Inbox::default(),
             membership: Mutex::new(membership),
             membership_changed: tokio::sync::watch::Sender::new(()),
-            instances: Mutex::new(Registry::new(Millis::try_from(opened).unwrap_or(Millis::MAX))),
-            seats: Mutex::new(Vec::new()),
+            instances: Mutex::new(InstanceConnections::new(Millis::try_from(opened).unwrap_or(Millis::MAX))),
+            writer_slots: Mutex::new(Vec::new()),
             topology_changed: Notify::new(),
-            feed: Feed::new(applied.clone()),
+            feed: SharedFeed::new(applied.clone()),
             reads,
-            records,
-            rows_queue: RowsQueue::default(),
-            aside: rows.aside(),
-            rows_stuck: Mutex::new(None),
+            bulk_payloads,
+            apply_queue: ApplyQueue::default(),
+            quarantine: rows.quarantine(),
+            stall_reason: Mutex::new(None),
             damage: Mutex::new(None),
-            scrub: Scrub::default(),
+            scrub: ScrubState::default(),
             applied: Mutex::new(applied),
             durable: Mutex::new(durable),
-            low: Mutex::new(Vector::new()),
-            stage: Mutex::new(rows.stage()),
+            low: Mutex::new(VersionVector::new()),
+            purge_stage: Mutex::new(rows.purge_stage()),
             delivered: Mutex::default(),
             archive: Mutex::default(),
             peers: config.peers.iter().map(|_| Mutex::new(None)).collect(),
-            published: Mutex::new(Published::default()),
+            published: Mutex::new(AcceptorStatus::default()),
             counters: Counters::default(),
             connections: Semaphore::new(CONNECTIONS_MAX),
             next_connection: AtomicU64::new(1),
-            handing_over: tokio::sync::Mutex::default(),
+            backup_transfer_lock: tokio::sync::Mutex::default(),
             config,
             stop,
         }
     }
-    /// True if this node votes and serves.
+    /// Returns whether this node is a member of the volume, and so votes and serves reads.
     pub(crate) fn is_member(&self) -> bool {
         matches!(*self.membership.lock(), Membership::Member(_))
     }
     pub(crate) fn status(&self) -> StorageStatus {
-        let Published { undecided, log_bytes, refusing, generation, .. } = self.published.lock().clone();
+        let AcceptorStatus { undecided, log_bytes, refusing, generation, .. } = self.published.lock().clone();
         StorageStatus {
             id: self.config.id,
             membership: *self.membership.lock(),
@@ -313,45 +323,44 @@ impl Shared {
             refusing,
             ordered: self.feed.end(),
             applied: self.applied.lock().clone(),
-            seats: self.seats.lock().clone(),
-            instances: self.instances.lock().known.infos(self.millis(Instant::now())),
+            writer_slots: self.writer_slots.lock().clone(),
+            instances: self.instances.lock().registry.infos(self.to_millis(Instant::now())),
             undecided,
             requests_queued: self.inbox.len(),
-            rows_queued: self.rows_queue.len(),
-            rows_waiting: self.rows_stuck.lock().is_some(),
-            purging: *self.stage.lock() == Stage::Active,
-            set_aside: self.aside.list().iter().map(ToString::to_string).collect(),
+            rows_queued: self.apply_queue.len(),
+            rows_waiting: self.stall_reason.lock().is_some(),
+            purging: *self.purge_stage.lock() == PurgeStage::Active,
+            quarantined: self.quarantine.list().iter().map(ToString::to_string).collect(),
             log_bytes,
-            record_bytes: self.records.bytes(),
+            bulk_payload_bytes: self.bulk_payloads.disk_bytes(),
             peers_connected: self.peers.iter().filter(|peer| peer.lock().is_some()).count(),
             scrub: self.scrub.status(),
             counters: self.counters.now(),
         }
     }
-    /// Why this node takes no proposals while its disk is full, for a person.
-    pub(crate) fn describe_full(&self) -> String {
+    /// Returns the message that explains why a node with a full disk rejects proposals.
+    pub(crate) fn disk_full_message(&self) -> String {
         let dir = self.config.data_dir.display();
         let free = match disk::space(&self.config.data_dir) {
             Ok(space) => format!("{} of {} MiB are free", space.free >> 20, space.total >> 20),
             Err(error) => format!("its free space is unknown: {error}"),
         };
         format!(
-            "storage node {}: its disk is full ({free} at {dir}): it reads and decides what was begun, and \
-             takes writes again by itself once there is space; free some, drop or truncate a table, or enlarge the disk",
+            "storage node {}: its disk is full ({free} at {dir}). It still serves reads and decides in-flight transactions, and accepts writes again automatically once there is space; free some space, drop or truncate a table, or enlarge the disk",
             self.config.id.0
         )
     }
-    /// Notes why the rows cannot be written at present.
-    pub(crate) fn set_rows_stuck(&self, reason: Option<String>) {
-        self.rows_queue.set_stuck(reason.is_some());
-        *self.rows_stuck.lock() = reason;
+    /// Records why the row store is unwritable, or clears the reason.
+    pub(crate) fn set_stall_reason(&self, reason: Option<String>) {
+        self.apply_queue.set_stalled(reason.is_some());
+        *self.stall_reason.lock() = reason;
     }
-    /// The time as the state machines count it.
-    pub(crate) fn millis(&self, now: Instant) -> Millis {
+    /// Converts an instant to the state machines' clock.
+    pub(crate) fn to_millis(&self, now: Instant) -> Millis {
         Millis::try_from(now.saturating_duration_since(self.started).as_millis()).unwrap_or(Millis::MAX)
     }
-    /// When the state machines' clock is there.
-    pub(crate) fn instant(&self, at: Millis) -> Instant {
+    /// Converts a time on the state machines' clock to an instant.
+    pub(crate) fn to_instant(&self, at: Millis) -> Instant {
         self.started + Duration::from_millis(at)
     }
 }
@@ -365,30 +374,30 @@ mod tests {
     use super::*;
 
     fn body(bytes: usize) -> SharedTxn {
-        let id = TxnId { seat: Seat(0), epoch: Epoch(1), seq: Seq(1) };
+        let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(1) };
         let write = Write { key: Bytes::from("k"), base: None, value: Some(vec![0; bytes].into()) };
-        Arc::new(Txn { id, deps: Vector::new(), writes: vec![write], checks: vec![], bulk: None })
+        Arc::new(Txn { id, deps: VersionVector::new(), writes: vec![write], checks: vec![], bulk: None })
     }
 
-    /// What peers answer counts as what is asked does.
-    fn work(requests: usize, bytes: usize) -> Work {
+    /// Builds peer replies, which count towards the inbox limits as requests do.
+    fn work(requests: usize, bytes: usize) -> StorageInput {
         let mut replies = vec![Reply::Beat { beat: 1, lease: 0 }; requests - 1];
         replies.push(Reply::Fetched { id: 1, known: vec![], bodies: vec![body(bytes)] });
-        Work::Replies { peer: StorageId(1), replies }
+        StorageInput::Replies { peer: StorageId(1), replies }
     }
 
     #[test]
-    fn a_full_inbox_holds_connections_back_until_it_is_taken() {
+    fn full_inbox_applies_backpressure_until_drained() {
         use futures::FutureExt;
         for (requests, bytes) in [(INBOX_REQUESTS_MAX, 1), (1, INBOX_BYTES_MAX)] {
             let inbox = Inbox::default();
             inbox.push(work(1, 1));
-            assert!(inbox.room().now_or_never().is_some());
+            assert!(inbox.wait_for_space().now_or_never().is_some());
             inbox.push(work(requests, bytes));
-            let mut room = Box::pin(inbox.room());
-            assert!(room.as_mut().now_or_never().is_none(), "{requests} requests, {bytes} bytes");
-            assert_eq!(inbox.take(None).map(|work| work.len()), Some(2));
-            assert!(room.now_or_never().is_some(), "there is room again");
+            let mut space_available = Box::pin(inbox.wait_for_space());
+            assert!(space_available.as_mut().now_or_never().is_none(), "{requests} requests, {bytes} bytes");
+            assert_eq!(inbox.take_all(None).map(|work| work.len()), Some(2));
+            assert!(space_available.now_or_never().is_some(), "there is room again");
         }
         assert!(request_bytes(&Request::Propose(body(1000))) >= 1000);
     }

@@ -1,62 +1,62 @@
-//! What a storage node tells people and metrics about itself.
+//! The status and metrics that a storage node reports.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_core::ids::{StorageId, Vector};
-use node_core::wire::{InstanceInfo, Membership, SeatInfo};
+use node_core::ids::{StorageId, VersionVector};
+use node_core::wire::{InstanceInfo, Membership, WriterSlotInfo};
 
 use crate::scrub::ScrubStatus;
 
-/// A storage node's standing at one moment.
+/// A snapshot of a storage node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageStatus {
     pub id: StorageId,
-    /// Its standing in the volume; it votes only as a member.
+    /// The node's membership in the volume. Only a member votes.
     pub membership: Membership,
-    /// How many disks had its number before: grows with each readmission.
+    /// The disk generation, which increases with each readmission.
     pub generation: u64,
-    /// Why it does not vote at present, for a person.
+    /// A human-readable reason why the node is currently not voting, if it is not.
     pub refusing: Option<String>,
-    /// Everything up to here was decided and ordered.
-    pub ordered: Vector,
-    /// Everything up to here is in the rows.
-    pub applied: Vector,
-    pub seats: Vec<SeatInfo>,
-    /// Instances connected here, and those that left a moment ago.
+    /// The position up to which transactions are decided and ordered.
+    pub ordered: VersionVector,
+    /// The position up to which transactions are applied to the row store.
+    pub applied: VersionVector,
+    pub writer_slots: Vec<WriterSlotInfo>,
+    /// The instances that are connected or have recently disconnected.
     pub instances: Vec<InstanceInfo>,
-    /// Undecided transactions with a record here.
+    /// Number of undecided transactions that this node knows of.
     pub undecided: usize,
-    /// Requests waiting for the storage thread.
+    /// Number of requests queued for the storage thread.
     pub requests_queued: usize,
-    /// Decided items waiting for the rows.
+    /// Number of feed items queued for the row store.
     pub rows_queued: usize,
-    /// True while the rows cannot be written for want of room; they are read as they are.
+    /// True while the row store is unwritable because the disk is full. Reads continue.
     pub rows_waiting: bool,
-    /// True once all nodes run a release that purges deleted rows, and this one has begun to.
+    /// True once all nodes run a release that purges deleted rows and this node has started purging.
     pub purging: bool,
-    /// What was committed and the rows do not take, a sentence for each; everything else is there.
-    pub set_aside: Vec<String>,
+    /// One message for each committed write that the row store could not store.
+    pub quarantined: Vec<String>,
     /// Bytes of the accept log on disk.
     pub log_bytes: u64,
-    /// Bytes of bulk records on disk: what large transactions wrote.
-    pub record_bytes: u64,
-    /// Other storage nodes this one is connected to.
+    /// Bytes of bulk payloads on disk.
+    pub bulk_payload_bytes: u64,
+    /// Number of other storage nodes that this node is connected to.
     pub peers_connected: usize,
     pub scrub: ScrubStatus,
     pub counters: Counters,
 }
 
 impl StorageStatus {
-    /// True if the node votes and is up to its task.
-    pub fn ready(&self) -> bool {
+    /// Returns whether the node is a member and is voting.
+    pub fn is_ready(&self) -> bool {
         matches!(self.membership, Membership::Member(_)) && self.refusing.is_none()
     }
 }
 
-/// Declares what is counted, with what metrics say of it.
+/// Declares the counters with their metric help texts.
 macro_rules! counters {
     ($($name:ident: $help:literal,)*) => {
-        /// Counted since the start.
+        /// Counters since the process started.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Counters<Number = u64> {
             $(#[doc = $help] pub $name: Number,)*
@@ -67,7 +67,7 @@ macro_rules! counters {
             }
         }
         impl Counters {
-            /// Each with its name and what metrics say of it.
+            /// Returns each counter's name, help text and value.
             pub fn list(&self) -> Vec<(&'static str, &'static str, u64)> {
                 vec![$((stringify!($name), $help, self.$name),)*]
             }
@@ -75,29 +75,29 @@ macro_rules! counters {
     };
 }
 counters! {
-    requests: "Requests of the commit protocol handled",
-    votes: "Votes given",
-    accepts: "Votes that accepted",
+    requests: "Commit protocol requests handled",
+    votes: "Votes cast on proposals",
+    accepts: "Votes that accepted a proposal",
     log_writes: "Durable writes to the accept log",
     log_bytes: "Bytes written to the accept log",
-    rows_transactions: "Transactions applied to the rows",
-    blocks: "Blocks of rows read",
+    rows_transactions: "Transactions applied to the row store",
+    blocks: "Blocks of rows read by instances",
     fetched: "Transactions fetched from other storage nodes",
-    readmissions: "Times the node came back with a new disk",
-    copied_bytes: "Bytes of rows copied from other storage nodes by a new disk",
-    rows_reopened: "Times the rows were opened again after a full disk",
-    scrub_passes: "Passes of the search for damage completed",
-    scrub_bytes: "Bytes read again and compared",
-    scrub_log_damaged: "Damaged segments of the accept log, replaced",
-    scrub_tables_damaged: "Damaged files of rows",
-    scrub_ranges: "Ranges of rows compared with other storage nodes",
-    scrub_ranges_skipped: "Ranges that too few could compare",
-    scrub_ranges_wrong: "Ranges that differed here from the majority",
-    scrub_ranges_wrong_elsewhere: "Ranges that differed at another storage node from the majority",
-    scrub_ranges_undecided: "Ranges without a majority",
-    scrub_rows_repaired: "Rows rewritten from the majority's",
+    readmissions: "Times this storage node was readmitted to the volume as a new disk",
+    copied_bytes: "Bytes of rows copied from other storage nodes during readmission",
+    rows_reopened: "Times the row store was reopened after a full disk",
+    scrub_passes: "Completed scrub passes",
+    scrub_bytes: "Bytes verified by scrubbing",
+    scrub_log_damaged: "Damaged accept log segments found and replaced by scrubbing",
+    scrub_tables_damaged: "Damaged row store files found by scrubbing",
+    scrub_ranges: "Key ranges compared with other storage nodes by scrubbing",
+    scrub_ranges_skipped: "Key ranges that scrubbing skipped because too few storage nodes could compare them",
+    scrub_ranges_wrong: "Key ranges in which this storage node differed from the majority",
+    scrub_ranges_wrong_elsewhere: "Key ranges in which another storage node differed from the majority",
+    scrub_ranges_undecided: "Key ranges for which the storage nodes had no majority",
+    scrub_rows_repaired: "Rows that scrubbing repaired from the majority of storage nodes",
 }
 
-pub(crate) fn count(counter: &AtomicU64, by: u64) {
+pub(crate) fn add_to_counter(counter: &AtomicU64, by: u64) {
     counter.fetch_add(by, Ordering::Relaxed);
 }

@@ -1,47 +1,49 @@
-//! Tells instances who holds which seat and who is here, and keeps the low-water mark moving.
+//! Broadcasts the writer slot holders and the connected instances to all instances, and advances the
+//! low-water mark.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node_core::wire::Encoded;
+use node_core::wire::EncodeOnce;
 
-use crate::shared::Shared;
+use crate::shared::StorageContext;
 
-/// How often silence is looked for while somebody is connected, and how often others are told that it lasts.
-const TICK: Duration = Duration::from_millis(250);
-const SILENT_TICK: Duration = Duration::from_millis(50);
+/// How often connected instances are checked for missed heartbeats. The shorter interval applies while one is
+/// unresponsive.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const UNRESPONSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Runs until the task is dropped.
-pub(crate) async fn keep(shared: Arc<Shared>) {
-    let mut tick = TICK;
+/// Broadcasts topology changes until the task is dropped.
+pub(crate) async fn run_topology_loop(shared: Arc<StorageContext>) {
+    let mut tick = CHECK_INTERVAL;
     loop {
-        let idle = shared.instances.lock().known.is_empty();
+        let idle = shared.instances.lock().registry.is_empty();
         if idle && *shared.low.lock() == shared.feed.end() {
             shared.topology_changed.notified().await;
         } else {
-            // Either is fine: a change, or the time for another look.
+            // Wake up on a topology change or after the interval.
             drop(tokio::time::timeout(tick, shared.topology_changed.notified()).await);
         }
         let now = Instant::now();
-        shared.reads.expire(now, shared.rows_stuck.lock().as_deref());
-        let seats = shared.seats.lock().clone();
+        shared.reads.expire(now, shared.stall_reason.lock().as_deref());
+        let writer_slots = shared.writer_slots.lock().clone();
         let (topology, connections, low, silence) = {
             let mut instances = shared.instances.lock();
-            let topology = instances.known.tell(&seats, shared.millis(now));
-            let low = instances.known.low(&shared.feed.end(), shared.millis(now)).clone();
-            (topology, instances.instances(), low, instances.known.silence)
+            let topology = instances.registry.topology_update(&writer_slots, shared.to_millis(now));
+            let low = instances.registry.low(&shared.feed.end(), shared.to_millis(now)).clone();
+            (topology, instances.instance_connections(), low, instances.registry.any_silent)
         };
-        tick = if silence { SILENT_TICK } else { TICK };
-        let low = shared.reads.hold(&low);
+        tick = if silence { UNRESPONSIVE_CHECK_INTERVAL } else { CHECK_INTERVAL };
+        let low = shared.reads.limit_low_water_mark(&low);
         if *shared.low.lock() != low {
             shared.feed.set_low(&low);
             *shared.low.lock() = low;
         }
         if let Some(topology) = topology {
-            let mut message = Encoded::new(&topology);
+            let mut message = EncodeOnce::new(&topology);
             for connection in connections {
                 let version = connection.version;
-                let _ = connection.sender.send_encoded(version, &message.in_version(version));
+                let _ = connection.sender.send_encoded(version, &message.encode_for_version(version));
             }
         }
     }

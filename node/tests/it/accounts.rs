@@ -5,17 +5,23 @@ use std::process::Command;
 use mysql::prelude::Queryable;
 use mysql::{Compression, Conn};
 
-use crate::harness::{Cluster, DEADLINE, Manifest, code, poll, port_of, run};
+use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, port_of, run};
 
-/// What a statement gives through the command line client, over TLS: only to a server that the cluster's own authority has
-/// certified for its name.
-fn over_tls(cluster: &Cluster, place: &str, user: &str, password: &str, sql: &str) -> Result<String, String> {
+/// Runs a statement with the `mysql` client over TLS, verifying the server's certificate and host name
+/// against the cluster's CA.
+fn query_over_tls(
+    cluster: &PlaygroundFixture,
+    endpoint: &str,
+    user: &str,
+    password: &str,
+    sql: &str,
+) -> Result<String, String> {
     let state = cluster.status();
-    let found = match place {
+    let found = match endpoint {
         "cluster" => state["cluster"]["port"].clone(),
         name => crate::harness::instance(&state, name)["port"].clone(),
     };
-    let authority = cluster.data().join("tls/ca.crt");
+    let ca_certificate = cluster.data().join("tls/ca.crt");
     let output = Command::new("mysql")
         .args([
             "--no-defaults",
@@ -26,7 +32,7 @@ fn over_tls(cluster: &Cluster, place: &str, user: &str, password: &str, sql: &st
             "--ssl",
             "--ssl-verify-server-cert",
         ])
-        .arg(format!("--ssl-ca={}", authority.display()))
+        .arg(format!("--ssl-ca={}", ca_certificate.display()))
         .args(["-P", &port_of(&found).to_string(), "-u", user, "-e", sql, "app"])
         .env("MYSQL_PWD", password)
         .output()
@@ -36,30 +42,31 @@ fn over_tls(cluster: &Cluster, place: &str, user: &str, password: &str, sql: &st
 }
 
 #[test]
-fn accounts_hold_on_every_instance_and_tls_proves_whose_they_are() {
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+fn accounts_and_tls_verification_work_on_every_instance() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let mut admin = cluster.connect("cluster");
     run(&mut admin, "CREATE TABLE t (id INT PRIMARY KEY)");
     run(&mut admin, "CREATE USER bob IDENTIFIED BY 'first' REQUIRE SSL");
     run(&mut admin, "GRANT SELECT ON app.* TO bob");
     let in_the_clear = cluster.address("cluster").user(Some("bob")).pass(Some("first"));
     assert!(Conn::new(in_the_clear).is_err_and(|error| error.to_string().contains("1045")));
-    let cipher = over_tls(&cluster, "cluster", "bob", "first", "SHOW STATUS LIKE 'Ssl_cipher'");
+    let cipher = query_over_tls(&cluster, "cluster", "bob", "first", "SHOW STATUS LIKE 'Ssl_cipher'");
     assert!(cipher.as_ref().is_ok_and(|cipher| cipher.contains("TLS_")), "{cipher:?}");
     for (asked, told) in [(None, "OFF"), (Some(Compression::default()), "ON")] {
         let mut client = Conn::new(cluster.address("cluster").compress(asked)).expect("connected");
         let said = client.query_first("SHOW STATUS LIKE 'Compression'").expect("a row");
         assert_eq!(said, Some(("Compression".to_owned(), told.to_owned())));
     }
-    let refused = over_tls(&cluster, "cluster", "bob", "first", "INSERT INTO t VALUES (1)");
+    let refused = query_over_tls(&cluster, "cluster", "bob", "first", "INSERT INTO t VALUES (1)");
     assert!(refused.as_ref().is_err_and(|error| error.contains("1142")), "{refused:?}");
-    // A replica knows it as soon as it has the rows.
+    // A replica knows the account as soon as it has applied the rows.
     let replica = cluster.replica();
     run(&mut admin, "ALTER USER bob IDENTIFIED BY 'second'");
-    let there = poll(DEADLINE, || over_tls(&cluster, &replica, "bob", "second", "SELECT 1").ok());
+    let there =
+        poll(DEFAULT_TIMEOUT, || query_over_tls(&cluster, &replica, "bob", "second", "SELECT 1").ok());
     assert_eq!(there.as_deref(), Some("1"));
-    assert!(over_tls(&cluster, &replica, "bob", "first", "SELECT 1").is_err());
-    // The administrator's password is a statement's, too, until the configuration has another one.
+    assert!(query_over_tls(&cluster, &replica, "bob", "first", "SELECT 1").is_err());
+    // A statement can also change the administrator's password, until the configured password changes.
     run(&mut admin, "ALTER USER admin IDENTIFIED BY 'changed'");
     let old = cluster.address("cluster");
     assert!(Conn::new(old.clone()).is_err());
@@ -67,8 +74,8 @@ fn accounts_hold_on_every_instance_and_tls_proves_whose_they_are() {
 }
 
 #[test]
-fn the_process_list_hides_passwords_and_only_a_system_user_ends_the_administrators_sessions() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn processlist_hides_passwords_and_killing_admin_needs_system_user() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut admin = cluster.connect("cluster");
     run(&mut admin, "CREATE USER watcher IDENTIFIED BY 'first'");
     run(&mut admin, "GRANT SELECT, PROCESS, CONNECTION_ADMIN ON *.* TO watcher");
@@ -81,12 +88,13 @@ fn the_process_list_hides_passwords_and_only_a_system_user_ends_the_administrato
         scope.spawn(|| run(&mut admin, "DO GET_LOCK('gate', 120); CREATE USER bob IDENTIFIED BY 'hunter2'"));
         let sql =
             format!("SELECT INFO FROM information_schema.processlist WHERE ID = {id} AND INFO LIKE 'DO %'");
-        let shown: Option<String> = poll(DEADLINE, || watcher.query_first(&sql).expect("the process list"));
+        let shown: Option<String> =
+            poll(DEFAULT_TIMEOUT, || watcher.query_first(&sql).expect("the process list"));
         let killed = watcher.query_drop(format!("KILL {id}"));
         run(&mut watcher, "DO RELEASE_LOCK('gate')");
         let expected = "DO GET_LOCK('gate', 120); CREATE USER bob IDENTIFIED BY <secret>";
         assert_eq!(shown.as_deref(), Some(expected));
-        assert_eq!(code(&killed), Some(1095));
+        assert_eq!(error_code(&killed), Some(1095));
     });
     run(&mut admin, "GRANT SYSTEM_USER ON *.* TO watcher");
     run(&mut watcher, &format!("KILL {id}"));

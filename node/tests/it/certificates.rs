@@ -1,4 +1,4 @@
-//! Clusters whose nodes encrypt what they say to each other, and know each other by certificates.
+//! Mutual TLS between the nodes of a cluster.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -9,32 +9,34 @@ use crds::names::Component;
 use crds::peers::Authorities;
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, DEADLINE, Manifest, borealis_node, poll, run, value};
+use crate::harness::{
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, poll, query_value, run,
+};
 
-fn manifest(between_nodes: &'static str) -> Manifest {
-    Manifest { storage: 3, more: between_nodes, ..Manifest::single_master() }
+fn manifest(between_nodes: &'static str) -> TestManifest {
+    TestManifest { storage: 3, extra_spec: between_nodes, ..TestManifest::single_master() }
 }
 
-fn dir(cluster: &Cluster, part: Component) -> PathBuf {
-    cluster.data().join("tls").join(part.label())
+fn dir(cluster: &PlaygroundFixture, component: Component) -> PathBuf {
+    cluster.data().join("tls").join(component.label())
 }
 
-/// A process that is not of the playground, and what it says.
-struct Outsider {
+/// An instance process that the playground does not manage, and its log.
+struct ExternalInstance {
     process: Child,
     log: std::io::Lines<BufReader<std::process::ChildStderr>>,
 }
 
-impl Drop for Outsider {
+impl Drop for ExternalInstance {
     fn drop(&mut self) {
         self.process.kill().expect("it is ours");
         self.process.wait().expect("it ends");
     }
 }
 
-impl Outsider {
-    /// An instance that wants to be one of the cluster.
-    fn start(cluster: &Cluster, certificates: Option<&Path>) -> Outsider {
+impl ExternalInstance {
+    /// Starts an instance that tries to join the cluster.
+    fn start(cluster: &PlaygroundFixture, certificates: Option<&Path>) -> ExternalInstance {
         let process = cluster.status()["instances"][0]["pid"].to_string();
         let command = std::fs::read_to_string(format!("/proc/{process}/cmdline")).expect("it runs");
         let mut words = command.split('\0').skip_while(|word| *word != "--storage");
@@ -49,81 +51,84 @@ impl Outsider {
         }
         let mut process = node.spawn().expect("it starts");
         let log = BufReader::new(process.stderr.take().expect("it is piped")).lines();
-        Outsider { process, log }
+        ExternalInstance { process, log }
     }
-    /// The first line with any of these words.
-    fn says(&mut self, words: &[&str]) -> String {
+    /// Returns the first log line that contains any of these words.
+    fn wait_for_log_line(&mut self, words: &[&str]) -> String {
         let mut lines = self.log.by_ref().map(|line| line.expect("text"));
         lines.find(|line| words.iter().any(|word| line.contains(word))).expect("it says so before it ends")
     }
 }
 
 #[test]
-fn a_cluster_that_requires_certificates_takes_writes_on_replicas_and_no_strangers() {
-    let cluster = Cluster::up(&manifest("  tls:\n    betweenNodes: Required\n"), &[]);
+fn required_mtls_allows_write_forwarding_and_rejects_unknown_peers() {
+    let cluster = PlaygroundFixture::up(&manifest("  tls:\n    betweenNodes: Required\n"), &[]);
     let mut writer = cluster.connect(&cluster.writer());
     run(&mut writer, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v LONGTEXT)");
-    let mut replica = cluster.connect_patiently(&cluster.replica());
+    let mut replica = cluster.connect_with_long_timeout(&cluster.replica());
     run(&mut replica, "SET aurora_replica_read_consistency = 'SESSION'");
     for _ in 0..20 {
         run(&mut replica, "INSERT INTO t (v) VALUES ('passed on')");
     }
-    // Goes ahead in pieces, and comes to the replica as bulk data.
+    // This value is sent as a bulk payload, and reaches the replica as bulk data.
     run(&mut writer, "INSERT INTO t (v) VALUES (REPEAT('large', 2000000))");
-    assert_eq!(value(&mut replica, "SELECT COUNT(*) FROM t"), 21);
-    assert_eq!(value(&mut replica, "SELECT MAX(LENGTH(v)) FROM t"), 10_000_000);
+    assert_eq!(query_value(&mut replica, "SELECT COUNT(*) FROM t"), 21);
+    assert_eq!(query_value(&mut replica, "SELECT MAX(LENGTH(v)) FROM t"), 10_000_000);
     assert!(cluster.http("it-0", "/v1/status").contains(r#""between_nodes":"Required""#));
 
     let ended = ["MySQL protocol", "not connected"];
-    let said = Outsider::start(&cluster, None).says(&ended);
-    assert!(said.contains("with certificates only"), "{said}");
-    let said = Outsider::start(&cluster, Some(&dir(&cluster, Component::Storage))).says(&ended);
+    let said = ExternalInstance::start(&cluster, None).wait_for_log_line(&ended);
+    assert!(said.contains("only accepts TLS connections"), "{said}");
+    let said =
+        ExternalInstance::start(&cluster, Some(&dir(&cluster, Component::Storage))).wait_for_log_line(&ended);
     assert!(said.contains("instance.it.borealis.internal"), "{said}");
-    // Whoever has the right one is none.
-    let said = Outsider::start(&cluster, Some(&dir(&cluster, Component::Instance))).says(&ended);
+    // An instance with the right certificate is accepted.
+    let said = ExternalInstance::start(&cluster, Some(&dir(&cluster, Component::Instance)))
+        .wait_for_log_line(&ended);
     assert!(said.contains("MySQL protocol"), "{said}");
 }
 
 #[test]
-fn where_certificates_are_preferred_instances_without_any_take_part() {
-    let cluster = Cluster::up(&manifest("  tls:\n    betweenNodes: Preferred\n"), &[]);
-    let said = Outsider::start(&cluster, None).says(&["MySQL protocol", "not connected"]);
+fn preferred_mtls_admits_instances_without_certificates() {
+    let cluster = PlaygroundFixture::up(&manifest("  tls:\n    betweenNodes: Preferred\n"), &[]);
+    let said =
+        ExternalInstance::start(&cluster, None).wait_for_log_line(&["MySQL protocol", "not connected"]);
     assert!(said.contains("MySQL protocol"), "{said}");
 }
 
 #[test]
-fn a_new_authority_takes_over_without_a_restart_while_writes_go_on() {
-    let cluster = Cluster::up(&manifest("  tls:\n    betweenNodes: Required\n"), &[]);
+fn ca_rotation_needs_no_restart_and_does_not_interrupt_writes() {
+    let cluster = PlaygroundFixture::up(&manifest("  tls:\n    betweenNodes: Required\n"), &[]);
     let mut writer = cluster.connect(&cluster.writer());
     run(&mut writer, "CREATE TABLE t (id INT PRIMARY KEY)");
     let parts = [Component::Storage, Component::Instance];
     let old = std::fs::read_to_string(dir(&cluster, parts[0]).join("ca.crt")).expect("a certificate");
     let now = SystemTime::now();
     let new = Authorities::new("it", now).expect("an authority");
-    let write = |part, file: &str, text: &str| {
-        std::fs::write(dir(&cluster, part).join(file), text).expect("the file can be written");
+    let write = |component, file: &str, text: &str| {
+        std::fs::write(dir(&cluster, component).join(file), text).expect("the file can be written");
     };
-    // A replica that starts anew has to be known to everybody, and everybody to it.
+    // A restarted replica and all other nodes must trust each other.
     let mut round = 0;
     let mut restart_replica = || {
         let replica = cluster.replica();
         cluster.playground(&["kill", &replica]);
         cluster.playground(&["start", &replica]);
-        let connected = poll(DEADLINE, || {
+        let connected = poll(DEFAULT_TIMEOUT, || {
             round += 1;
             writer.query_drop(format!("INSERT INTO t VALUES ({round})")).expect("writes go on");
             cluster.status()["instances"].as_array()?.iter().all(|one| one["state"] == "ready").then_some(())
         });
         connected.expect("the replica is one of the cluster");
     };
-    parts.iter().for_each(|part| write(*part, "ca.crt", &format!("{old}{}", new.believed())));
+    parts.iter().for_each(|component| write(*component, "ca.crt", &format!("{old}{}", new.believed())));
     restart_replica();
-    for part in parts {
-        let issued = new.issue("it", part, now).expect("a certificate");
-        write(part, "tls.crt", &issued.certificate);
-        write(part, "tls.key", &issued.key);
+    for component in parts {
+        let issued = new.issue("it", component, now).expect("a certificate");
+        write(component, "tls.crt", &issued.certificate);
+        write(component, "tls.key", &issued.key);
     }
     restart_replica();
-    parts.iter().for_each(|part| write(*part, "ca.crt", &new.believed()));
+    parts.iter().for_each(|component| write(*component, "ca.crt", &new.believed()));
     restart_replica();
 }

@@ -1,4 +1,4 @@
-//! A cluster in the place of MySQL's image, started as its container would.
+//! Tests the drop-in replacement for the MySQL container image, started as its container would start it.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
@@ -8,19 +8,19 @@ use std::time::{Duration, Instant};
 use mysql::Conn;
 use tempfile::TempDir;
 
-use crate::harness::{Turn, borealis_node, poll, run, server_on, signal, value};
+use crate::harness::{ClusterPermit, borealis_node, poll, query_value, run, server_on, signal};
 
 /// How long `docker stop` waits.
-const STOP: Duration = Duration::from_secs(10);
-const READY: &str = "/usr/sbin/mysqld: ready for connections.";
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const READY_MESSAGE: &str = "/usr/sbin/mysqld: ready for connections.";
 
-/// A running one; what it says after it was ready is thrown away.
+/// A running container process. Its log output after startup is discarded.
 struct Container {
     child: Child,
     port: u16,
-    /// How often it had said that it was ready.
-    said_ready: usize,
-    /// What it had logged by then.
+    /// How often the process had logged that it was ready.
+    ready_messages: usize,
+    /// The log output up to the end of startup.
     log: String,
 }
 
@@ -28,37 +28,37 @@ impl Container {
     fn start(dir: &Path, environment: &[(&str, &str)], options: &[&str]) -> Container {
         let mut child = command(dir, environment, options).spawn().expect("the binary starts");
         let mut log = BufReader::new(child.stderr.take().expect("it is piped"));
-        let (mut text, mut said_ready) = (String::new(), 0);
+        let (mut text, mut ready_messages) = (String::new(), 0);
         let port = loop {
             let from = text.len();
             assert!(log.read_line(&mut text).expect("it logs text") > 0, "it ended:\n{text}");
             let line = &text[from..];
-            said_ready += usize::from(line.contains(READY));
+            ready_messages += usize::from(line.contains(READY_MESSAGE));
             if let Some((_, port)) = line.split_once("  port: ").filter(|(_, port)| !port.starts_with("0 ")) {
                 assert!(port.contains("  MySQL Community Server - GPL"), "{line}");
                 break port.split(' ').next().and_then(|port| port.parse().ok()).expect("a port");
             }
         };
         std::thread::spawn(move || log.read_to_end(&mut Vec::new()));
-        Container { child, port, said_ready, log: text }
+        Container { child, port, ready_messages, log: text }
     }
 
     fn connect(&self, user: &str, password: &str) -> mysql::Result<Conn> {
         Conn::new(server_on(self.port).user(Some(user)).pass(Some(password)))
     }
 
-    /// As `docker stop` does.
+    /// Stops the process with SIGTERM, as `docker stop` does.
     fn stop(mut self) {
         let begun = Instant::now();
         signal("TERM", &[self.child.id().to_string()]);
-        let ended = poll(STOP, || self.child.try_wait().expect("it is ours"));
+        let ended = poll(STOP_TIMEOUT, || self.child.try_wait().expect("it is ours"));
         assert!(ended.is_some_and(|status| status.success()), "{ended:?} after {:?}", begun.elapsed());
     }
 }
 
 impl Drop for Container {
     fn drop(&mut self) {
-        // Its processes end with it.
+        // The child processes exit with their parent.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -73,7 +73,7 @@ fn command(dir: &Path, environment: &[(&str, &str)], options: &[&str]) -> std::p
     command
 }
 
-fn folder() -> TempDir {
+fn create_container_dir() -> TempDir {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for name in ["scripts", "conf.d"] {
         std::fs::create_dir(dir.path().join(name)).expect("a new folder");
@@ -87,9 +87,9 @@ fn write(dir: &TempDir, name: &str, text: &[u8]) {
 }
 
 #[test]
-fn the_first_start_makes_what_variables_and_scripts_ask_for_and_later_ones_keep_it() {
-    let _turn = Turn::take(1);
-    let dir = folder();
+fn first_start_applies_variables_and_scripts_and_restarts_keep_data() {
+    let _turn = ClusterPermit::acquire(1);
+    let dir = create_container_dir();
     write(&dir, "scripts/1.sql", b"CREATE TABLE t (a INT PRIMARY KEY);\nDELIMITER //\nCREATE PROCEDURE p() BEGIN INSERT INTO t VALUES (1); END//\nDELIMITER ;\nCALL p();\n");
     write(&dir, "scripts/2.sh", b"docker_process_sql --database=\"$MYSQL_DATABASE\" <<<'INSERT INTO t VALUES (2)'\nmysql -uroot -p\"$MYSQL_ROOT_PASSWORD\" -e 'INSERT INTO my_shop.t VALUES (3)'\n");
     write(
@@ -105,27 +105,27 @@ fn the_first_start_makes_what_variables_and_scripts_ask_for_and_later_ones_keep_
         ("BOREALIS_INSTANCES", "2"),
     ];
     let container = Container::start(dir.path(), &variables, &["mysqld", "--max-connections=77"]);
-    assert_eq!(container.said_ready, 2, "as MySQL's image does at a first start");
+    assert_eq!(container.ready_messages, 2, "as MySQL's image does at a first start");
     let mut bob = container.connect("bob", "b").expect("he is let in");
-    assert_eq!(value(&mut bob, "SELECT SUM(a) FROM my_shop.t"), 6);
+    assert_eq!(query_value(&mut bob, "SELECT SUM(a) FROM my_shop.t"), 6);
     let mut root = container.connect("root", "it's").expect("root is let in");
-    assert_eq!(value(&mut root, "SELECT @@max_connections"), 77);
-    assert_eq!(value(&mut root, "SELECT @@GLOBAL.max_allowed_packet"), 16 << 20);
+    assert_eq!(query_value(&mut root, "SELECT @@max_connections"), 77);
+    assert_eq!(query_value(&mut root, "SELECT @@GLOBAL.max_allowed_packet"), 16 << 20);
     run(&mut root, "ALTER USER 'root'@'localhost' IDENTIFIED BY 'new'");
     run(&mut root, "INSERT INTO my_shop.t VALUES (10)");
     container.stop();
 
     let again = Container::start(dir.path(), &[], &[]);
-    assert_eq!(again.said_ready, 1);
+    assert_eq!(again.ready_messages, 1);
     let mut root = again.connect("root", "new").expect("the new password counts");
-    assert_eq!(value(&mut root, "SELECT SUM(a) FROM my_shop.t"), 16);
+    assert_eq!(query_value(&mut root, "SELECT SUM(a) FROM my_shop.t"), 16);
     again.stop();
 }
 
 #[test]
-fn a_first_start_whose_script_fails_ends_and_the_next_begins_anew() {
-    let _turn = Turn::take(1);
-    let dir = folder();
+fn failed_init_script_exits_and_next_start_initializes_again() {
+    let _turn = ClusterPermit::acquire(1);
+    let dir = create_container_dir();
     write(&dir, "scripts/1.sql", b"CREATE DATABASE half; CREATE TABLE half.t (a INT); SELECT nothing;");
     let variables =
         [("MYSQL_ALLOW_EMPTY_PASSWORD", "1"), ("BOREALIS_MODE", "multi-master"), ("BOREALIS_INSTANCES", "2")];
@@ -140,14 +140,14 @@ fn a_first_start_whose_script_fails_ends_and_the_next_begins_anew() {
     );
     let container = Container::start(dir.path(), &variables, &[]);
     let mut root = container.connect("root", "").expect("an empty password is allowed");
-    assert_eq!(value(&mut root, "SELECT a FROM half.t"), 5);
+    assert_eq!(query_value(&mut root, "SELECT a FROM half.t"), 5);
     container.stop();
 }
 
 #[test]
-fn datadir_takes_effect_and_options_without_an_effect_are_named() {
-    let _turn = Turn::take(1);
-    let dir = folder();
+fn datadir_takes_effect_and_ignored_options_are_logged() {
+    let _turn = ClusterPermit::acquire(1);
+    let dir = create_container_dir();
     let datadir = format!("--datadir={}", dir.path().join("volume").display());
     let variables = [("MYSQL_ALLOW_EMPTY_PASSWORD", "1"), ("BOREALIS_INSTANCES", "1")];
     let container =
@@ -160,8 +160,8 @@ fn datadir_takes_effect_and_options_without_an_effect_are_named() {
 }
 
 #[test]
-fn a_first_start_without_a_word_about_roots_password_is_refused() {
-    let dir = folder();
+fn first_start_without_root_password_setting_is_rejected() {
+    let dir = create_container_dir();
     let output = command(dir.path(), &[], &[]).output().expect("the binary starts");
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{said}");
@@ -171,9 +171,9 @@ fn a_first_start_without_a_word_about_roots_password_is_refused() {
 
 #[test]
 fn a_log_on_a_full_disk_does_not_crash_the_process() {
-    let dir = folder();
+    let dir = create_container_dir();
     let full = std::fs::File::options().write(true).open("/dev/full").expect("Linux has it");
-    // It logs a warning about the option, and then refuses to start without a password.
+    // The process logs a warning about the option, and then refuses to start without a password.
     let status =
         command(dir.path(), &[], &["--unheard-of"]).stderr(full).status().expect("the binary starts");
     assert_eq!(status.code(), Some(2));

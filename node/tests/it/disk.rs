@@ -1,4 +1,4 @@
-//! Disks of storage nodes that are full, that hold deleted rows, or that are of a newer version.
+//! Storage node disks that are full, contain deleted rows, or have a newer format version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,30 +6,33 @@ use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, DEADLINE, Manifest, borealis_node, code, members, name_of, poll, run, value};
+use crate::harness::{
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, members, name_of, poll,
+    query_value, run,
+};
 use crate::load::create_table;
 use crate::tmpfs::Tmpfs;
 
-/// Moves a stopped storage node's files to a small file system of its own, where that can be had.
+/// Moves a stopped storage node's files to a small tmpfs. Returns `None` if one cannot be mounted.
 fn move_to_small_disk(path: &Path, mebibytes: u32) -> Option<Tmpfs> {
-    let aside = path.with_extension("aside");
-    std::fs::rename(path, &aside).expect("the node is stopped");
+    let moved = path.with_extension("aside");
+    std::fs::rename(path, &moved).expect("the node is stopped");
     let disk = Tmpfs::mount(path, mebibytes)?;
     // Sparse files stay sparse.
     let mut copy = Command::new("cp");
-    let copied = copy.args(["-a", "--sparse=always"]).arg(aside.join(".")).arg(path).status();
+    let copied = copy.args(["-a", "--sparse=always"]).arg(moved.join(".")).arg(path).status();
     assert!(copied.expect("cp starts").success(), "the files do not fit");
-    std::fs::remove_dir_all(aside).expect("copied");
+    std::fs::remove_dir_all(moved).expect("copied");
     Some(disk)
 }
 
-/// A write fails within this, however many storage nodes cannot take it.
-const WRITE_MAX: Duration = Duration::from_secs(10);
+/// A write must fail within this time, however many storage nodes have full disks.
+const WRITE_FAILURE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
-fn with_most_disks_full_writes_fail_soon_and_say_why_reads_go_on_and_space_is_all_it_takes() {
-    let manifest = Manifest { instances: 2, storage: 3, ..Manifest::single_master() };
-    let cluster = Cluster::up(&manifest, &[]);
+fn full_disks_fail_writes_quickly_allow_reads_and_recover() {
+    let manifest = TestManifest { instances: 2, storage: 3, ..TestManifest::single_master() };
+    let cluster = PlaygroundFixture::up(&manifest, &[]);
     create_table(&mut cluster.connect("cluster"));
     let mut connection = cluster.connect("cluster");
     (1..=50).for_each(|id| run(&mut connection, &format!("INSERT INTO journal VALUES ({id}, 'before')")));
@@ -54,48 +57,48 @@ fn with_most_disks_full_writes_fail_soon_and_say_why_reads_go_on_and_space_is_al
         let took = started.elapsed();
         let text = result.as_ref().expect_err("two of three disks are full").to_string();
         println!("after {took:?}: {text}");
-        assert!(took < WRITE_MAX, "{took:?}: {text}");
-        assert_eq!(code(&result), Some(1030), "{text}");
+        assert!(took < WRITE_FAILURE_TIMEOUT, "{took:?}: {text}");
+        assert_eq!(error_code(&result), Some(1030), "{text}");
         for part in ["storage node", "disk is full", "free some"] {
             assert!(text.contains(part), "{part:?} is not in {text:?}");
         }
-        // Reads of the present, on the writer and on a replica.
-        assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM journal"), 51);
-        assert_eq!(value(&mut cluster.connect("reader"), "SELECT COUNT(*) FROM journal"), 51);
+        // Linearizable reads still work, on the writer and on a replica.
+        assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM journal"), 51);
+        assert_eq!(query_value(&mut cluster.connect("reader"), "SELECT COUNT(*) FROM journal"), 51);
     }
 
     disks.iter().for_each(Tmpfs::empty);
     let mut id = 2000;
-    let again = poll(DEADLINE, || {
+    let again = poll(DEFAULT_TIMEOUT, || {
         id += 1;
         connection.query_drop(format!("INSERT INTO journal VALUES ({id}, 'room again')")).ok()
     });
     assert!(again.is_some(), "no write worked after there was space");
     cluster.wait_until_ready();
     let one = format!("SELECT COUNT(*) FROM journal WHERE id BETWEEN 1000 AND 1999 OR id = {id}");
-    assert_eq!(value(&mut connection, &one), 1, "a refused row is there, or the new one is not");
-    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM journal WHERE id <= 51"), 51);
+    assert_eq!(query_value(&mut connection, &one), 1, "a refused row is there, or the new one is not");
+    assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM journal WHERE id <= 51"), 51);
 }
 
-fn wait_until_purging(cluster: &Cluster) {
+fn wait_until_purging(cluster: &PlaygroundFixture) {
     for name in members(&cluster.status(), "storage").map(name_of) {
         let log = cluster.data().join(format!("logs/{name}.log"));
         let purging = || std::fs::read_to_string(&log).expect("a log").contains("stage=Active").then_some(());
-        assert!(poll(DEADLINE, purging).is_some(), "{name} does not begin to purge");
+        assert!(poll(DEFAULT_TIMEOUT, purging).is_some(), "{name} does not begin to purge");
     }
 }
 
-/// The first figure of the last line that a command prints about a path.
-fn figure(command: &[&str], path: &Path) -> u64 {
+/// Runs a command on a path, and returns the first number in the last line of its output.
+fn number(command: &[&str], path: &Path) -> u64 {
     let output = Command::new(command[0]).args(&command[1..]).arg(path).output().expect("it starts");
     let text = String::from_utf8_lossy(&output.stdout);
-    let figure = text.lines().last().and_then(|line| line.split_whitespace().next()?.parse().ok());
-    figure.unwrap_or_else(|| panic!("{command:?} says {text:?}"))
+    let number = text.lines().last().and_then(|line| line.split_whitespace().next()?.parse().ok());
+    number.unwrap_or_else(|| panic!("{command:?} says {text:?}"))
 }
 
 #[test]
-fn drop_and_truncate_work_on_full_disks_and_give_the_space_back() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn drop_and_truncate_work_on_full_disks_and_reclaim_space() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut connection = cluster.connect("cluster");
     let names: Vec<String> = members(&cluster.status(), "storage").map(name_of).collect();
     let dirs: Vec<PathBuf> = names[1..].iter().map(|name| cluster.storage_dir(name)).collect();
@@ -114,34 +117,45 @@ fn drop_and_truncate_work_on_full_disks_and_give_the_space_back() {
         let values = vec!["(RANDOM_BYTES(1000))"; 100].join(",");
         (0..rows).for_each(|_| run(&mut connection, &format!("INSERT INTO {table} (v) VALUES {values}")));
     }
-    let used = |dir: &PathBuf| figure(&["du", "-sm"], &dir.join("rows/keyspaces"));
+    let used = |dir: &PathBuf| number(&["du", "-sm"], &dir.join("rows/keyspaces"));
     for dir in &dirs {
-        assert!(poll(DEADLINE, || (used(dir) >= 20).then_some(())).is_some(), "the rows are not flushed");
-        let ballast = figure(&["df", "--output=avail", "--block-size=1048576"], dir) - 36;
+        assert!(
+            poll(DEFAULT_TIMEOUT, || (used(dir) >= 20).then_some(())).is_some(),
+            "the rows are not flushed"
+        );
+        let ballast = number(&["df", "--output=avail", "--block-size=1048576"], dir) - 36;
         let mut fallocate = Command::new("fallocate");
         let filled = fallocate.args(["-l", &format!("{ballast}MiB")]).arg(dir.join("ballast")).status();
         assert!(filled.expect("fallocate starts").success());
     }
-    let refused =
-        poll(DEADLINE, || code(&connection.query_drop("INSERT INTO truncated (v) VALUES ('more')")));
+    let refused = poll(DEFAULT_TIMEOUT, || {
+        error_code(&connection.query_drop("INSERT INTO truncated (v) VALUES ('more')"))
+    });
     assert_eq!(refused, Some(1030));
 
     run(&mut connection, "DROP TABLE dropped");
     run(&mut connection, "TRUNCATE TABLE truncated");
     for dir in &dirs {
-        assert!(poll(3 * DEADLINE, || (used(dir) < 10).then_some(())).is_some(), "{} MiB stay", used(dir));
+        assert!(
+            poll(3 * DEFAULT_TIMEOUT, || (used(dir) < 10).then_some(())).is_some(),
+            "{} MiB stay",
+            used(dir)
+        );
     }
-    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM kept"), 100);
-    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM truncated"), 0);
+    assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM kept"), 100);
+    assert_eq!(query_value(&mut connection, "SELECT COUNT(*) FROM truncated"), 0);
 }
 
 #[test]
 fn two_writers_that_insert_and_delete_the_same_purged_keys_never_both_succeed() {
-    let cluster = Cluster::up(&Manifest { instances: 2, storage: 3, ..Manifest::multi_master() }, &[]);
+    let cluster = PlaygroundFixture::up(
+        &TestManifest { instances: 2, storage: 3, ..TestManifest::multi_master() },
+        &[],
+    );
     let names: Vec<String> = members(&cluster.status(), "instances").map(name_of).collect();
     run(&mut cluster.connect(&names[0]), "CREATE TABLE tokens (id INT PRIMARY KEY, owner INT, KEY (owner))");
     wait_until_purging(&cluster);
-    // How many rows a writer has inserted, less those that it has deleted.
+    // Returns the number of rows that a writer inserted minus those that it deleted.
     let balance = |owner: usize| {
         let (mut connection, mut rows) = (cluster.connect(&names[owner]), 0);
         for round in 0..300 {
@@ -151,7 +165,7 @@ fn two_writers_that_insert_and_delete_the_same_purged_keys_never_both_succeed() 
                 _ => (format!("DELETE FROM tokens WHERE id = {id}"), -1),
             };
             let result = connection.query_drop(statement);
-            assert!(matches!(code(&result), None | Some(1062 | 1213)), "{result:?}");
+            assert!(matches!(error_code(&result), None | Some(1062 | 1213)), "{result:?}");
             rows += if result.is_ok() { sign * connection.affected_rows() as i64 } else { 0 };
         }
         rows
@@ -166,7 +180,7 @@ fn two_writers_that_insert_and_delete_the_same_purged_keys_never_both_succeed() 
     cluster.wait_until_ready();
     for (name, index) in names.iter().flat_map(|name| [(name, "PRIMARY"), (name, "owner")]) {
         let count = format!("SELECT COUNT(*) FROM tokens FORCE INDEX ({index}) WHERE owner >= 0");
-        assert_eq!(value(&mut cluster.connect(name), &count), rows, "{name}, {index}");
+        assert_eq!(query_value(&mut cluster.connect(name), &count), rows, "{name}, {index}");
     }
 }
 
@@ -185,9 +199,9 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-fn a_storage_node_on_a_disk_of_a_newer_version_says_so_ends_and_changes_nothing() {
+fn storage_node_rejects_newer_disk_format_without_modifying_it() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    // What some later version may write: its envelope is the same for ever.
+    // Simulate a future format version. The envelope around it never changes.
     let volume = "{\"content\": {\"format\": 99, \"cluster\": \"it\"}, \"crc32c\": 215732597}\n";
     std::fs::write(dir.path().join("volume.json"), volume).expect("written");
     std::fs::create_dir(dir.path().join("log")).expect("a directory");

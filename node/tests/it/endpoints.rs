@@ -1,17 +1,19 @@
-//! The endpoints of a single-master cluster: who answers there, and when a connection ends.
+//! The endpoints of a single-master cluster: where they route, and when they close connections.
 
 use std::io::{self, Read};
 use std::net::TcpStream;
 
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, DEADLINE, Manifest, instance, poll, port_of, signal, value};
+use crate::harness::{
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, instance, poll, port_of, query_value, signal,
+};
 
-/// A connection that has been greeted and stays silent.
-fn greeted(cluster: &Cluster, endpoint: &str) -> TcpStream {
+/// Opens a connection that reads the server's greeting and then sends nothing.
+fn open_idle_connection(cluster: &PlaygroundFixture, endpoint: &str) -> TcpStream {
     let port = port_of(&cluster.status()[endpoint]["port"]);
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-    stream.set_read_timeout(Some(DEADLINE)).expect("a timeout");
+    stream.set_read_timeout(Some(DEFAULT_TIMEOUT)).expect("a timeout");
     let mut header = [0; 4];
     stream.read_exact(&mut header).expect("a greeting");
     let mut greeting = vec![0; usize::from(header[0])];
@@ -24,53 +26,61 @@ fn wait_until_closed(mut stream: TcpStream) {
     assert!(matches!(end, Ok(0) | Err(io::ErrorKind::ConnectionReset)), "still open: {end:?}");
 }
 
-/// Keeps a process from running until it is dropped.
-struct Frozen(Vec<String>);
+/// Keeps a process suspended until the guard is dropped.
+struct SuspendGuard(Vec<String>);
 
-impl Frozen {
-    fn new(pid: u64) -> Frozen {
-        let frozen = Frozen(vec![pid.to_string()]);
+impl SuspendGuard {
+    fn new(pid: u64) -> SuspendGuard {
+        let frozen = SuspendGuard(vec![pid.to_string()]);
         signal("STOP", &frozen.0);
-        let stands = || {
+        let is_stopped = || {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it is there");
             status.contains("State:\tT").then_some(())
         };
-        poll(DEADLINE, stands).expect("it stands still");
+        poll(DEFAULT_TIMEOUT, is_stopped).expect("it stands still");
         frozen
     }
 }
 
-impl Drop for Frozen {
+impl Drop for SuspendGuard {
     fn drop(&mut self) {
         signal("CONT", &self.0);
     }
 }
 
 #[test]
-fn connections_go_on_and_end_while_the_process_of_the_endpoints_stands_still() {
-    let cluster = Cluster::up(&Manifest { instances: 2, storage: 3, ..Manifest::single_master() }, &[]);
+fn connections_work_and_close_while_the_endpoint_process_is_suspended() {
+    let cluster = PlaygroundFixture::up(
+        &TestManifest { instances: 2, storage: 3, ..TestManifest::single_master() },
+        &[],
+    );
     let writer = cluster.writer();
     let mut connections = [cluster.connect("cluster"), cluster.connect("reader")];
-    let idle = greeted(&cluster, "cluster");
+    let idle = open_idle_connection(&cluster, "cluster");
     let mut direct = cluster.connect(&writer);
-    let frozen = Frozen::new(cluster.process_figure(&writer, "PPid"));
+    let frozen = SuspendGuard::new(cluster.process_status_value(&writer, "PPid"));
     for connection in &mut connections {
-        assert_eq!(value(connection, "SELECT 1"), 1);
+        assert_eq!(query_value(connection, "SELECT 1"), 1);
     }
     // The process list has the client's own address.
     let host = format!("localhost:{}", idle.local_addr().expect("an address").port());
-    let id =
-        value(&mut direct, &format!("SELECT id FROM information_schema.processlist WHERE host = '{host}'"));
+    let id = query_value(
+        &mut direct,
+        &format!("SELECT id FROM information_schema.processlist WHERE host = '{host}'"),
+    );
     direct.query_drop(format!("KILL {id}")).expect("it is there");
     wait_until_closed(idle);
     drop(frozen);
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
 }
 
 #[test]
-fn a_silent_connection_is_closed_when_its_writer_freezes_and_when_its_replica_dies() {
-    let cluster = Cluster::up(&Manifest { instances: 2, storage: 3, ..Manifest::single_master() }, &[]);
-    let (writer, silent) = (cluster.writer(), greeted(&cluster, "cluster"));
+fn idle_connection_is_closed_when_writer_freezes_or_replica_dies() {
+    let cluster = PlaygroundFixture::up(
+        &TestManifest { instances: 2, storage: 3, ..TestManifest::single_master() },
+        &[],
+    );
+    let (writer, silent) = (cluster.writer(), open_idle_connection(&cluster, "cluster"));
     cluster.playground(&["pause", &writer]);
     wait_until_closed(silent);
     let state = cluster.status();
@@ -78,7 +88,7 @@ fn a_silent_connection_is_closed_when_its_writer_freezes_and_when_its_replica_di
     cluster.playground(&["resume", &writer]);
     cluster.wait_until_ready();
 
-    let (replica, silent) = (cluster.replica(), greeted(&cluster, "reader"));
+    let (replica, silent) = (cluster.replica(), open_idle_connection(&cluster, "reader"));
     cluster.playground(&["kill", &replica]);
     wait_until_closed(silent);
 }

@@ -1,4 +1,5 @@
-//! One cluster per test: up on free ports in a directory of its own, down at the end whatever happens.
+//! The test harness. Each test gets its own cluster on free ports in a temporary directory, which is always
+//! stopped at the end.
 
 use std::cell::RefCell;
 use std::io::{Read, Write};
@@ -10,137 +11,140 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
-use node_archive::{Archive, Moment};
+use node_archive::{Archive, RestorePoint};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// How long a condition may take, unless a test says otherwise.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
-/// For a manifest's spec: the history is kept.
-pub(crate) const WINDOW: &str = "  backtrackWindow: 1h\n";
-/// Marks come each second; a machine that is busy takes longer.
-const MARKED: Duration = Duration::from_secs(60);
-/// Time between two looks at a condition that nobody announces.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// Clusters that run at a time: each is nine processes, and the smallest supported machine has two cores.
+/// How long to wait for a condition, unless a test specifies otherwise.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// A line for a manifest's spec that enables the archive.
+pub(crate) const BACKTRACK_WINDOW: &str = "  backtrackWindow: 1h\n";
+/// Time index entries are written every second, but a busy host takes longer.
+const RESTORE_POINT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval for polling a condition that has no notification.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum number of concurrent clusters. Each has nine processes, and the smallest supported host has two
+/// cores.
 const CLUSTERS_MAX: usize = 2;
-/// Of what a failed test said, at its end once more.
-const WHY_CHARACTERS: usize = 400;
-/// Of each log of its cluster, and of each line.
+/// How much of a failed test's panic message is repeated at the end of its output.
+const PANIC_MESSAGE_CHARACTERS: usize = 400;
+/// How many lines of each log, and characters of each line, are printed for a failed test.
 const LOG_LINES: usize = 4;
 const LOG_CHARACTERS: usize = 200;
 
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static FREED: Condvar = Condvar::new();
-static TELLS_WHY: Once = Once::new();
+static PANIC_HOOK: Once = Once::new();
 
 thread_local! {
-    /// The beginning of what a failed test said: its end may be far from there, behind states and logs.
+    /// The start of the failed test's panic message. It is repeated at the end, because states and logs may
+    /// bury the original.
     static WHY: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Has [`WHY`] filled, besides what happens anyway.
+/// Installs a panic hook that also saves the message in [`WHY`].
 fn remember_panics() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         usual(panic);
-        let why: String = panic.to_string().chars().take(WHY_CHARACTERS).collect();
-        WHY.with_borrow_mut(|known| *known = why);
+        let message: String = panic.to_string().chars().take(PANIC_MESSAGE_CHARACTERS).collect();
+        WHY.with_borrow_mut(|known| *known = message);
     }));
 }
 
-/// The right to run a cluster, which counts as so many.
-pub(crate) struct Turn(usize);
+/// Permission to run a cluster, which counts this many times against `CLUSTERS_MAX`.
+pub(crate) struct ClusterPermit(usize);
 
-impl Turn {
-    pub(crate) fn take(counts: usize) -> Turn {
-        let running = RUNNING.lock().expect("nobody panics while holding it");
+impl ClusterPermit {
+    pub(crate) fn acquire(permits: usize) -> ClusterPermit {
+        let running = RUNNING.lock().expect("the mutex is not poisoned");
         let mut running = FREED
-            .wait_while(running, |running| *running + counts > CLUSTERS_MAX)
-            .expect("nobody panics while holding it");
-        *running += counts;
-        Turn(counts)
+            .wait_while(running, |running| *running + permits > CLUSTERS_MAX)
+            .expect("the mutex is not poisoned");
+        *running += permits;
+        ClusterPermit(permits)
     }
 }
 
-impl Drop for Turn {
+impl Drop for ClusterPermit {
     fn drop(&mut self) {
-        *RUNNING.lock().expect("nobody panics while holding it") -= self.0;
+        *RUNNING.lock().expect("the mutex is not poisoned") -= self.0;
         FREED.notify_all();
     }
 }
 
-/// How a cluster is laid out.
+/// The mode and size of a test cluster.
 #[derive(Clone, Copy)]
-pub(crate) struct Manifest {
+pub(crate) struct TestManifest {
     pub(crate) mode: &'static str,
     pub(crate) instances: u32,
     pub(crate) storage: u32,
-    /// More lines of the spec.
-    pub(crate) more: &'static str,
+    /// Additional YAML lines for the spec.
+    pub(crate) extra_spec: &'static str,
 }
 
-impl Manifest {
-    pub(crate) fn single_master() -> Manifest {
-        Manifest { mode: "SingleMaster", instances: 3, storage: 6, more: "" }
+impl TestManifest {
+    pub(crate) fn single_master() -> TestManifest {
+        TestManifest { mode: "SingleMaster", instances: 3, storage: 6, extra_spec: "" }
     }
-    pub(crate) fn multi_master() -> Manifest {
-        Manifest { mode: "MultiMaster", instances: 3, storage: 6, more: "" }
+    pub(crate) fn multi_master() -> TestManifest {
+        TestManifest { mode: "MultiMaster", instances: 3, storage: 6, extra_spec: "" }
     }
-    /// One instance over three storage nodes.
-    pub(crate) fn small() -> Manifest {
-        Manifest { instances: 1, storage: 3, ..Manifest::single_master() }
+    /// Returns a manifest with one instance and three storage nodes.
+    pub(crate) fn small() -> TestManifest {
+        TestManifest { instances: 1, storage: 3, ..TestManifest::single_master() }
     }
     pub(crate) fn yaml(&self) -> String {
-        let Manifest { mode, instances, storage, more } = self;
+        let TestManifest { mode, instances, storage, extra_spec: extra_args } = self;
         format!(
             "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata:\n  name: it\nspec:\n  \
              mode: {mode}\n  instances: {instances}\n  storage:\n    nodes: {storage}\n    size: 1Gi\n  \
-             database: app\n{more}"
+             database: app\n{extra_args}"
         )
     }
 }
 
-pub(crate) struct Cluster {
+pub(crate) struct PlaygroundFixture {
     dir: TempDir,
-    _turn: Turn,
+    _permit: ClusterPermit,
 }
 
-impl Cluster {
-    /// Starts a cluster and waits until all of it serves.
-    pub(crate) fn up(manifest: &Manifest, more: &[&str]) -> Cluster {
-        Cluster::begin(&manifest.yaml(), more, 1)
+impl PlaygroundFixture {
+    /// Starts a cluster and waits until all of its processes are ready.
+    pub(crate) fn up(manifest: &TestManifest, extra_args: &[&str]) -> PlaygroundFixture {
+        PlaygroundFixture::create_and_start(&manifest.yaml(), extra_args, 1)
     }
 
-    /// The same, with no other cluster beside it: for those who measure, or who leave nothing to others.
-    pub(crate) fn up_alone(yaml: &str) -> Cluster {
-        Cluster::begin(yaml, &[], CLUSTERS_MAX)
+    /// Starts a cluster while no other test cluster runs, for tests that measure time or use the whole host.
+    pub(crate) fn up_exclusive(yaml: &str) -> PlaygroundFixture {
+        PlaygroundFixture::create_and_start(yaml, &[], CLUSTERS_MAX)
     }
 
-    /// The cluster of whoever names no manifest.
-    pub(crate) fn usual(more: &[&str]) -> Cluster {
-        let cluster = Cluster::new("", 1);
-        cluster.playground(&[&["up", "--port", "0", "--detach"], more].concat());
+    /// Starts the default cluster, without a manifest.
+    pub(crate) fn up_default(extra_args: &[&str]) -> PlaygroundFixture {
+        let cluster = PlaygroundFixture::new("", 1);
+        cluster.playground(&[&["up", "--port", "0", "--detach"], extra_args].concat());
         cluster
     }
 
-    fn begin(yaml: &str, more: &[&str], counts: usize) -> Cluster {
-        let cluster = Cluster::new(yaml, counts);
-        cluster.start(more);
+    fn create_and_start(yaml: &str, extra_args: &[&str], permits: usize) -> PlaygroundFixture {
+        let cluster = PlaygroundFixture::new(yaml, permits);
+        cluster.start(extra_args);
         cluster
     }
 
-    fn new(yaml: &str, counts: usize) -> Cluster {
-        TELLS_WHY.call_once(remember_panics);
-        let turn = Turn::take(counts);
-        let cluster = Cluster { dir: tempfile::tempdir().expect("a temporary directory"), _turn: turn };
+    fn new(yaml: &str, permits: usize) -> PlaygroundFixture {
+        PANIC_HOOK.call_once(remember_panics);
+        let permit = ClusterPermit::acquire(permits);
+        let cluster =
+            PlaygroundFixture { dir: tempfile::tempdir().expect("a temporary directory"), _permit: permit };
         std::fs::write(cluster.manifest(), yaml).expect("the manifest can be written");
         cluster
     }
 
-    /// Starts a cluster on the files of another playground, which are in an archive.
-    pub(crate) fn on_files(yaml: &str, archive: &Path) -> Cluster {
-        let cluster = Cluster::new(yaml, 1);
+    /// Starts a cluster on another playground's data directory, unpacked from a tar archive.
+    pub(crate) fn from_data_archive(yaml: &str, archive: &Path) -> PlaygroundFixture {
+        let cluster = PlaygroundFixture::new(yaml, 1);
         std::fs::create_dir(cluster.data()).expect("a new directory");
         let unpacked = Command::new("tar").arg("-C").arg(cluster.data()).arg("-xJf").arg(archive).status();
         assert!(unpacked.expect("tar starts").success(), "{archive:?} can be unpacked");
@@ -148,9 +152,9 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a cluster from a snapshot that is compressed.
-    pub(crate) fn from_snapshot(yaml: &str, packed: &Path) -> Cluster {
-        let cluster = Cluster::new(yaml, 1);
+    /// Starts a cluster from an xz-compressed snapshot file.
+    pub(crate) fn from_snapshot(yaml: &str, packed: &Path) -> PlaygroundFixture {
+        let cluster = PlaygroundFixture::new(yaml, 1);
         let snapshot = cluster.dir.path().join("snapshot");
         let file = std::fs::File::create(&snapshot).expect("a new file");
         let unpacked =
@@ -160,25 +164,25 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a small cluster beside this one, which counts for both.
-    pub(crate) fn beside(&self, yaml: &str, more: &[&str]) -> Cluster {
-        let cluster = Cluster::new(yaml, 0);
-        cluster.start(more);
+    /// Starts a second small cluster under this cluster's permit.
+    pub(crate) fn start_sibling(&self, yaml: &str, extra_args: &[&str]) -> PlaygroundFixture {
+        let cluster = PlaygroundFixture::new(yaml, 0);
+        cluster.start(extra_args);
         cluster
     }
 
-    /// A directory and a manifest for a small cluster beside this one, which the test starts itself.
-    pub(crate) fn stopped_beside(&self) -> Cluster {
-        Cluster::new(&Manifest::small().yaml(), 0)
+    /// Prepares the directory and manifest of a second small cluster, which the test starts itself.
+    pub(crate) fn prepare_sibling(&self) -> PlaygroundFixture {
+        PlaygroundFixture::new(&TestManifest::small().yaml(), 0)
     }
 
-    /// A clone of this small cluster, which counts for both.
-    pub(crate) fn clone_with(&self, more: &[&str]) -> Cluster {
+    /// Clones this small cluster. The clone runs under this cluster's permit.
+    pub(crate) fn clone_with(&self, extra_args: &[&str]) -> PlaygroundFixture {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let clone = Cluster { dir, _turn: Turn::take(0) };
+        let clone = PlaygroundFixture { dir, _permit: ClusterPermit::acquire(0) };
         let to = clone.data();
         let to = to.to_str().expect("temporary paths are text");
-        self.playground(&[&["clone", "--to", to, "--port", "0"], more].concat());
+        self.playground(&[&["clone", "--to", to, "--port", "0"], extra_args].concat());
         clone
     }
 
@@ -186,18 +190,18 @@ impl Cluster {
         self.dir.path().join("data")
     }
 
-    /// Waits until a moment can be reached that has everything up to this call.
-    pub(crate) fn marked(&self) -> Moment {
+    /// Waits until there is a restore point that includes everything committed before this call.
+    pub(crate) fn wait_for_restore_point(&self) -> RestorePoint {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
         let reached = || {
-            let spans = self.archive().spans().expect("it reads");
+            let spans = self.archive().restorable_ranges().expect("it reads");
             spans.last().map(|(_, end)| *end).filter(|end| u128::from(end.0) > since.as_millis())
         };
-        poll(MARKED, reached).unwrap_or_else(|| panic!("{}", self.playground(&["status"])))
+        poll(RESTORE_POINT_TIMEOUT, reached).unwrap_or_else(|| panic!("{}", self.playground(&["status"])))
     }
 
     pub(crate) fn archive(&self) -> Archive {
-        Archive::of(&self.data().join("archive"))
+        Archive::new(&self.data().join("archive"))
     }
 
     fn manifest(&self) -> String {
@@ -205,20 +209,20 @@ impl Cluster {
     }
 
     /// Starts the cluster again after `down --keep-data`.
-    pub(crate) fn up_again(&self) {
+    pub(crate) fn restart(&self) {
         self.start(&[]);
     }
 
-    fn start(&self, more: &[&str]) {
-        self.playground(&[&["up", "-f", &self.manifest(), "--port", "0", "--detach"], more].concat());
+    fn start(&self, extra_args: &[&str]) {
+        self.playground(&[&["up", "-f", &self.manifest(), "--port", "0", "--detach"], extra_args].concat());
     }
 
-    /// Runs a command of the playground, which may be refused.
+    /// Runs a playground command that may fail.
     pub(crate) fn try_playground(&self, arguments: &[&str]) -> Output {
         playground(&self.data(), arguments)
     }
 
-    /// Runs a command of the playground, which must work; returns what it printed.
+    /// Runs a playground command that must succeed, and returns its output.
     pub(crate) fn playground(&self, arguments: &[&str]) -> String {
         let output = self.try_playground(arguments);
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -230,34 +234,34 @@ impl Cluster {
         serde_json::from_str(&self.playground(&["status", "-o", "json"])).expect("status prints JSON")
     }
 
-    /// Waits until the state is as wanted; fails with the last state after thirty seconds.
+    /// Waits until the status satisfies the condition. Panics with the last status after thirty seconds.
     pub(crate) fn wait_for(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        self.wait_within(DEADLINE, what, condition)
+        self.wait_within(DEFAULT_TIMEOUT, what, condition)
     }
 
-    fn wait_within(&self, patience: Duration, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    fn wait_within(&self, timeout: Duration, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
         let mut last = Value::Null;
-        let found = poll(patience, || {
+        let found = poll(timeout, || {
             last = self.status();
             condition(&last).then_some(())
         });
-        assert!(found.is_some(), "waited in vain for {what}; last state: {last:#}");
+        assert!(found.is_some(), "timed out waiting for {what}; last state: {last:#}");
         last
     }
 
     pub(crate) fn wait_until_ready(&self) {
-        self.wait_until_ready_within(DEADLINE);
+        self.wait_until_ready_within(DEFAULT_TIMEOUT);
     }
 
-    /// For a disk that takes long to copy.
-    pub(crate) fn wait_until_ready_within(&self, patience: Duration) {
-        self.wait_within(patience, "all processes to serve", |state| {
+    /// Waits until all processes are ready, with a custom timeout for slow disk copies.
+    pub(crate) fn wait_until_ready_within(&self, timeout: Duration) {
+        self.wait_within(timeout, "all processes to be ready", |state| {
             let serves = |kind: &str| members(state, kind).all(|one| one["state"] == "ready");
             serves("instances") && serves("storage")
         });
     }
 
-    /// Waits until another instance than this one writes.
+    /// Waits until an instance other than `old` is the writer.
     pub(crate) fn wait_for_another_writer(&self, old: &str) {
         self.wait_for("another writer", |state| {
             members(state, "instances")
@@ -265,7 +269,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until this instance serves and does not write.
+    /// Waits until this instance is a ready replica.
     pub(crate) fn wait_for_replica(&self, name: &str) {
         self.wait_for("the old writer as a replica", |state| {
             members(state, "instances")
@@ -282,13 +286,14 @@ impl Cluster {
         first_in_role(&self.status(), "reader").expect("there are replicas")
     }
 
-    /// The name of an instance that does not write, where there is one; else this one.
+    /// Returns the name of a replica, or `other` if there is none.
     pub(crate) fn replica_or(&self, other: &str) -> String {
         first_in_role(&self.status(), "reader").unwrap_or_else(|| other.to_owned())
     }
 
-    /// Where applications write: the endpoint of the cluster, or each of several writers.
-    pub(crate) fn places(&self) -> Vec<String> {
+    /// Returns the endpoints that accept writes: the cluster endpoint, or every instance in multi-master
+    /// mode.
+    pub(crate) fn write_endpoints(&self) -> Vec<String> {
         let state = self.status();
         match state["cluster"].is_null() {
             true => members(&state, "instances").map(name_of).collect(),
@@ -296,56 +301,58 @@ impl Cluster {
         }
     }
 
-    /// How to connect to an instance, or to the endpoint `cluster` or `reader`.
-    pub(crate) fn address(&self, place: &str) -> OptsBuilder {
+    /// Returns the connection options for an instance, or for the `cluster` or `reader` endpoint.
+    pub(crate) fn address(&self, endpoint: &str) -> OptsBuilder {
         let state = self.status();
-        let found = match place {
-            "cluster" | "reader" => &state[place],
-            _ => instance(&state, place),
+        let found = match endpoint {
+            "cluster" | "reader" => &state[endpoint],
+            _ => instance(&state, endpoint),
         };
         let text = |key: &str| state["credentials"][key].as_str().map(str::to_owned);
         let server = server_on(port_of(&found["port"])).ip_or_hostname(found["host"].as_str());
         server.user(text("user")).pass(text("password")).db_name(text("database"))
     }
 
-    /// Connects, waiting for as long as the place is not there.
-    pub(crate) fn connect(&self, place: &str) -> Conn {
-        let address = self.address(place);
+    /// Connects, retrying while the endpoint is unavailable.
+    pub(crate) fn connect(&self, endpoint: &str) -> Conn {
+        let address = self.address(endpoint);
         let mut last = String::new();
-        let connection = poll(DEADLINE, || Conn::new(address.clone()).map_err(|e| last = e.to_string()).ok());
-        connection.unwrap_or_else(|| panic!("cannot connect to {place}: {last}"))
+        let connection =
+            poll(DEFAULT_TIMEOUT, || Conn::new(address.clone()).map_err(|e| last = e.to_string()).ok());
+        connection.unwrap_or_else(|| panic!("cannot connect to {endpoint}: {last}"))
     }
 
-    /// Connects with patience for whatever takes long or is large.
-    pub(crate) fn connect_patiently(&self, place: &str) -> Conn {
-        let patience = Some(Duration::from_secs(300));
-        let address = self.address(place).read_timeout(patience).write_timeout(patience);
+    /// Connects with long timeouts and a large packet limit, for slow or large statements.
+    pub(crate) fn connect_with_long_timeout(&self, endpoint: &str) -> Conn {
+        let timeout = Some(Duration::from_secs(300));
+        let address = self.address(endpoint).read_timeout(timeout).write_timeout(timeout);
         Conn::new(address.max_allowed_packet(Some(256 << 20))).expect("it takes connections")
     }
 
-    /// Process ids of everything that runs.
+    /// Returns the process IDs of all running instances and storage nodes.
     pub(crate) fn pids(&self) -> Vec<String> {
         let state = self.status();
         let pids = members(&state, "instances").chain(members(&state, "storage"));
         pids.filter_map(|one| one["pid"].as_u64()).map(|pid| pid.to_string()).collect()
     }
 
-    /// Where a storage node of the playground keeps its files.
+    /// Returns the data directory of a storage node.
     pub(crate) fn storage_dir(&self, name: &str) -> PathBuf {
         self.data().join("storage").join(name)
     }
 
-    /// A line of what Linux tells about an instance's process, such as `VmRSS` (in KiB) or `Threads`.
-    pub(crate) fn process_figure(&self, of: &str, name: &str) -> u64 {
-        let pid = instance(&self.status(), of)["pid"].clone();
+    /// Returns a value from an instance's `/proc/PID/status`, such as `VmRSS` (in KiB) or `Threads`.
+    pub(crate) fn process_status_value(&self, instance_name: &str, name: &str) -> u64 {
+        let pid = instance(&self.status(), instance_name)["pid"].clone();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix(&format!("{name}:")));
-        let figure = line.and_then(|line| line.split_whitespace().next()).expect("Linux tells");
-        figure.parse().expect("it is a number")
+        let number =
+            line.and_then(|line| line.split_whitespace().next()).expect("the status file has this field");
+        number.parse().expect("it is a number")
     }
 
-    pub(crate) fn http(&self, of: &str, path: &str) -> String {
-        let port = port_of(&instance(&self.status(), of)["http"]);
+    pub(crate) fn http(&self, instance_name: &str, path: &str) -> String {
+        let port = port_of(&instance(&self.status(), instance_name)["http"]);
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the HTTP interface listens");
         write!(stream, "GET {path} HTTP/1.1\r\nHost: it\r\nConnection: close\r\n\r\n").expect("it reads");
         let mut page = String::new();
@@ -353,14 +360,15 @@ impl Cluster {
         page
     }
 
-    /// Bytes of rows that an instance has in its cache.
-    pub(crate) fn cached_bytes(&self, of: &str) -> f64 {
-        let metrics = self.http(of, "/metrics");
+    /// Returns the size of an instance's row cache.
+    pub(crate) fn cached_bytes(&self, instance_name: &str) -> f64 {
+        let metrics = self.http(instance_name, "/metrics");
         let cached = metrics.lines().find_map(|line| line.strip_prefix("borealis_node_cache_bytes "));
         cached.expect("it is a metric").trim().parse().expect("it is a number")
     }
 
-    /// The end of every log: short, since whoever reads of a failed test may see no more than the last page.
+    /// Returns the last lines of every log. They are kept short, because CI may show only the last page of a
+    /// failed test.
     fn logs(&self) -> String {
         let entries = std::fs::read_dir(self.data().join("logs")).into_iter().flatten().flatten();
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
@@ -378,11 +386,11 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for PlaygroundFixture {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let why = WHY.with_borrow(String::clone);
-            eprintln!("the cluster of the failed test:\n{}\nit failed because: {why}", self.logs());
+            let message = WHY.with_borrow(String::clone);
+            eprintln!("the cluster of the failed test:\n{}\nit failed because: {message}", self.logs());
         }
         let pids: Vec<String> = std::fs::read_dir(self.data().join("run"))
             .into_iter()
@@ -397,7 +405,7 @@ impl Drop for Cluster {
     }
 }
 
-/// A MySQL server on this machine.
+/// Returns the connection options for a MySQL server on localhost.
 pub(crate) fn server_on(port: u16) -> OptsBuilder {
     OptsBuilder::new()
         .ip_or_hostname(Some("127.0.0.1"))
@@ -408,14 +416,15 @@ pub(crate) fn server_on(port: u16) -> OptsBuilder {
         .write_timeout(Some(Duration::from_secs(20)))
 }
 
-/// The program, which is built into the folder above that of tests and of examples.
+/// Returns a command for the `borealis-node` binary, which cargo builds one directory above tests and
+/// examples.
 pub(crate) fn borealis_node() -> Command {
     let this = std::env::current_exe().expect("the system knows it");
     let built = this.ancestors().nth(2).expect("cargo has built it into a folder of its own");
     Command::new(built.join("borealis-node"))
 }
 
-/// Runs the playground's command on a directory.
+/// Runs a playground command on a data directory.
 pub(crate) fn playground(data: &Path, arguments: &[&str]) -> Output {
     borealis_node()
         .arg("playground")
@@ -434,7 +443,7 @@ pub(crate) fn signal(name: &str, pids: &[String]) {
     }
 }
 
-/// Instances or storage nodes in a state.
+/// Returns the instances or storage nodes listed in a status.
 pub(crate) fn members<'a>(state: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     state[kind].as_array().into_iter().flatten()
 }
@@ -455,72 +464,74 @@ pub(crate) fn name_of(member: &Value) -> String {
     member["name"].as_str().expect("everything has a name").to_owned()
 }
 
-/// Looks at a condition again and again until it holds or the time is over.
-pub(crate) fn poll<T>(limit: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
+/// Polls a condition until it returns a value or the time limit expires.
+pub(crate) fn poll<T>(limit: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
     let end = Instant::now() + limit;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = condition() {
             return Some(found);
         }
         if Instant::now() >= end {
             return None;
         }
-        std::thread::park_timeout(LOOK_AGAIN);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
-pub(crate) fn pass(time: Duration) {
+pub(crate) fn sleep(time: Duration) {
     std::thread::park_timeout(time);
 }
 
-/// Rounds of a test: few by default, many when RUN_SLOW_TESTS is set.
+/// Returns the number of rounds for a test: `few` by default, or `many` if RUN_SLOW_TESTS is set.
 pub(crate) fn rounds(few: usize, many: usize) -> usize {
     if std::env::var_os("RUN_SLOW_TESTS").is_some() { many } else { few }
 }
 
-/// The number of MySQL's error in a failed statement.
-pub(crate) fn code<T>(result: &mysql::Result<T>) -> Option<u16> {
+/// Returns the MySQL error code of a failed statement.
+pub(crate) fn error_code<T>(result: &mysql::Result<T>) -> Option<u16> {
     match result {
         Err(mysql::Error::MySqlError(error)) => Some(error.code),
         _ => None,
     }
 }
 
-/// Runs a statement that must work.
+/// Runs a statement that must succeed.
 pub(crate) fn run(connection: &mut Conn, statement: &str) {
     if let Err(error) = connection.query_drop(statement) {
         panic!("{}: {error}", statement.chars().take(120).collect::<String>());
     }
 }
 
-/// The one value that a query gives.
-pub(crate) fn value(connection: &mut Conn, query: &str) -> i64 {
+/// Runs a query and returns its single integer value.
+pub(crate) fn query_value(connection: &mut Conn, query: &str) -> i64 {
     let found: mysql::Result<Option<i64>> = connection.query_first(query);
     found.unwrap_or_else(|error| panic!("{query}: {error}")).unwrap_or_else(|| panic!("{query}: no row"))
 }
 
-/// What the machine's host kept for others of the time that its processors wanted, and all of their time, since the start.
-fn stolen() -> (u64, u64) {
+/// Returns the CPU steal time and the total CPU time since boot.
+fn cpu_steal_and_total() -> (u64, u64) {
     let all = std::fs::read_to_string("/proc/stat").expect("Linux counts it");
     let times: Vec<u64> =
         all.lines().next().into_iter().flat_map(str::split_whitespace).flat_map(str::parse).collect();
     (times[7], times[..8].iter().sum())
 }
 
-/// Of the processors' time, in percent: a host that takes more says nothing about our limits of time.
-const STOLEN_MAX: u64 = 10;
+/// With more CPU steal than this, a failed timing assertion is not meaningful.
+const CPU_STEAL_PERCENT_MAX: u64 = 10;
 
-/// Runs a test that measures; up to twice again if it fails while the machine's host has work for others.
-pub(crate) fn undisturbed(test: impl Fn()) {
+/// Runs a timing-sensitive test, and retries it up to twice if it fails during high CPU steal.
+pub(crate) fn retry_on_cpu_steal(test: impl Fn()) {
     for attempt in 1.. {
-        let (stolen_before, all_before) = stolen();
+        let (stolen_before, all_before) = cpu_steal_and_total();
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(&test));
-        let (stolen, all) = stolen();
-        let taken = 100 * (stolen - stolen_before) / (all - all_before).max(1);
-        println!("the host took {taken} % of the processors' time meanwhile");
+        let (stolen, all) = cpu_steal_and_total();
+        let steal_percent = 100 * (stolen - stolen_before) / (all - all_before).max(1);
+        println!("CPU steal during the test: {steal_percent} %");
         match result {
             Ok(()) => return,
-            Err(failure) if taken <= STOLEN_MAX || attempt == 3 => std::panic::resume_unwind(failure),
+            Err(failure) if steal_percent <= CPU_STEAL_PERCENT_MAX || attempt == 3 => {
+                std::panic::resume_unwind(failure)
+            }
             Err(_) => {}
         }
     }

@@ -1,5 +1,5 @@
-//! `docs/isolation.md`, played: what three sessions get, step by step, at each isolation level. A MariaDB has to say the same
-//! of one instance, where one is installed.
+//! Runs the tables of the manual's isolation page: the results of three sessions, step by step, at each
+//! isolation level. If MariaDB is installed, it must give the same results as a single instance.
 
 use std::collections::BTreeMap;
 use std::thread::JoinHandle;
@@ -8,36 +8,36 @@ use std::time::{Duration, Instant};
 use mysql::prelude::Queryable;
 use mysql::{Conn, Value};
 
-use crate::harness::{Cluster, DEADLINE, Manifest, code, pass, run, value};
+use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, query_value, run, sleep};
 use crate::mariadb::MariaDb;
 
 const PAGE: &str = include_str!("../../../docs/isolation.md");
 const WAITS: &str = "waits";
-/// A session that waits has no statement to carry out.
+/// The table cell for a session that is still blocked and cannot run a statement.
 const BUSY: &str = "–";
 
-/// A table of the page.
-struct Table {
+/// One scenario, parsed from a table of the page.
+struct ScenarioTable {
     title: String,
     levels: Vec<String>,
-    steps: Vec<Step>,
+    steps: Vec<ScenarioStep>,
 }
 
-struct Step {
+struct ScenarioStep {
     session: char,
     statement: String,
-    /// What comes back at each level.
+    /// The expected result at each isolation level.
     expected: Vec<String>,
 }
 
-fn tables(page: &str) -> Vec<Table> {
+fn tables(page: &str) -> Vec<ScenarioTable> {
     let cells = |line: &str| -> Vec<String> {
         line.trim_matches('|').split('|').map(|cell| cell.trim().trim_matches('`').to_owned()).collect()
     };
-    let mut tables: Vec<Table> = Vec::new();
+    let mut tables: Vec<ScenarioTable> = Vec::new();
     for line in page.lines() {
         if let Some(title) = line.strip_prefix("### ") {
-            tables.push(Table { title: title.to_owned(), levels: Vec::new(), steps: Vec::new() });
+            tables.push(ScenarioTable { title: title.to_owned(), levels: Vec::new(), steps: Vec::new() });
         }
         let Some(table) = tables.last_mut().filter(|_| line.starts_with("| ")) else { continue };
         let mut cells = cells(line);
@@ -47,18 +47,18 @@ fn tables(page: &str) -> Vec<Table> {
             continue;
         }
         let session = cells[0].chars().next().expect("a step has a session");
-        table.steps.push(Step { session, statement: cells.remove(1), expected: rest });
+        table.steps.push(ScenarioStep { session, statement: cells.remove(1), expected: rest });
     }
     tables
 }
 
-enum Session {
+enum ScenarioSession {
     Free(Conn),
     Busy(JoinHandle<(Conn, String)>),
 }
 
-/// Carries a statement out and says in words what it gave.
-fn answer(connection: &mut Conn, statement: &str) -> String {
+/// Runs a statement and describes its result in the notation of the page.
+fn execute_and_describe(connection: &mut Conn, statement: &str) -> String {
     let changes = ["INSERT", "UPDATE", "DELETE"].iter().any(|word| statement.starts_with(word));
     let rows: mysql::Result<Vec<mysql::Row>> = connection.query(statement);
     let row = |row: mysql::Row| -> String {
@@ -69,7 +69,7 @@ fn answer(connection: &mut Conn, statement: &str) -> String {
         cells.collect::<Vec<_>>().join(" ")
     };
     match rows {
-        Err(error) => match code(&Err::<(), _>(error)) {
+        Err(error) => match error_code(&Err::<(), _>(error)) {
             Some(code) => format!("error {code}"),
             None => "no answer".to_owned(),
         },
@@ -83,36 +83,37 @@ fn answer(connection: &mut Conn, statement: &str) -> String {
     }
 }
 
-/// Where tables are played.
-struct Place<'a> {
+/// The servers that the scenarios run against.
+struct ScenarioTarget<'a> {
     connect: &'a dyn Fn(char) -> Conn,
-    /// A connection to each server, which sees who waits there.
+    /// One connection per server, used to count the lock waits there.
     watchers: Vec<Conn>,
     is_borealis: bool,
 }
 
-/// Three sessions.
-struct Stage<'a, 'p> {
-    sessions: BTreeMap<char, Session>,
-    place: &'a mut Place<'p>,
+/// The three sessions of a running scenario.
+struct ScenarioRun<'a, 'p> {
+    sessions: BTreeMap<char, ScenarioSession>,
+    target: &'a mut ScenarioTarget<'p>,
 }
 
-impl Stage<'_, '_> {
-    fn busy(&self) -> usize {
-        let busy = |session: &&Session| matches!(session, Session::Busy(handle) if !handle.is_finished());
+impl ScenarioRun<'_, '_> {
+    fn busy_sessions(&self) -> usize {
+        let busy = |session: &&ScenarioSession| matches!(session, ScenarioSession::Busy(handle) if !handle.is_finished());
         self.sessions.values().filter(busy).count()
     }
 
-    /// Waits until every session has its answer or waits for a lock, and says which answers have come.
+    /// Waits until every session has finished or is blocked on a lock, and returns the new results.
     fn settle(&mut self) -> Vec<(char, String)> {
-        let end = Instant::now() + DEADLINE;
-        while self.busy() != 0 {
-            // What MariaDB says of transactions is up to a tenth of a second old.
-            let look = Instant::now() + Duration::from_millis(if self.place.is_borealis { 0 } else { 110 });
-            while self.busy() != 0 && Instant::now() < look {
-                pass(Duration::from_millis(1));
+        let end = Instant::now() + DEFAULT_TIMEOUT;
+        while self.busy_sessions() != 0 {
+            // MariaDB's transaction information can be up to a tenth of a second old.
+            let stats_refreshed_at =
+                Instant::now() + Duration::from_millis(if self.target.is_borealis { 0 } else { 110 });
+            while self.busy_sessions() != 0 && Instant::now() < stats_refreshed_at {
+                sleep(Duration::from_millis(1));
             }
-            if self.busy() == self.place.waiting() {
+            if self.busy_sessions() == self.target.lock_waiters() {
                 break;
             }
             assert!(Instant::now() < end, "a statement neither ends nor waits for a lock");
@@ -120,10 +121,11 @@ impl Stage<'_, '_> {
         let mut answers = Vec::new();
         for (name, session) in std::mem::take(&mut self.sessions) {
             let session = match session {
-                Session::Busy(handle) if handle.is_finished() => {
-                    let (connection, answer) = handle.join().expect("a statement does not panic");
-                    answers.push((name, answer));
-                    Session::Free(connection)
+                ScenarioSession::Busy(handle) if handle.is_finished() => {
+                    let (connection, execute_and_describe) =
+                        handle.join().expect("a statement does not panic");
+                    answers.push((name, execute_and_describe));
+                    ScenarioSession::Free(connection)
                 }
                 session => session,
             };
@@ -132,21 +134,21 @@ impl Stage<'_, '_> {
         answers
     }
 
-    /// Has a session carry out a statement: what comes of it, for this session and for those that have waited.
+    /// Runs a statement in a session. Returns its result, and those of any sessions that it unblocked.
     fn step(&mut self, session: char, statement: &str) -> String {
         let mut connection = match self.sessions.remove(&session).expect("there are three") {
-            Session::Free(connection) => connection,
-            busy @ Session::Busy(_) => {
+            ScenarioSession::Free(connection) => connection,
+            busy @ ScenarioSession::Busy(_) => {
                 self.sessions.insert(session, busy);
                 return BUSY.to_owned();
             }
         };
         let text = statement.to_owned();
-        let carry_out = move || {
-            let answer = answer(&mut connection, &text);
+        let execute = move || {
+            let answer = execute_and_describe(&mut connection, &text);
             (connection, answer)
         };
-        self.sessions.insert(session, Session::Busy(std::thread::spawn(carry_out)));
+        self.sessions.insert(session, ScenarioSession::Busy(std::thread::spawn(execute)));
         let mut answers = self.settle();
         let own = answers.iter().position(|(name, _)| *name == session).map(|own| answers.remove(own).1);
         let mut all = vec![own.unwrap_or_else(|| WAITS.to_owned())];
@@ -158,23 +160,23 @@ impl Stage<'_, '_> {
     }
 }
 
-impl Place<'_> {
-    /// How many transactions wait for a lock.
-    fn waiting(&mut self) -> usize {
+impl ScenarioTarget<'_> {
+    /// Returns the number of transactions that are waiting for a lock.
+    fn lock_waiters(&mut self) -> usize {
         let count = if self.is_borealis {
             "SELECT VARIABLE_VALUE FROM performance_schema.global_status \
              WHERE VARIABLE_NAME = 'Innodb_row_lock_current_waits'"
         } else {
             "SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_state = 'LOCK WAIT'"
         };
-        let of = |watcher: &mut Conn| value(watcher, count);
+        let of = |watcher: &mut Conn| query_value(watcher, count);
         usize::try_from(self.watchers.iter_mut().map(of).sum::<i64>()).expect("few")
     }
 
-    /// Plays a table at an isolation level: the cells of its column.
-    fn play(&mut self, table: &Table, level: &str) -> Vec<String> {
+    /// Runs a scenario at one isolation level, and returns the cells of that level's column.
+    fn run_scenario(&mut self, table: &ScenarioTable, level: &str) -> Vec<String> {
         for statement in [
-            // Not deleted: InnoDB locks rows that are gone until it has cleaned up behind them.
+            // Use TRUNCATE rather than DELETE, because InnoDB locks deleted rows until it has purged them.
             "TRUNCATE TABLE t",
             "TRUNCATE TABLE k",
             "INSERT INTO t VALUES (1, 10), (2, 20)",
@@ -186,20 +188,20 @@ impl Place<'_> {
             let mut connection = (self.connect)(name);
             run(&mut connection, &format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"));
             run(&mut connection, "BEGIN");
-            (name, Session::Free(connection))
+            (name, ScenarioSession::Free(connection))
         };
         let sessions = ['A', 'B', 'C'].into_iter().map(open).collect();
-        let mut stage = Stage { sessions, place: self };
-        let cells = table.steps.iter().map(|step| stage.step(step.session, &step.statement)).collect();
-        // Each frees at least one of those that wait for it.
+        let mut scenario = ScenarioRun { sessions, target: self };
+        let cells = table.steps.iter().map(|step| scenario.step(step.session, &step.statement)).collect();
+        // Each rollback unblocks at least one waiting session.
         for session in "ABCABC".chars() {
-            stage.step(session, "ROLLBACK");
+            scenario.step(session, "ROLLBACK");
         }
         cells
     }
 
-    /// Plays all tables of a page, and fails with those that come out otherwise.
-    fn compare(&mut self, page: &str) {
+    /// Runs all scenarios of a page, and panics with those whose results differ.
+    fn assert_matches_page(&mut self, page: &str) {
         for statement in [
             "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL)",
             "CREATE TABLE k (id INT PRIMARY KEY, n INT NOT NULL, KEY (n))",
@@ -209,9 +211,9 @@ impl Place<'_> {
         let mut wrong = String::new();
         for table in tables(page) {
             let played: Vec<Vec<String>> =
-                table.levels.iter().map(|level| self.play(&table, level)).collect();
+                table.levels.iter().map(|level| self.run_scenario(&table, level)).collect();
             if self.is_borealis {
-                let weakest = self.play(&table, "READ UNCOMMITTED");
+                let weakest = self.run_scenario(&table, "READ UNCOMMITTED");
                 assert_eq!(weakest, played[0], "{}: as READ COMMITTED", table.title);
             }
             let expected = |column: usize| table.steps.iter().map(move |step| &step.expected[column]);
@@ -219,45 +221,47 @@ impl Place<'_> {
                 continue;
             }
             wrong += &format!("\n### {}\n\n| | | {} |\n", table.title, table.levels.join(" | "));
-            for (place, step) in table.steps.iter().enumerate() {
-                let cells: Vec<&str> = played.iter().map(|column| &*column[place]).collect();
+            for (position, step) in table.steps.iter().enumerate() {
+                let cells: Vec<&str> = played.iter().map(|column| &*column[position]).collect();
                 wrong += &format!("| {} | `{}` | {} |\n", step.session, step.statement, cells.join(" | "));
             }
         }
-        assert!(wrong.is_empty(), "the page says otherwise:\n{wrong}");
+        assert!(wrong.is_empty(), "these results differ from the page:\n{wrong}");
     }
 }
 
-/// What the page says of one instance, and of several.
-fn parts() -> (&'static str, &'static str) {
+/// Returns the page's sections about one instance and about several instances.
+fn page_sections() -> (&'static str, &'static str) {
     PAGE.split_once("## Between instances").expect("the page has two parts")
 }
 
 #[test]
-fn sessions_of_one_instance_get_what_the_isolation_page_says() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn single_instance_matches_the_isolation_page() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let address = cluster.address("cluster");
     let connect = |_| Conn::new(address.clone()).expect("it serves");
-    Place { connect: &connect, watchers: vec![connect('A')], is_borealis: true }.compare(parts().0);
+    ScenarioTarget { connect: &connect, watchers: vec![connect('A')], is_borealis: true }
+        .assert_matches_page(page_sections().0);
 }
 
 #[test]
-fn mariadb_says_what_the_isolation_page_says_of_one_instance() {
+fn mariadb_matches_the_isolation_page() {
     let Some(mariadb) = MariaDb::start() else { return println!("skipped: mariadbd is not installed") };
     let connect = |_| mariadb.connect();
-    Place { connect: &connect, watchers: vec![connect('A')], is_borealis: false }.compare(parts().0);
+    ScenarioTarget { connect: &connect, watchers: vec![connect('A')], is_borealis: false }
+        .assert_matches_page(page_sections().0);
 }
 
 #[test]
-fn sessions_of_several_instances_get_what_the_isolation_page_says() {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+fn multiple_instances_match_the_isolation_page() {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let addresses = ["it-0", "it-1", "it-2"].map(|name| cluster.address(name));
     let connect = |session: char| {
         let address = &addresses[session as usize - 'A' as usize];
         Conn::new(address.clone()).expect("it serves")
     };
     let watchers = ['A', 'B', 'C'].map(connect).into();
-    Place { connect: &connect, watchers, is_borealis: true }.compare(parts().1);
+    ScenarioTarget { connect: &connect, watchers, is_borealis: true }.assert_matches_page(page_sections().1);
     let refused = connect('A').query_drop("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE");
-    assert_eq!(code(&refused), Some(1235));
+    assert_eq!(error_code(&refused), Some(1235));
 }

@@ -1,20 +1,21 @@
-//! What one client's statement can take of an instance.
+//! Limits on the resources that one statement can use on an instance.
 
 use std::time::Instant;
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, Manifest, code, run, value};
+use crate::harness::{PlaygroundFixture, TestManifest, error_code, query_value, run};
 
-/// What statements over more than 100 MB may add to an instance's memory.
+/// How much an instance's memory may grow for statements that process more than 100 MB.
 const MEMORY_KIB_MAX: u64 = 40 << 10;
 /// 250,000 rows of more than 500 bytes, from a table of 500 numbers.
-const MANY: &str = "SELECT CONCAT(a.id * 7919 % 1009, '-', b.id, REPEAT('x', 500)) AS v FROM n a JOIN n b";
+const LARGE_QUERY: &str =
+    "SELECT CONCAT(a.id * 7919 % 1009, '-', b.id, REPEAT('x', 500)) AS v FROM n a JOIN n b";
 const TOO_LARGE: Option<u16> = Some(1197);
 
-fn sorted(client: &mut Conn) {
-    let rows = client.query_iter(format!("{MANY} ORDER BY v")).expect("it can be sorted");
+fn assert_large_sort(client: &mut Conn) {
+    let rows = client.query_iter(format!("{LARGE_QUERY} ORDER BY v")).expect("it can be sorted");
     let (mut last, mut count, mut bytes) = (String::new(), 0, 0);
     for row in rows {
         let next: String = mysql::from_row(row.expect("a row"));
@@ -27,7 +28,7 @@ fn sorted(client: &mut Conn) {
 
 #[test]
 fn a_statement_over_a_hundred_megabytes_takes_little_memory() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let writer = cluster.writer();
     let mut client = cluster.connect(&writer);
     run(&mut client, "CREATE TABLE n (id INT PRIMARY KEY)");
@@ -37,34 +38,37 @@ fn a_statement_over_a_hundred_megabytes_takes_little_memory() {
     run(&mut client, "INSERT INTO t (v) VALUES ('first')");
     run(&mut client, "SET GLOBAL borealis_max_transaction_bytes = 8000000");
 
-    let before = cluster.process_figure(&writer, "VmHWM");
+    let before = cluster.process_status_value(&writer, "VmHWM");
     let mut step = |what: &str, statement: &mut dyn FnMut(&mut Conn)| {
         let begin = Instant::now();
         statement(&mut client);
-        let more = cluster.process_figure(&writer, "VmHWM") - before;
+        let more = cluster.process_status_value(&writer, "VmHWM") - before;
         println!("{what}: {:.1} s, {more} KiB more at most", begin.elapsed().as_secs_f64());
         assert!(more < MEMORY_KIB_MAX, "{what} took {more} KiB");
     };
-    step("ORDER BY", &mut sorted);
+    step("ORDER BY", &mut assert_large_sort);
     step("DISTINCT", &mut |client| {
         assert_eq!(
-            value(client, &format!("SELECT COUNT(*) FROM (SELECT DISTINCT v FROM ({MANY}) m) d")),
+            query_value(
+                client,
+                &format!("SELECT COUNT(*) FROM (SELECT DISTINCT v FROM ({LARGE_QUERY}) m) d")
+            ),
             250_000
         );
     });
     step("INSERT … SELECT", &mut |client| {
-        assert_eq!(code(&client.query_drop(format!("INSERT INTO t (v) {MANY}"))), TOO_LARGE);
+        assert_eq!(error_code(&client.query_drop(format!("INSERT INTO t (v) {LARGE_QUERY}"))), TOO_LARGE);
     });
     step("INSERT … SELECT from the same table", &mut |client| {
-        let again = format!("INSERT INTO t (v) {MANY} JOIN t");
-        assert_eq!(code(&client.query_drop(again)), TOO_LARGE);
+        let again = format!("INSERT INTO t (v) {LARGE_QUERY} JOIN t");
+        assert_eq!(error_code(&client.query_drop(again)), TOO_LARGE);
     });
-    assert_eq!(value(&mut client, "SELECT COUNT(*) FROM t"), 1);
+    assert_eq!(query_value(&mut client, "SELECT COUNT(*) FROM t"), 1);
 }
 
 #[test]
-fn who_is_refused_for_a_large_transaction_can_raise_the_limit_and_go_on() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn transaction_size_limit_can_be_raised_after_an_error() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut client = cluster.connect(&cluster.writer());
     run(&mut client, "CREATE TABLE t (id INT PRIMARY KEY, v LONGTEXT)");
     run(&mut client, "SET GLOBAL borealis_max_transaction_bytes = 2000000");
@@ -79,5 +83,5 @@ fn who_is_refused_for_a_large_transaction_can_raise_the_limit_and_go_on() {
     run(&mut client, "SET GLOBAL borealis_max_transaction_bytes = 3000000");
     run(&mut client, second);
     run(&mut client, "COMMIT");
-    assert_eq!(value(&mut client, "SELECT SUM(LENGTH(v)) FROM t"), 2_000_000);
+    assert_eq!(query_value(&mut client, "SELECT SUM(LENGTH(v)) FROM t"), 2_000_000);
 }

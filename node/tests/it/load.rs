@@ -1,5 +1,5 @@
-//! A client that writes all the time, as an application does: it reconnects when it must and remembers what was
-//! acknowledged.
+//! A client that writes continuously, as an application does. It reconnects when necessary and records which
+//! writes were acknowledged.
 
 use std::collections::HashSet;
 use std::ops::{Range, RangeBounds};
@@ -11,36 +11,36 @@ use std::time::{Duration, Instant};
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 
-use crate::harness::{Cluster, DEADLINE, run};
+use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, run};
 
-/// Pause between two writes: the load is bounded.
-const PACE: Duration = Duration::from_millis(2);
-/// A client gives up on an answer after this time and reconnects.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// Numbers of one client's rows start at a multiple of this.
+/// Pause between two writes, which limits the load.
+const WRITE_INTERVAL: Duration = Duration::from_millis(2);
+/// A client reconnects if a statement gets no response within this time.
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Each client's row IDs start at a multiple of this value.
 const ROWS_PER_CLIENT: u64 = 1_000_000;
 
-/// What a client saw, or several of them.
+/// The acknowledged and failed writes of one or more clients.
 #[derive(Default)]
-pub(crate) struct Seen {
-    /// Rows, and when each was acknowledged: in this order.
+pub(crate) struct LoadResult {
+    /// The acknowledgement time and ID of each row, in time order.
     pub(crate) acknowledged: Vec<(Instant, u64)>,
     pub(crate) failures: Vec<String>,
 }
 
-impl Seen {
-    /// Prints how it went on.
-    pub(crate) fn tell(&self, amid: &str) {
-        println!("{amid}: {} writes, longest gap {:?}", self.acknowledged.len(), self.longest_gap(..));
+impl LoadResult {
+    /// Prints the number of writes and the longest gap between them.
+    pub(crate) fn print_summary(&self, label: &str) {
+        println!("{label}: {} writes, longest gap {:?}", self.acknowledged.len(), self.longest_gap(..));
     }
 
-    /// The same, and fails if any write did.
-    pub(crate) fn none_failed(&self, amid: &str) {
-        self.tell(amid);
-        assert!(self.failures.is_empty(), "{amid}: {:?}", self.failures);
+    /// Prints the summary, and panics if any write failed.
+    pub(crate) fn assert_no_failures(&self, label: &str) {
+        self.print_summary(label);
+        assert!(self.failures.is_empty(), "{label}: {:?}", self.failures);
     }
 
-    /// The times between two acknowledged writes of which the second one is in `during`.
+    /// Returns the gaps between consecutive acknowledged writes that end within `during`.
     fn gaps(&self, during: impl RangeBounds<Instant>) -> impl Iterator<Item = (Instant, Instant)> {
         let pairs = self.acknowledged.windows(2).map(|pair| (pair[0].0, pair[1].0));
         pairs.filter(move |(_, end)| during.contains(end))
@@ -50,26 +50,27 @@ impl Seen {
         self.gaps(during).map(|(begin, end)| end - begin).max().unwrap_or_default()
     }
 
-    /// The longest time from a fault on without an acknowledged write.
+    /// Returns the longest time without an acknowledged write after the start of a fault.
     ///
-    /// A writer that hands over goes on acknowledging for a moment, so the first write after the fault is not the one that
-    /// tells; and where the next writer is quick, the longest pause may be any later one: its length counts, not its end.
-    pub(crate) fn recovery(&self, fault: &Range<Instant>) -> Duration {
+    /// A writer that steps down keeps acknowledging briefly, so the first write after the fault does not mark
+    /// the recovery. If the new writer is fast, the longest gap may also be an unrelated later one. The gap's
+    /// length is therefore used, not its end time.
+    pub(crate) fn longest_outage(&self, fault: &Range<Instant>) -> Duration {
         let pauses = self.gaps(fault.clone()).map(|(begin, end)| end - begin.max(fault.start));
         pauses.max().expect("writes were acknowledged before and after the fault")
     }
 
-    /// The acknowledged rows that are not there.
-    pub(crate) fn lost(&self, connection: &mut Conn) -> Vec<u64> {
+    /// Returns the acknowledged rows that are missing.
+    pub(crate) fn lost_rows(&self, connection: &mut Conn) -> Vec<u64> {
         let rows = || self.acknowledged.iter().map(|(_, id)| *id);
         let (Some(first), Some(last)) = (rows().min(), rows().max()) else { return Vec::new() };
         let query = format!("SELECT id FROM journal WHERE id BETWEEN {first} AND {last}");
-        let there: HashSet<u64> = connection.query(query).expect("it reads").into_iter().collect();
-        rows().filter(|id| !there.contains(id)).collect()
+        let stored: HashSet<u64> = connection.query(query).expect("it reads").into_iter().collect();
+        rows().filter(|id| !stored.contains(id)).collect()
     }
 }
 
-/// The median and the greatest, for a line of figures.
+/// Formats the median and maximum of some durations.
 pub(crate) fn median_and_worst(mut all: Vec<Duration>) -> String {
     all.sort_unstable();
     let milliseconds = |one: Option<&Duration>| one.map_or(f64::NAN, |one| one.as_secs_f64() * 1_000.0);
@@ -77,71 +78,74 @@ pub(crate) fn median_and_worst(mut all: Vec<Duration>) -> String {
     format!("p50 {median:.1} ms, worst {worst:.1} ms of {}", all.len())
 }
 
-pub(crate) struct Load {
-    patience: Duration,
+pub(crate) struct WriteLoad {
+    timeout: Duration,
     stop: Sender<()>,
     written: Arc<(Mutex<usize>, Condvar)>,
-    thread: JoinHandle<Seen>,
+    thread: JoinHandle<LoadResult>,
 }
 
 pub(crate) fn create_table(connection: &mut Conn) {
     run(connection, "CREATE TABLE journal (id BIGINT PRIMARY KEY, body VARCHAR(100))");
 }
 
-impl Load {
-    /// Starts a client; clients of one cluster have different numbers.
-    pub(crate) fn start(address: OptsBuilder, client: u64) -> Load {
-        Load::start_patient(address, client, PATIENCE)
+impl WriteLoad {
+    /// Starts a client. Each client of a cluster needs a different number.
+    pub(crate) fn start(address: OptsBuilder, client: u64) -> WriteLoad {
+        WriteLoad::start_with_timeout(address, client, STATEMENT_TIMEOUT)
     }
 
-    /// A client at every place that applications write to, numbered from `first`.
-    pub(crate) fn start_everywhere(cluster: &Cluster, first: u64) -> Vec<Load> {
-        let places = cluster.places();
-        (first..).zip(places).map(|(client, place)| Load::start(cluster.address(&place), client)).collect()
+    /// Starts one client per write endpoint, numbered from `first`.
+    pub(crate) fn start_on_all_writers(cluster: &PlaygroundFixture, first: u64) -> Vec<WriteLoad> {
+        let endpoints = cluster.write_endpoints();
+        (first..)
+            .zip(endpoints)
+            .map(|(client, endpoint)| WriteLoad::start(cluster.address(&endpoint), client))
+            .collect()
     }
 
-    /// A client that waits so long for an answer.
-    pub(crate) fn start_patient(address: OptsBuilder, client: u64, patience: Duration) -> Load {
+    /// Starts a client with a custom statement timeout.
+    pub(crate) fn start_with_timeout(address: OptsBuilder, client: u64, timeout: Duration) -> WriteLoad {
         let (stop, stopped) = mpsc::channel();
         let written = Arc::new((Mutex::new(0), Condvar::new()));
         let progress = Arc::clone(&written);
-        let address = address.read_timeout(Some(patience)).write_timeout(Some(patience));
+        let address = address.read_timeout(Some(timeout)).write_timeout(Some(timeout));
         let thread = std::thread::spawn(move || {
-            let mut seen = Seen::default();
+            let mut load_result = LoadResult::default();
             let mut connection = None;
             let mut id = client * ROWS_PER_CLIENT;
-            while stopped.recv_timeout(PACE) == Err(RecvTimeoutError::Timeout) {
+            while stopped.recv_timeout(WRITE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 id += 1;
                 match write(&mut connection, &address, id) {
                     Ok(()) => {
-                        seen.acknowledged.push((Instant::now(), id));
-                        *progress.0.lock().expect("nobody panics while holding it") += 1;
+                        load_result.acknowledged.push((Instant::now(), id));
+                        *progress.0.lock().expect("the mutex is not poisoned") += 1;
                         progress.1.notify_all();
                     }
                     Err(error) => {
-                        seen.failures.push(error.to_string());
+                        load_result.failures.push(error.to_string());
                         connection = None;
                     }
                 }
             }
-            seen
+            load_result
         });
-        Load { patience, stop, written, thread }
+        WriteLoad { timeout, stop, written, thread }
     }
 
     /// Waits until this many more writes are acknowledged.
-    pub(crate) fn wait_for_more(&self, writes: usize) {
+    pub(crate) fn wait_for_writes(&self, writes: usize) {
         let (count, changed) = &*self.written;
-        let count = count.lock().expect("nobody panics while holding it");
-        let wanted = *count + writes;
+        let count = count.lock().expect("the mutex is not poisoned");
+        let target = *count + writes;
         let (count, _) = changed
-            .wait_timeout_while(count, DEADLINE + 3 * self.patience, |count| *count < wanted)
-            .expect("nobody panics while holding it");
-        assert!(*count >= wanted, "only {} of {writes} writes were acknowledged", *count + writes - wanted);
+            .wait_timeout_while(count, DEFAULT_TIMEOUT + 3 * self.timeout, |count| *count < target)
+            .expect("the mutex is not poisoned");
+        assert!(*count >= target, "only {} of {writes} writes were acknowledged", *count + writes - target);
     }
 
-    /// Ends the client and says what it saw.
-    pub(crate) fn stop(self) -> Seen {
+    /// Stops the client and returns its results.
+    pub(crate) fn stop(self) -> LoadResult {
         drop(self.stop);
         self.thread.join().expect("the client does not panic")
     }
@@ -155,8 +159,8 @@ fn write(connection: &mut Option<Conn>, address: &OptsBuilder, id: u64) -> mysql
     open.query_drop(format!("INSERT INTO journal (id, body) VALUES ({id}, 'row {id}')"))
 }
 
-/// Fails if an acknowledged row is not there.
-pub(crate) fn assert_all_there(cluster: &Cluster, place: &str, seen: &Seen) {
-    let lost = seen.lost(&mut cluster.connect(place));
+/// Asserts that every acknowledged row exists.
+pub(crate) fn assert_no_lost_rows(cluster: &PlaygroundFixture, endpoint: &str, load_result: &LoadResult) {
+    let lost = load_result.lost_rows(&mut cluster.connect(endpoint));
     assert!(lost.is_empty(), "{} acknowledged rows are lost, such as {:?}", lost.len(), lost.first());
 }

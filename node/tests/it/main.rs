@@ -1,28 +1,29 @@
-//! Whole clusters of real processes: the built binary, started by its playground, used through MySQL.
+//! Integration tests with real processes. Each test starts a playground cluster from the built binary and
+//! uses it through MySQL connections.
 
 mod accounts;
 mod archive;
+mod boundary_values;
 mod certificates;
 mod consistency;
 mod container;
-mod cuts;
-mod definitions;
+mod ddl_crashes;
 mod disk;
 mod endpoints;
-mod extremes;
 mod forwarding;
 mod harness;
 mod isolation;
-mod large;
+mod large_transactions;
 mod limits;
 mod load;
 mod mariadb;
 mod multi_master;
+mod partitions;
 mod playground;
 mod protocol;
 mod readmission;
 mod realism;
-mod released;
+mod released_data;
 mod schema_races;
 mod single_master;
 mod snapshots;

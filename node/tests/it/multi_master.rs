@@ -1,4 +1,4 @@
-//! Several instances that all write.
+//! Multi-master clusters, in which all instances accept writes.
 
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, Manifest, code, rounds, run, value};
-use crate::load::{Load, assert_all_there, create_table, median_and_worst};
+use crate::harness::{PlaygroundFixture, TestManifest, error_code, query_value, rounds, run};
+use crate::load::{WriteLoad, assert_no_lost_rows, create_table, median_and_worst};
 
-/// Rows of one key and number.
-fn cluster_with_a_counter() -> Cluster {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+/// Starts a multi-master cluster with a table that holds one counter.
+fn cluster_with_a_counter() -> PlaygroundFixture {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let mut connection = cluster.connect("it-0");
     run(&mut connection, "CREATE TABLE counter (id INT PRIMARY KEY, n BIGINT NOT NULL)");
     run(&mut connection, "INSERT INTO counter VALUES (1, 0)");
@@ -19,18 +19,19 @@ fn cluster_with_a_counter() -> Cluster {
 }
 
 #[test]
-fn a_read_on_any_instance_sees_the_write_acknowledged_just_before_on_another() {
+fn read_sees_write_just_acknowledged_on_another_instance() {
     let cluster = cluster_with_a_counter();
     let mut connections = ["it-0", "it-1", "it-2"].map(|name| cluster.connect(name));
     for round in 1..=10_000 {
         let write = format!("UPDATE counter SET n = {round} WHERE id = 1");
         run(&mut connections[round % 3], &write);
-        let read = value(&mut connections[(round + 1) % 3], "SELECT n FROM counter WHERE id = 1");
+        let read = query_value(&mut connections[(round + 1) % 3], "SELECT n FROM counter WHERE id = 1");
         assert_eq!(usize::try_from(read).ok(), Some(round), "a stale read");
     }
 }
 
-/// An INSERT does not ask first whether what it knows is the present; what it does not know yet must not show.
+/// An INSERT does not request a read index first, but its result must not reveal that the instance's cache is
+/// stale.
 #[test]
 fn an_insert_sees_what_another_instance_has_just_inserted_or_deleted() {
     let cluster = cluster_with_a_counter();
@@ -39,205 +40,208 @@ fn an_insert_sees_what_another_instance_has_just_inserted_or_deleted() {
         let insert = format!("INSERT INTO counter VALUES ({round}, {round})");
         run(&mut connections[round % 3], &insert);
         let other = &mut connections[(round + 1) % 3];
-        assert_eq!(code(&other.query_drop(&insert)), Some(1062), "round {round}");
+        assert_eq!(error_code(&other.query_drop(&insert)), Some(1062), "round {round}");
         run(other, &format!("DELETE FROM counter WHERE id = {round}"));
         run(&mut connections[(round + 2) % 3], &insert);
     }
 }
 
-/// What a client does. It gets the number of the duel and whom to wait for in the middle.
-type Act = fn(&mut Conn, usize, &Barrier) -> mysql::Result<()>;
+/// One client's part in a race. It gets the race's number and a barrier shared with the other client.
+type RaceAction = fn(&mut Conn, usize, &Barrier) -> mysql::Result<()>;
 
-const DUELS: usize = 1_000;
+const RACES: usize = 1_000;
 
-/// Lets two clients on two instances do the same a thousand times, each time starting together; gives how
-/// each of them ended.
-fn duel(cluster: &Cluster, act: Act) -> Vec<[Ending; 2]> {
-    duel_of(cluster, [act; 2])
+/// Runs the same action a thousand times on two instances, starting both clients together each time. Returns
+/// the outcomes.
+fn race(cluster: &PlaygroundFixture, act: RaceAction) -> Vec<[RaceOutcome; 2]> {
+    race_between(cluster, [act; 2])
 }
 
-fn duel_of(cluster: &Cluster, [first, second]: [Act; 2]) -> Vec<[Ending; 2]> {
+fn race_between(cluster: &PlaygroundFixture, [first, second]: [RaceAction; 2]) -> Vec<[RaceOutcome; 2]> {
     let start = Arc::new(Barrier::new(2));
-    let duellists = [("it-0", first), ("it-1", second)].map(|(name, act)| {
+    let clients = [("it-0", first), ("it-1", second)].map(|(name, act)| {
         let mut connection = cluster.connect(name);
         let start = Arc::clone(&start);
-        std::thread::spawn(move || -> Vec<Ending> {
-            let once = |duel| {
+        std::thread::spawn(move || -> Vec<RaceOutcome> {
+            let once = |race| {
                 start.wait();
-                // Nothing fails the test here: the other one would wait for ever.
-                Ending::of(&act(&mut connection, duel, &start))
+                // Do not panic here, because the other client would wait at the barrier forever.
+                RaceOutcome::from_result(&act(&mut connection, race, &start))
             };
-            (0..DUELS).map(once).collect()
+            (0..RACES).map(once).collect()
         })
     });
-    let [first, second] = duellists.map(|one| one.join().expect("it does not panic"));
+    let [first, second] = clients.map(|one| one.join().expect("it does not panic"));
     first.into_iter().zip(second).map(|(first, second)| [first, second]).collect()
 }
 
 #[derive(Debug, PartialEq)]
-enum Ending {
+enum RaceOutcome {
     Committed,
-    /// 1213.
+    /// The transaction failed with error 1213.
     Refused,
     Other(String),
 }
 
-impl Ending {
-    fn of(result: &mysql::Result<()>) -> Ending {
+impl RaceOutcome {
+    fn from_result(result: &mysql::Result<()>) -> RaceOutcome {
         match result {
-            Ok(()) => Ending::Committed,
-            refused if code(refused) == Some(1213) => Ending::Refused,
-            other => Ending::Other(format!("{other:?}")),
+            Ok(()) => RaceOutcome::Committed,
+            refused if error_code(refused) == Some(1213) => RaceOutcome::Refused,
+            other => RaceOutcome::Other(format!("{other:?}")),
         }
     }
 }
 
-fn committed(duels: &[[Ending; 2]]) -> i64 {
-    let all = duels.iter().flatten().filter(|one| **one == Ending::Committed).count();
+fn committed(races: &[[RaceOutcome; 2]]) -> i64 {
+    let all = races.iter().flatten().filter(|one| **one == RaceOutcome::Committed).count();
     i64::try_from(all).expect("few")
 }
 
 #[test]
-fn in_each_of_a_thousand_duels_of_transactions_one_commits_and_the_counter_counts_them() {
+fn exactly_one_of_two_conflicting_transactions_commits() {
     let cluster = cluster_with_a_counter();
-    let duels = duel(&cluster, |connection, _, both_have_changed_it| {
+    let races = race(&cluster, |connection, _, both_have_changed_it| {
         let changed = connection
             .query_drop("BEGIN")
             .and_then(|()| connection.query_drop("UPDATE counter SET n = n + 1 WHERE id = 1"));
         both_have_changed_it.wait();
         changed.and_then(|()| connection.query_drop("COMMIT"))
     });
-    for (number, ends) in duels.iter().enumerate() {
-        let fair = [[Ending::Committed, Ending::Refused], [Ending::Refused, Ending::Committed]];
+    for (number, ends) in races.iter().enumerate() {
+        let fair =
+            [[RaceOutcome::Committed, RaceOutcome::Refused], [RaceOutcome::Refused, RaceOutcome::Committed]];
         assert!(fair.contains(ends), "duel {number}: {ends:?}");
     }
-    let first = duels.iter().filter(|[first, _]| *first == Ending::Committed).count();
-    println!("{} duels: it-0 won {first}, it-1 the others", duels.len());
-    let n = value(&mut cluster.connect("it-2"), "SELECT n FROM counter WHERE id = 1");
-    assert_eq!(n, committed(&duels));
+    let first = races.iter().filter(|[first, _]| *first == RaceOutcome::Committed).count();
+    println!("{} duels: it-0 won {first}, it-1 the others", races.len());
+    let n = query_value(&mut cluster.connect("it-2"), "SELECT n FROM counter WHERE id = 1");
+    assert_eq!(n, committed(&races));
 }
 
-/// Here both may commit, one after the other; a statement alone is tried again by its instance.
+/// Both increments may commit, one after the other. An instance retries an autocommit statement after a
+/// conflict.
 #[test]
-fn a_counter_is_the_number_of_acknowledged_increments_whether_alone_or_in_transactions() {
+fn counter_equals_number_of_acknowledged_increments() {
     let cluster = cluster_with_a_counter();
-    let duels = duel(&cluster, |connection, duel, _| {
-        if duel % 2 == 0 {
+    let races = race(&cluster, |connection, race, _| {
+        if race % 2 == 0 {
             return connection.query_drop("UPDATE counter SET n = n + 1 WHERE id = 1");
         }
         connection.query_drop("BEGIN")?;
         connection.query_drop("UPDATE counter SET n = n + 1 WHERE id = 1")?;
         connection.query_drop("COMMIT")
     });
-    let strange: Vec<_> = duels
+    let strange: Vec<_> = races
         .iter()
         .enumerate()
-        .filter(|(_, ends)| ends.iter().any(|end| matches!(end, Ending::Other(_))))
+        .filter(|(_, ends)| ends.iter().any(|end| matches!(end, RaceOutcome::Other(_))))
         .collect();
     assert!(strange.is_empty(), "{strange:?}");
-    let n = value(&mut cluster.connect("it-2"), "SELECT n FROM counter WHERE id = 1");
-    println!("{} pairs of increments: {n} were acknowledged", duels.len());
-    assert_eq!(n, committed(&duels));
-    assert!(committed(&duels) >= i64::try_from(duels.len()).expect("few") / 2, "most had no winner");
+    let n = query_value(&mut cluster.connect("it-2"), "SELECT n FROM counter WHERE id = 1");
+    println!("{} pairs of increments: {n} were acknowledged", races.len());
+    assert_eq!(n, committed(&races));
+    assert!(committed(&races) >= i64::try_from(races.len()).expect("few") / 2, "most had no winner");
 }
 
-/// One statement: alone, in a transaction, or in one that commits once the other client has made its change as well.
-fn once(connection: &mut Conn, duel: usize, both: &Barrier, statement: &str) -> mysql::Result<()> {
-    if duel.is_multiple_of(3) {
+/// Runs one statement in autocommit mode, in a transaction, or in a transaction that commits only after the
+/// other client's change.
+fn once(connection: &mut Conn, race: usize, both: &Barrier, statement: &str) -> mysql::Result<()> {
+    if race.is_multiple_of(3) {
         return connection.query_drop(statement);
     }
     let changed = connection.query_drop("BEGIN").and_then(|()| connection.query_drop(statement));
-    if duel % 3 == 1 {
+    if race % 3 == 1 {
         both.wait();
     }
     let ended = connection.query_drop(if changed.is_ok() { "COMMIT" } else { "ROLLBACK" });
     changed.and(ended)
 }
 
-fn cluster_with_parents() -> Cluster {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+fn cluster_with_parents() -> PlaygroundFixture {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let mut connection = cluster.connect("it-0");
     run(&mut connection, "CREATE TABLE parent (id INT PRIMARY KEY)");
     for (table, action) in [("child", "RESTRICT"), ("heir", "CASCADE")] {
         let key = format!("FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE {action}");
         run(&mut connection, &format!("CREATE TABLE {table} (id SERIAL, parent INT, {key})"));
     }
-    let parents: Vec<String> = (0..DUELS).map(|id| format!("({id})")).collect();
+    let parents: Vec<String> = (0..RACES).map(|id| format!("({id})")).collect();
     run(&mut connection, &format!("INSERT INTO parent VALUES {}", parents.join(", ")));
     cluster
 }
 
-fn delete_parent(connection: &mut Conn, duel: usize, both: &Barrier) -> mysql::Result<()> {
-    once(connection, duel, both, &format!("DELETE FROM parent WHERE id = {duel}"))
+fn delete_parent(connection: &mut Conn, race: usize, both: &Barrier) -> mysql::Result<()> {
+    once(connection, race, both, &format!("DELETE FROM parent WHERE id = {race}"))
 }
 
 #[test]
-fn no_child_is_left_whose_parent_another_instance_has_deleted_meanwhile() {
+fn concurrent_parent_deletion_leaves_no_orphans() {
     let cluster = cluster_with_parents();
-    let insert_child: Act = |connection, duel, both| {
-        once(connection, duel, both, &format!("INSERT INTO child (parent) VALUES ({duel})"))
+    let insert_child: RaceAction = |connection, race, both| {
+        once(connection, race, both, &format!("INSERT INTO child (parent) VALUES ({race})"))
     };
-    let duels = duel_of(&cluster, [insert_child, delete_parent]);
-    for (number, ends) in duels.iter().enumerate() {
-        let lost = |end: &Ending, code: &str| match end {
-            Ending::Committed => false,
-            Ending::Refused => true,
-            Ending::Other(error) => error.contains(code),
+    let races = race_between(&cluster, [insert_child, delete_parent]);
+    for (number, ends) in races.iter().enumerate() {
+        let lost = |end: &RaceOutcome, code: &str| match end {
+            RaceOutcome::Committed => false,
+            RaceOutcome::Refused => true,
+            RaceOutcome::Other(error) => error.contains(code),
         };
         let fair = match ends {
-            [Ending::Committed, deletion] => lost(deletion, "1451"),
-            [child, Ending::Committed] => lost(child, "1452"),
+            [RaceOutcome::Committed, deletion] => lost(deletion, "1451"),
+            [child, RaceOutcome::Committed] => lost(child, "1452"),
             _ => false,
         };
         assert!(fair, "duel {number}: {ends:?}");
     }
-    let children = duels.iter().filter(|[child, _]| *child == Ending::Committed).count();
-    println!("{DUELS} duels: the child won {children}, its parent's deletion the others");
+    let children = races.iter().filter(|[child, _]| *child == RaceOutcome::Committed).count();
+    println!("{RACES} duels: the child won {children}, its parent's deletion the others");
 
     let mut connection = cluster.connect("it-2");
     run(&mut connection, "DELETE FROM child");
     run(&mut connection, "DELETE FROM parent");
-    let parents: Vec<String> = (0..DUELS).map(|id| format!("({id})")).collect();
+    let parents: Vec<String> = (0..RACES).map(|id| format!("({id})")).collect();
     run(&mut connection, &format!("INSERT INTO parent VALUES {}", parents.join(", ")));
-    let insert_heir: Act = |connection, duel, both| {
-        once(connection, duel, both, &format!("INSERT INTO heir (parent) VALUES ({duel})"))
+    let insert_heir: RaceAction = |connection, race, both| {
+        once(connection, race, both, &format!("INSERT INTO heir (parent) VALUES ({race})"))
     };
-    let duels = duel_of(&cluster, [insert_heir, delete_parent]);
-    assert!(committed(&duels) >= i64::try_from(DUELS).expect("few"), "one of the two commits");
+    let races = race_between(&cluster, [insert_heir, delete_parent]);
+    assert!(committed(&races) >= i64::try_from(RACES).expect("few"), "one of the two commits");
     let orphans =
         "SELECT COUNT(*) FROM heir LEFT JOIN parent ON parent.id = heir.parent WHERE parent.id IS NULL";
-    assert_eq!(value(&mut connection, orphans), 0);
+    assert_eq!(query_value(&mut connection, orphans), 0);
 }
 
 #[test]
-fn children_of_one_parent_do_not_get_in_each_others_way() {
+fn inserting_children_of_one_parent_does_not_conflict() {
     let cluster = cluster_with_parents();
-    let duels = duel(&cluster, |connection, duel, both| {
-        once(connection, duel, both, "INSERT INTO child (parent) VALUES (7)")
+    let races = race(&cluster, |connection, race, both| {
+        once(connection, race, both, "INSERT INTO child (parent) VALUES (7)")
     });
-    assert_eq!(committed(&duels), 2 * i64::try_from(DUELS).expect("few"));
+    assert_eq!(committed(&races), 2 * i64::try_from(RACES).expect("few"));
 }
 
-/// Kills an instance under load on all and starts it again; gives the longest gap between two acknowledged
-/// writes on each survivor.
-fn kill_under_load(cluster: &Cluster, round: usize) -> Vec<Duration> {
+/// Kills and restarts an instance while all are under load. Returns each survivor's longest gap between
+/// acknowledged writes.
+fn kill_under_load(cluster: &PlaygroundFixture, round: usize) -> Vec<Duration> {
     let first_client = u64::try_from(round * 3).expect("few rounds");
     let name = |number: usize| format!("it-{number}");
     let victim = round % 3;
-    let loads = Load::start_everywhere(cluster, first_client);
+    let loads = WriteLoad::start_on_all_writers(cluster, first_client);
     let survivors = || loads.iter().enumerate().filter(|(number, _)| *number != victim).map(|(_, load)| load);
-    loads.iter().for_each(|load| load.wait_for_more(50));
+    loads.iter().for_each(|load| load.wait_for_writes(50));
     cluster.playground(&["kill", &name(victim)]);
-    survivors().for_each(|load| load.wait_for_more(300));
+    survivors().for_each(|load| load.wait_for_writes(300));
     cluster.playground(&["start", &name(victim)]);
-    loads[victim].wait_for_more(50);
+    loads[victim].wait_for_writes(50);
     let mut gaps = Vec::new();
     for (number, load) in loads.into_iter().enumerate() {
-        let seen = load.stop();
-        assert_all_there(cluster, &name((number + 1) % 3), &seen);
+        let load_result = load.stop();
+        assert_no_lost_rows(cluster, &name((number + 1) % 3), &load_result);
         if number != victim {
-            seen.none_failed(&format!("it-{victim} killed, {}", name(number)));
-            gaps.push(seen.longest_gap(..));
+            load_result.assert_no_failures(&format!("it-{victim} killed, {}", name(number)));
+            gaps.push(load_result.longest_gap(..));
         }
     }
     cluster.wait_until_ready();
@@ -246,7 +250,7 @@ fn kill_under_load(cluster: &Cluster, round: usize) -> Vec<Duration> {
 
 #[test]
 fn no_write_on_a_survivor_fails_when_an_instance_is_killed() {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     create_table(&mut cluster.connect("it-0"));
     let gaps: Vec<Duration> = (0..rounds(3, 20)).flat_map(|round| kill_under_load(&cluster, round)).collect();
     println!("longest gap between acknowledged writes on a survivor: {}", median_and_worst(gaps));

@@ -8,18 +8,19 @@ use std::process::{Command, Output, Stdio};
 use crds::node_api::basic_authorization;
 
 use crate::harness::{
-    Cluster, DEADLINE, Manifest, borealis_node, code, instance, members, playground, poll, run, value,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, borealis_node, error_code, instance, members,
+    playground, poll, query_value, run,
 };
 
-fn up_status_and_down(manifest: &Manifest, writers: usize) {
-    let cluster = Cluster::up(manifest, &[]);
+fn up_status_and_down(manifest: &TestManifest, writers: usize) {
+    let cluster = PlaygroundFixture::up(manifest, &[]);
     let state = cluster.status();
     assert_eq!(state["mode"], manifest.mode);
     assert_eq!(members(&state, "instances").count(), 3);
     assert_eq!(members(&state, "storage").filter(|one| one["state"] == "ready").count(), 6);
     assert_eq!(members(&state, "instances").filter(|one| one["role"] == "writer").count(), writers);
     assert_eq!(state["cluster"].is_null(), writers == 3, "only single-master has a cluster endpoint");
-    assert_eq!(value(&mut cluster.connect("it-0"), "SELECT 1"), 1);
+    assert_eq!(query_value(&mut cluster.connect("it-0"), "SELECT 1"), 1);
     let pids = cluster.pids();
     assert_eq!(pids.len(), 9);
     cluster.playground(&["down"]);
@@ -29,18 +30,18 @@ fn up_status_and_down(manifest: &Manifest, writers: usize) {
 }
 
 #[test]
-fn a_single_master_cluster_comes_up_shows_itself_and_goes_down() {
-    up_status_and_down(&Manifest::single_master(), 1);
+fn up_status_and_down_work_in_single_master_mode() {
+    up_status_and_down(&TestManifest::single_master(), 1);
 }
 
 #[test]
-fn a_multi_master_cluster_comes_up_shows_itself_and_goes_down() {
-    up_status_and_down(&Manifest::multi_master(), 3);
+fn up_status_and_down_work_in_multi_master_mode() {
+    up_status_and_down(&TestManifest::multi_master(), 3);
 }
 
 #[test]
-fn endpoints_under_a_domain_have_names_and_addresses_of_their_own_and_one_port() {
-    let cluster = Cluster::up(&Manifest::single_master(), &["--domain", "a.test"]);
+fn endpoints_under_a_domain_have_distinct_addresses_and_one_port() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &["--domain", "a.test"]);
     let state = cluster.status();
     let hosts: Vec<_> = members(&state, "hosts").collect();
     let names = ["it.cluster-a.test", "it.cluster-ro-a.test", "it-0.a.test", "it-1.a.test", "it-2.a.test"];
@@ -50,27 +51,27 @@ fn endpoints_under_a_domain_have_names_and_addresses_of_their_own_and_one_port()
         assert_eq!(instance(&state, &name)["host"], host["address"]);
         assert_eq!(instance(&state, &name)["port"], state["cluster"]["port"]);
         let there = format!("SELECT @@aurora_server_id = '{name}'");
-        assert_eq!(value(&mut cluster.connect(&name), &there), 1);
+        assert_eq!(query_value(&mut cluster.connect(&name), &there), 1);
     }
 }
 
 #[test]
-fn without_a_manifest_the_usual_cluster_runs_and_listens_where_it_is_told_to() {
-    let cluster = Cluster::usual(&["--bind", "0.0.0.0"]);
-    for (place, query) in [
+fn default_cluster_starts_without_manifest_on_the_given_address() {
+    let cluster = PlaygroundFixture::up_default(&["--bind", "0.0.0.0"]);
+    for (endpoint, query) in [
         ("cluster", "SELECT @@innodb_read_only = 0 AND DATABASE() = 'app'"),
         ("reader", "SELECT @@innodb_read_only"),
         ("shop-0", "SELECT @@aurora_server_id = 'shop-0'"),
         ("shop-2", "SELECT @@aurora_server_id = 'shop-2'"),
     ] {
-        // An address of this machine that is not the usual one.
-        let address = cluster.address(place).ip_or_hostname(Some("127.0.0.2"));
+        // A local address other than the default.
+        let address = cluster.address(endpoint).ip_or_hostname(Some("127.0.0.2"));
         let mut connection = mysql::Conn::new(address).expect("it listens there as well");
-        assert_eq!(value(&mut connection, query), 1, "{place}");
+        assert_eq!(query_value(&mut connection, query), 1, "{endpoint}");
     }
     cluster.playground(&["kill", "shop-0"]);
     let refused = mysql::Conn::new(cluster.address("shop-0"));
-    assert_eq!(code(&refused), Some(1053), "at once, since nobody else could answer for it");
+    assert_eq!(error_code(&refused), Some(1053), "immediately, because no other instance could serve it");
     cluster.playground(&["down", "--keep-data"]);
     cluster.playground(&["up", "--detach"]);
     assert_eq!(members(&cluster.status(), "instances").count(), 3);
@@ -84,12 +85,14 @@ fn up(data: &Path, manifest: &str) -> Output {
 }
 
 #[test]
-fn a_wrong_manifest_is_refused_with_a_sentence_that_names_what_is_allowed() {
-    let good = Manifest { more: "  promotionTiers:\n    it-1: 0\n", ..Manifest::single_master() }.yaml();
+fn invalid_manifest_is_rejected_with_the_allowed_values() {
+    let good =
+        TestManifest { extra_spec: "  promotionTiers:\n    it-1: 0\n", ..TestManifest::single_master() }
+            .yaml();
     for (from, to, allowed) in [
         ("mode: SingleMaster", "mode: SingelMaster", "expected `SingleMaster` or `MultiMaster`"),
-        ("it-1: 0", "it-1: 16", "0 (first) to 15"),
-        ("instances: 3", "instances: 0", "1 to 16"),
+        ("it-1: 0", "it-1: 16", "between 0 (promoted first) and 15"),
+        ("instances: 3", "instances: 0", "between 1 and 16"),
         ("nodes: 6", "nodes: 4", "3 or 6"),
     ] {
         assert!(good.contains(from));
@@ -102,29 +105,29 @@ fn a_wrong_manifest_is_refused_with_a_sentence_that_names_what_is_allowed() {
 }
 
 #[test]
-fn rows_are_there_after_down_keeping_data_and_up_again_and_what_cannot_change_is_refused_meanwhile() {
-    let manifest = Manifest::single_master();
-    let cluster = Cluster::up(&manifest, &[]);
+fn keep_data_preserves_rows_and_immutable_changes_are_rejected() {
+    let manifest = TestManifest::single_master();
+    let cluster = PlaygroundFixture::up(&manifest, &[]);
     let mut connection = cluster.connect("cluster");
     run(&mut connection, "CREATE TABLE kept (id INT PRIMARY KEY)");
     run(&mut connection, "INSERT INTO kept VALUES (7)");
     cluster.playground(&["down", "--keep-data"]);
     for (changed, what) in [
-        (Manifest { mode: "MultiMaster", ..manifest }, "mode"),
-        (Manifest { storage: 3, ..manifest }, "storage.nodes"),
+        (TestManifest { mode: "MultiMaster", ..manifest }, "mode"),
+        (TestManifest { storage: 3, ..manifest }, "storage.nodes"),
     ] {
         let refused = up(&cluster.data(), &changed.yaml());
         let said = String::from_utf8_lossy(&refused.stderr);
         assert_eq!(refused.status.code(), Some(2), "{said}");
         assert!(said.contains(what) && said.contains("cannot change"), "{said}");
     }
-    cluster.up_again();
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT id FROM kept"), 7, "nothing was harmed");
+    cluster.restart();
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT id FROM kept"), 7, "nothing was harmed");
 }
 
 #[test]
 fn commands_act_only_on_their_own_directory_after_a_copy_or_a_move() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     cluster.playground(&["snapshot", "old"]);
     run(&mut cluster.connect("cluster"), "CREATE TABLE kept (id INT PRIMARY KEY)");
     let errors = |output: Output| String::from_utf8_lossy(&output.stderr).into_owned();
@@ -140,7 +143,7 @@ fn commands_act_only_on_their_own_directory_after_a_copy_or_a_move() {
         "{said}"
     );
     assert!(playground(&copy, &["down"]).status.success());
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
 
     // This path is too long for a socket address.
     let moved = cluster.data().with_file_name("m".repeat(120));
@@ -157,12 +160,12 @@ fn commands_act_only_on_their_own_directory_after_a_copy_or_a_move() {
     let hints: Vec<&str> = printed.lines().filter(|line| line.contains("borealis-node playground")).collect();
     let named = format!("--data-dir {}", moved.display());
     assert!(!hints.is_empty() && hints.iter().all(|line| line.ends_with(&named)), "{up:?}");
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM kept"), 0);
 }
 
 #[test]
 fn on_a_terminal_down_asks_before_it_deletes_data() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let down = |answer: &str| {
         let program = borealis_node();
         let line = format!("{:?} playground down --data-dir {:?}", program.get_program(), cluster.data());
@@ -177,17 +180,17 @@ fn on_a_terminal_down_asks_before_it_deletes_data() {
         output.status.success()
     };
     assert!(!down("\n"));
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
     assert!(down("y\n") && !cluster.data().exists());
 }
 
 #[test]
 fn a_new_password_in_the_file_reaches_status_failover_and_the_console() {
-    let cluster = Cluster::up(&Manifest { instances: 2, ..Manifest::small() }, &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest { instances: 2, ..TestManifest::small() }, &[]);
     std::fs::write(cluster.data().join("password"), "new word\n").expect("written");
     let state = cluster.status();
     assert_eq!(state["credentials"]["password"], "new word");
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT 1"), 1);
 
     let console = state["console"].as_str().and_then(|url| url.split('/').nth(2)).expect("it has a console");
     let (mut stream, mut page) = (TcpStream::connect(console).expect("it listens"), String::new());
@@ -198,6 +201,6 @@ fn a_new_password_in_the_file_reaches_status_failover_and_the_console() {
 
     let writer = cluster.writer();
     let handed_over = || cluster.try_playground(&["failover"]).status.success().then_some(());
-    assert!(poll(DEADLINE, handed_over).is_some());
+    assert!(poll(DEFAULT_TIMEOUT, handed_over).is_some());
     cluster.wait_for_another_writer(&writer);
 }

@@ -1,25 +1,25 @@
-//! Storage nodes whose disks are lost for good, while applications write.
+//! Storage nodes that lose their disks permanently while applications write.
 
 use std::time::{Duration, Instant};
 
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, Manifest, poll};
-use crate::load::{Load, assert_all_there, create_table};
+use crate::harness::{PlaygroundFixture, TestManifest, poll};
+use crate::load::{WriteLoad, assert_no_lost_rows, create_table};
 
-/// Rows of 100 kB, so that a copy takes many blocks, and writes go on between them: found before a copy asked for
-/// newest versions only. It asked for snapshots that members had given up long before it had come to an end.
+/// Number of 100 kB rows, enough for a full copy to take many blocks while writes continue. The copy must not
+/// depend on snapshots that the members discard in the meantime.
 const LARGE_ROWS: usize = 400;
-/// Readmission copies the volume: a test's is small.
-const READMITTED: Duration = Duration::from_secs(60);
+/// Readmission copies the whole volume, which is small in tests.
+const READMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Kills the storage node, takes its disk away and starts it again; waits until it votes.
-fn lose_disk(cluster: &Cluster, name: &str) {
+/// Kills a storage node, deletes its data, restarts it, and waits until it votes again.
+fn lose_disk(cluster: &PlaygroundFixture, name: &str) {
     cluster.playground(&["kill", name]);
     std::fs::remove_dir_all(cluster.storage_dir(name)).expect("its disk");
     let begin = Instant::now();
     cluster.playground(&["start", name]);
-    let back = poll(READMITTED, || {
+    let back = poll(READMISSION_TIMEOUT, || {
         let state = cluster.status();
         let found = crate::harness::members(&state, "storage")
             .any(|one| one["name"] == name && one["state"] == "ready");
@@ -29,8 +29,8 @@ fn lose_disk(cluster: &Cluster, name: &str) {
     println!("{name}: readmitted after {:?}", begin.elapsed());
 }
 
-fn fill(cluster: &Cluster, place: &str) {
-    let mut connection = cluster.connect(place);
+fn fill(cluster: &PlaygroundFixture, endpoint: &str) {
+    let mut connection = cluster.connect(endpoint);
     connection
         .query_drop("CREATE TABLE large (id INT PRIMARY KEY, body LONGTEXT NOT NULL)")
         .expect("it is made");
@@ -41,39 +41,39 @@ fn fill(cluster: &Cluster, place: &str) {
     }
 }
 
-/// Two of six disks, one after the other; then two nodes that never lost theirs are killed, so that every
-/// commit needs both new disks.
-fn two_disks_are_lost_for_good(manifest: &Manifest) {
-    let cluster = Cluster::up(manifest, &[]);
-    let place = &cluster.places()[0];
-    create_table(&mut cluster.connect(place));
-    fill(&cluster, place);
-    let loads = Load::start_everywhere(&cluster, 1);
-    loads.iter().for_each(|load| load.wait_for_more(200));
+/// Replaces two of six disks, one after the other. Then it kills two other nodes, so that every commit needs
+/// both new disks.
+fn check_loss_of_two_disks(manifest: &TestManifest) {
+    let cluster = PlaygroundFixture::up(manifest, &[]);
+    let endpoint = &cluster.write_endpoints()[0];
+    create_table(&mut cluster.connect(endpoint));
+    fill(&cluster, endpoint);
+    let loads = WriteLoad::start_on_all_writers(&cluster, 1);
+    loads.iter().for_each(|load| load.wait_for_writes(200));
     lose_disk(&cluster, "it-storage-1");
-    loads.iter().for_each(|load| load.wait_for_more(100));
+    loads.iter().for_each(|load| load.wait_for_writes(100));
     lose_disk(&cluster, "it-storage-5");
-    loads.iter().for_each(|load| load.wait_for_more(100));
+    loads.iter().for_each(|load| load.wait_for_writes(100));
     for name in ["it-storage-0", "it-storage-3"] {
         cluster.playground(&["kill", name]);
     }
-    loads.iter().for_each(|load| load.wait_for_more(200));
+    loads.iter().for_each(|load| load.wait_for_writes(200));
     for load in loads {
-        let seen = load.stop();
-        seen.none_failed("disks lost");
-        assert_all_there(&cluster, place, &seen);
+        let load_result = load.stop();
+        load_result.assert_no_failures("disks lost");
+        assert_no_lost_rows(&cluster, endpoint, &load_result);
     }
     let sums = "SELECT COUNT(*), CAST(SUM(LENGTH(body)) AS SIGNED) FROM large";
-    let sums: Option<(usize, usize)> = cluster.connect(place).query_first(sums).expect("it is read");
+    let sums: Option<(usize, usize)> = cluster.connect(endpoint).query_first(sums).expect("it is read");
     assert_eq!(sums, Some((LARGE_ROWS, LARGE_ROWS * 100_000)));
 }
 
 #[test]
-fn two_disks_lost_one_after_the_other_cost_nothing_in_single_master_mode() {
-    two_disks_are_lost_for_good(&Manifest::single_master());
+fn losing_two_disks_in_turn_loses_no_data_in_single_master_mode() {
+    check_loss_of_two_disks(&TestManifest::single_master());
 }
 
 #[test]
-fn two_disks_lost_one_after_the_other_cost_nothing_in_multi_master_mode() {
-    two_disks_are_lost_for_good(&Manifest::multi_master());
+fn losing_two_disks_in_turn_loses_no_data_in_multi_master_mode() {
+    check_loss_of_two_disks(&TestManifest::multi_master());
 }

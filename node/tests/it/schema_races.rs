@@ -7,7 +7,9 @@ use std::time::Duration;
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use crate::harness::{Cluster, Manifest, code, members, name_of, pass, rounds, run, signal, value};
+use crate::harness::{
+    PlaygroundFixture, TestManifest, error_code, members, name_of, query_value, rounds, run, signal, sleep,
+};
 
 const TABLES: &str = "CREATE TABLE p (id INT PRIMARY KEY); CREATE TABLE log (id INT PRIMARY KEY);
     CREATE TABLE t (id INT NOT NULL, a INT, v VARCHAR(20), PRIMARY KEY (id), KEY by_v (v))";
@@ -17,41 +19,44 @@ const PARTITIONED: &str =
 const CHILD: &str = "INSERT INTO p VALUES (500); ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES p (id)";
 /// The rows violate most of the constraints that the changes add.
 const INSERT: &str = "INSERT INTO t (id, a, v) VALUES (5, 500, 'five'), (6, 500, NULL)";
-/// How many of them are there.
+/// Counts the rows written by `INSERT`.
 const INSERTED: &str = "SELECT COUNT(*) FROM t WHERE id IN (5, 6)";
 
 /// A schema change, and the write that it races.
-struct Race {
+struct SchemaRace {
     prepare: &'static str,
     write: &'static str,
     change: &'static str,
-    /// If the write has committed and the change has succeeded, this query gives this number.
-    both: (&'static str, i64),
+    /// A query, and the number that it must return if both the write and the schema change succeeded.
+    expected_if_both_succeed: (&'static str, i64),
 }
 
-const fn race(change: &'static str) -> Race {
-    Race { prepare: "DO 0", write: INSERT, change, both: (INSERTED, 2) }
+const fn race(change: &'static str) -> SchemaRace {
+    SchemaRace { prepare: "DO 0", write: INSERT, change, expected_if_both_succeed: (INSERTED, 2) }
 }
 
-/// The write and the change cannot both succeed.
-const fn exclusive(change: &'static str) -> Race {
-    Race { both: ("SELECT 'both have succeeded' IS NULL", 1), ..race(change) }
+/// Returns a race in which the write and the schema change must not both succeed.
+const fn exclusive(change: &'static str) -> SchemaRace {
+    SchemaRace { expected_if_both_succeed: ("SELECT 'both have succeeded' IS NULL", 1), ..race(change) }
 }
 
-const RACES: [Race; 25] = [
-    Race {
-        both: ("SELECT COUNT(*) FROM t FORCE INDEX (a) WHERE a = 500", 2),
+const RACES: [SchemaRace; 25] = [
+    SchemaRace {
+        expected_if_both_succeed: ("SELECT COUNT(*) FROM t FORCE INDEX (a) WHERE a = 500", 2),
         ..race("ALTER TABLE t ADD KEY (a)")
     },
-    Race {
-        both: ("SELECT COUNT(*) FROM t WHERE MATCH (v) AGAINST ('five')", 1),
+    SchemaRace {
+        expected_if_both_succeed: ("SELECT COUNT(*) FROM t WHERE MATCH (v) AGAINST ('five')", 1),
         ..race("CREATE FULLTEXT INDEX w ON t (v)")
     },
-    Race {
-        both: ("SELECT COUNT(*) FROM t WHERE g = 501", 2),
+    SchemaRace {
+        expected_if_both_succeed: ("SELECT COUNT(*) FROM t WHERE g = 501", 2),
         ..race("ALTER TABLE t ADD g INT AS (a + 1) STORED")
     },
-    Race { both: ("SELECT COUNT(*) FROM u WHERE id IN (5, 6)", 2), ..race("RENAME TABLE t TO u") },
+    SchemaRace {
+        expected_if_both_succeed: ("SELECT COUNT(*) FROM u WHERE id IN (5, 6)", 2),
+        ..race("RENAME TABLE t TO u")
+    },
     race("ALTER TABLE t MODIFY a VARCHAR(20)"),
     race("ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a, id)"),
     race("ALTER TABLE t DROP PRIMARY KEY"),
@@ -65,30 +70,41 @@ const RACES: [Race; 25] = [
     exclusive("ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES p (id)"),
     exclusive("ALTER TABLE t ADD d DATE NOT NULL"),
     exclusive("ALTER TABLE t PARTITION BY LIST (id) (PARTITION p0 VALUES IN (1, 9))"),
-    Race { both: (INSERTED, 0), ..race("TRUNCATE t") },
-    Race { prepare: PARTITIONED, both: (INSERTED, 0), ..race("ALTER TABLE t DROP PARTITION p1") },
-    Race { prepare: PARTITIONED, both: (INSERTED, 0), ..race("ALTER TABLE t TRUNCATE PARTITION p1") },
+    SchemaRace { expected_if_both_succeed: (INSERTED, 0), ..race("TRUNCATE t") },
+    SchemaRace {
+        prepare: PARTITIONED,
+        expected_if_both_succeed: (INSERTED, 0),
+        ..race("ALTER TABLE t DROP PARTITION p1")
+    },
+    SchemaRace {
+        prepare: PARTITIONED,
+        expected_if_both_succeed: (INSERTED, 0),
+        ..race("ALTER TABLE t TRUNCATE PARTITION p1")
+    },
     // As pt-online-schema-change does.
-    Race {
-        both: ("SELECT COUNT(*) FROM log WHERE id IN (5, 6)", 2),
+    SchemaRace {
+        expected_if_both_succeed: ("SELECT COUNT(*) FROM log WHERE id IN (5, 6)", 2),
         ..race(
             "CREATE TRIGGER copies AFTER INSERT ON t FOR EACH ROW INSERT INTO log VALUES (NEW.id);
              INSERT IGNORE INTO log SELECT id FROM t",
         )
     },
-    Race { prepare: CHILD, ..exclusive("ALTER TABLE p FORCE; DELETE FROM p WHERE id = 500") },
-    Race {
+    SchemaRace { prepare: CHILD, ..exclusive("ALTER TABLE p FORCE; DELETE FROM p WHERE id = 500") },
+    SchemaRace {
         prepare: "INSERT INTO p VALUES (500); INSERT INTO t VALUES (7, 500, 'seven')",
         write: "DELETE FROM p WHERE id = 500",
         ..exclusive("ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES p (id)")
     },
     // These two writes are schema changes themselves.
-    Race {
+    SchemaRace {
         write: "CREATE TABLE late (id INT)",
-        both: ("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'race'", 0),
+        expected_if_both_succeed: (
+            "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'race'",
+            0,
+        ),
         ..race("DROP DATABASE race; DO SLEEP(0.02); CREATE DATABASE race")
     },
-    Race {
+    SchemaRace {
         write: "CREATE TABLE c (id INT, FOREIGN KEY (id) REFERENCES p (id))",
         ..exclusive("DROP TABLE p")
     },
@@ -99,20 +115,20 @@ fn execute(client: &mut Conn, statements: &str) -> mysql::Result<()> {
     statements.split(';').try_for_each(|statement| client.query_drop(statement))
 }
 
-/// What happens to a storage node during a race.
+/// The fault injected into a storage node during a race.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+enum StorageFault {
     None,
     Pause(usize),
     Kill(usize),
 }
 
-/// Runs one race, and says whether the write has committed and whether the change has succeeded.
-fn play(
-    cluster: &Cluster,
+/// Runs one race. Returns whether the write committed and whether the schema change succeeded.
+fn run_race(
+    cluster: &PlaygroundFixture,
     [changer, writer]: [&mut Conn; 2],
-    race: &Race,
-    fault: Fault,
+    race: &SchemaRace,
+    fault: StorageFault,
     head_start: Duration,
 ) -> (bool, bool) {
     let in_transaction = !race.write.starts_with("CREATE");
@@ -120,11 +136,13 @@ fn play(
         execute(writer, &format!("BEGIN; {}", race.write)).expect("nothing is in its way yet");
     }
     let victim = match fault {
-        Fault::None => None,
-        Fault::Pause(node) | Fault::Kill(node) => members(&cluster.status(), "storage").nth(node).cloned(),
+        StorageFault::None => None,
+        StorageFault::Pause(node) | StorageFault::Kill(node) => {
+            members(&cluster.status(), "storage").nth(node).cloned()
+        }
     };
     let pids: Vec<String> = victim.iter().map(|node| node["pid"].to_string()).collect();
-    if let Fault::Pause(_) = fault {
+    if let StorageFault::Pause(_) = fault {
         signal("STOP", &pids);
     }
     let start = Barrier::new(3);
@@ -135,27 +153,28 @@ fn play(
         });
         let changed = scope.spawn(|| {
             start.wait();
-            pass(head_start);
+            sleep(head_start);
             execute(changer, race.change)
         });
         start.wait();
-        if let (Fault::Kill(_), Some(node)) = (fault, &victim) {
+        if let (StorageFault::Kill(_), Some(node)) = (fault, &victim) {
             cluster.playground(&["kill", &name_of(node)]);
         }
         (written.join().expect("it does not panic"), changed.join().expect("it does not panic"))
     });
     match (fault, &victim) {
-        (Fault::Kill(_), Some(node)) => {
+        (StorageFault::Kill(_), Some(node)) => {
             cluster.playground(&["start", &name_of(node)]);
             cluster.wait_until_ready();
         }
         _ => signal("CONT", &pids),
     }
     for result in [&written, &changed] {
-        // A conflict, a row that violates a constraint, or an object that is gone or is referred to.
+        // Expected errors: a conflict, a constraint violation, or an object that was dropped or is still
+        // referenced.
         let expected = [1213, 1062, 1138, 1264, 1292, 1451, 1452, 1526, 3819, 1049, 1824, 3730];
         assert!(
-            result.is_ok() || code(result).is_some_and(|code| expected.contains(&code)),
+            result.is_ok() || error_code(result).is_some_and(|code| expected.contains(&code)),
             "{}: {result:?}",
             race.change
         );
@@ -173,17 +192,17 @@ fn assert_intact(client: &mut Conn, context: &str) {
 }
 
 #[test]
-fn a_schema_change_sees_a_racing_commit_or_makes_it_fail() {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+fn schema_change_sees_a_racing_commit_or_makes_it_fail() {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let mut clients = ["it-0", "it-1", "it-2"].map(|name| cluster.connect(name));
     let mut outcomes: BTreeMap<(bool, bool), usize> = BTreeMap::new();
     for round in 0..rounds(100, 2_000) {
-        // The lengths of these cycles have no common divisor.
+        // The cycle lengths are coprime, so that the combinations vary.
         let race = &RACES[round % RACES.len()];
         let fault = match round % 7 {
-            1 | 4 => Fault::Pause(round / 7 % 6),
-            6 if round % 3 == 0 => Fault::Kill(round / 21 % 6),
-            _ => Fault::None,
+            1 | 4 => StorageFault::Pause(round / 7 % 6),
+            6 if round % 3 == 0 => StorageFault::Kill(round / 21 % 6),
+            _ => StorageFault::None,
         };
         let head_start =
             Duration::from_micros([0, 0, 0, 200, 500, 500, 1_000, 1_000, 2_000, 5_000, 20_000][round % 11]);
@@ -196,7 +215,7 @@ fn a_schema_change_sees_a_racing_commit_or_makes_it_fail() {
         );
         execute(changer, &set_up).expect("nothing else runs");
         run(writer, "USE race");
-        let (written, changed) = play(&cluster, [changer, writer], race, fault, head_start);
+        let (written, changed) = run_race(&cluster, [changer, writer], race, fault, head_start);
         *outcomes.entry((written, changed)).or_default() += 1;
 
         let context =
@@ -204,20 +223,20 @@ fn a_schema_change_sees_a_racing_commit_or_makes_it_fail() {
         run(reader, "USE race");
         assert_intact(reader, &context);
         let (query, expected) = match (written, changed) {
-            (true, true) => race.both,
+            (true, true) => race.expected_if_both_succeed,
             (true, false) if race.write == INSERT => (INSERTED, 2),
             (false, _) if race.write == INSERT && !race.change.starts_with("RENAME") => (INSERTED, 0),
             _ => continue,
         };
-        assert_eq!(value(reader, query), expected, "{context}");
+        assert_eq!(query_value(reader, query), expected, "{context}");
     }
     println!("races by (the write committed, the change succeeded): {outcomes:?}");
     assert!(outcomes.contains_key(&(true, true)) && outcomes.contains_key(&(true, false)), "{outcomes:?}");
 }
 
 #[test]
-fn of_two_writers_that_have_locked_one_row_only_one_commits() {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+fn only_one_of_two_writers_that_locked_a_row_commits() {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let [mut a, mut b] = ["it-0", "it-1"].map(|name| cluster.connect(name));
     let tables = "CREATE TABLE room (id INT PRIMARY KEY, n INT, name CHAR(5), KEY (name));
         INSERT INTO room VALUES (7, 0, 'seven'), (8, 0, 'eight'); CREATE TABLE booking (id INT PRIMARY KEY, room INT)";
@@ -241,16 +260,16 @@ fn of_two_writers_that_have_locked_one_row_only_one_commits() {
         execute(&mut b, &format!("BEGIN; {second}; INSERT INTO booking VALUES (2, 7)"))
             .expect("it does not wait");
         run(&mut a, "COMMIT");
-        assert_eq!(code(&b.query_drop("COMMIT")), conflicts.then_some(1213), "{first}; {second}");
-        assert_eq!(value(&mut a, "SELECT COUNT(*) FROM booking"), if conflicts { 1 } else { 2 });
+        assert_eq!(error_code(&b.query_drop("COMMIT")), conflicts.then_some(1213), "{first}; {second}");
+        assert_eq!(query_value(&mut a, "SELECT COUNT(*) FROM booking"), if conflicts { 1 } else { 2 });
     }
-    assert_eq!(value(&mut b, "SELECT SUM(n) FROM room"), 0);
+    assert_eq!(query_value(&mut b, "SELECT SUM(n) FROM room"), 0);
     assert_intact(&mut b, "rows that were written unchanged");
 }
 
 #[test]
-fn a_generated_id_is_above_all_that_any_writer_has_committed() {
-    let cluster = Cluster::up(&Manifest::multi_master(), &[]);
+fn generated_id_exceeds_all_ids_committed_by_any_writer() {
+    let cluster = PlaygroundFixture::up(&TestManifest::multi_master(), &[]);
     let [mut a, mut b] = ["it-0", "it-1"].map(|name| cluster.connect(name));
     run(&mut a, "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT)");
     run(&mut b, "INSERT INTO t (v) VALUES (0)");
@@ -267,8 +286,8 @@ fn a_generated_id_is_above_all_that_any_writer_has_committed() {
     .take(30)
     .enumerate()
     {
-        // The very id that the other instance would generate next.
-        let taken = b.last_insert_id().max(value(&mut a, "SELECT MAX(id) FROM t") as u64) + 16;
+        // Insert exactly the ID that the other instance would generate next.
+        let taken = b.last_insert_id().max(query_value(&mut a, "SELECT MAX(id) FROM t") as u64) + 16;
         run(&mut a, &format!("INSERT INTO t VALUES ({taken}, 1)"));
         match round % 3 {
             0 => {}
@@ -279,5 +298,5 @@ fn a_generated_id_is_above_all_that_any_writer_has_committed() {
         run(&mut b, insert);
         assert_eq!(b.last_insert_id(), taken + 16, "round {round}: {insert}");
     }
-    assert_eq!(value(&mut a, "SELECT SUM(v) FROM t"), 10);
+    assert_eq!(query_value(&mut a, "SELECT SUM(v) FROM t"), 10);
 }

@@ -1,4 +1,4 @@
-//! One writer, replicas, and what happens when the writer is gone.
+//! Single-master clusters: one writer, replicas and failover.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,45 +7,49 @@ use mysql::Conn;
 use mysql::prelude::Queryable;
 
 use crate::harness::{
-    Cluster, DEADLINE, Manifest, code, instance, members, name_of, poll, rounds, run, undisturbed, value,
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, instance, members, name_of, poll,
+    query_value, retry_on_cpu_steal, rounds, run,
 };
-use crate::load::{Load, assert_all_there, create_table, median_and_worst};
+use crate::load::{WriteLoad, assert_no_lost_rows, create_table, median_and_worst};
 
-/// One fault of the writer under load, from a healthy cluster to a healthy cluster: how long no write worked.
-fn fault_of_the_writer(cluster: &Cluster, client: u64, fault: &str, cure: &str) -> Duration {
+/// Injects one fault into the writer under load, and waits until the cluster is healthy again. Returns the
+/// write outage.
+fn measure_writer_outage(cluster: &PlaygroundFixture, client: u64, fault: &str, repair: &str) -> Duration {
     let writer = cluster.writer();
-    let load = Load::start(cluster.address("cluster"), client);
-    load.wait_for_more(50);
+    let load = WriteLoad::start(cluster.address("cluster"), client);
+    load.wait_for_writes(50);
     let begin = Instant::now();
     cluster.playground(&[fault, &writer]);
     cluster.wait_for_another_writer(&writer);
-    load.wait_for_more(50);
+    load.wait_for_writes(50);
     let end = Instant::now();
-    cluster.playground(&[cure, &writer]);
+    cluster.playground(&[repair, &writer]);
     cluster.wait_for_replica(&writer);
-    load.wait_for_more(50);
+    load.wait_for_writes(50);
     let refused = cluster.connect(&writer).query_drop("INSERT INTO journal VALUES (0, 'on a replica')");
-    assert_eq!(code(&refused), Some(1290), "{refused:?}");
-    let seen = load.stop();
-    // Drivers that are told something else than that the connection is over stay with it.
-    let told =
-        seen.failures.iter().find(|text| text.contains("read-only") || text.contains("Server shutdown"));
-    assert_eq!(told, None, "{:?}", seen.failures);
-    let recovery = seen.recovery(&(begin..end));
-    println!("{fault} {writer}: {} writes, {recovery:?} until the next one", seen.acknowledged.len());
-    assert_all_there(cluster, "cluster", &seen);
+    assert_eq!(error_code(&refused), Some(1290), "{refused:?}");
+    let load_result = load.stop();
+    // Drivers keep using a connection unless the error says that it is closed.
+    let misleading_error = load_result
+        .failures
+        .iter()
+        .find(|text| text.contains("read-only") || text.contains("Server shutdown"));
+    assert_eq!(misleading_error, None, "{:?}", load_result.failures);
+    let recovery = load_result.longest_outage(&(begin..end));
+    println!("{fault} {writer}: {} writes, {recovery:?} until the next one", load_result.acknowledged.len());
+    assert_no_lost_rows(cluster, "cluster", &load_result);
     cluster.wait_until_ready();
     recovery
 }
 
-/// What an instance reads first must not be asked for a snapshot that storage has given up long ago.
+/// An instance's first reads must not request a snapshot that storage has long since discarded.
 #[test]
-fn an_instance_that_starts_anew_is_ready_soon_also_where_nobody_writes() {
+fn restarted_instance_is_ready_quickly_without_write_load() {
     const SOON: Duration = Duration::from_secs(5);
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     create_table(&mut cluster.connect("cluster"));
     for _ in 0..rounds(4, 20) {
-        // A replica first, which takes over while the writer starts anew.
+        // Restart a replica first. It takes over while the writer restarts.
         for name in [cluster.replica(), cluster.writer()] {
             cluster.playground(&["stop", &name]);
             let begin = Instant::now();
@@ -57,33 +61,34 @@ fn an_instance_that_starts_anew_is_ready_soon_also_where_nobody_writes() {
     }
 }
 
-fn the_writer_fails(fault: &str, cure: &str) {
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+fn check_writer_failure(fault: &str, repair: &str) {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     create_table(&mut cluster.connect("cluster"));
     let clients = 1..=u64::try_from(rounds(3, 20)).expect("few rounds");
-    let all = clients.map(|client| fault_of_the_writer(&cluster, client, fault, cure)).collect();
+    let all = clients.map(|client| measure_writer_outage(&cluster, client, fault, repair)).collect();
     println!("{fault}: without an acknowledged write from the fault on {}", median_and_worst(all));
 }
 
 #[test]
 fn the_cluster_endpoint_accepts_writes_again_after_the_writer_was_killed() {
-    the_writer_fails("kill", "start");
+    check_writer_failure("kill", "start");
 }
 
 #[test]
 fn the_cluster_endpoint_accepts_writes_again_after_the_writer_was_stopped() {
-    the_writer_fails("stop", "start");
+    check_writer_failure("stop", "start");
 }
 
 #[test]
 fn the_cluster_endpoint_accepts_writes_again_after_the_writer_froze() {
-    the_writer_fails("pause", "resume");
+    check_writer_failure("pause", "resume");
 }
 
-/// Faults by SQL, as Aurora has them: a replica that falls behind, disks that fail for the writer, and a writer that crashes.
+/// Tests Aurora's fault injection queries: a lagging replica, disk failures for the writer, and a writer
+/// crash.
 #[test]
-fn alter_system_brings_about_what_applications_are_to_withstand() {
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+fn alter_system_injects_aurora_faults() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let (old, behind) = (cluster.writer(), cluster.replica());
     let mut writer = cluster.connect("cluster");
     run(&mut writer, "CREATE TABLE t (id INT PRIMARY KEY)");
@@ -94,11 +99,11 @@ fn alter_system_brings_about_what_applications_are_to_withstand() {
         ),
     );
     let mut replica = cluster.connect(&behind);
-    // The first row may still travel with the order.
+    // The first row may still be replicated together with the fault request.
     let seen_after = [1, 2].map(|id| {
         run(&mut writer, &format!("INSERT INTO t VALUES ({id})"));
         let began = Instant::now();
-        poll(DEADLINE, || (value(&mut replica, "SELECT COUNT(*) FROM t") == id).then_some(()))
+        poll(DEFAULT_TIMEOUT, || (query_value(&mut replica, "SELECT COUNT(*) FROM t") == id).then_some(()))
             .expect("it is seen");
         began.elapsed()
     });
@@ -107,20 +112,20 @@ fn alter_system_brings_about_what_applications_are_to_withstand() {
     let fails =
         |disks: &str| format!("ALTER SYSTEM SIMULATE 100 PERCENT DISK FAILURE {disks} FOR INTERVAL 5 SECOND");
     let unknown = writer.query_drop(fails("IN DISK 6"));
-    assert_eq!(code(&unknown), Some(1105), "{unknown:?}");
+    assert_eq!(error_code(&unknown), Some(1105), "{unknown:?}");
     run(&mut writer, &fails("IN DISK 0"));
     run(&mut writer, "INSERT INTO t VALUES (3)");
     run(&mut writer, &fails(""));
     cluster.wait_for_another_writer(&old);
 
     let next = cluster.writer();
-    cluster.connect(&next).query_drop("ALTER SYSTEM CRASH").expect_err("there is nobody to answer");
+    cluster.connect(&next).query_drop("ALTER SYSTEM CRASH").expect_err("the crashed writer cannot respond");
     cluster.wait_for_another_writer(&next);
-    assert_eq!(value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM t"), 3);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), "SELECT COUNT(*) FROM t"), 3);
     cluster.wait_until_ready();
 }
 
-/// Replicas and the lag that they report, in milliseconds, as the writer shows it.
+/// Returns each replica and its reported lag in milliseconds, as shown by the writer.
 fn reported_lags(connection: &mut Conn) -> Vec<(String, Option<f64>)> {
     connection
         .query(
@@ -130,25 +135,27 @@ fn reported_lags(connection: &mut Conn) -> Vec<(String, Option<f64>)> {
         .expect("it reads")
 }
 
-/// By their own word, and as seen from outside: how long after its acknowledgement a replica shows a row.
+/// Measures the lag both as the replicas report it and as the time until an acknowledged row is visible on a
+/// replica.
 #[test]
-fn replicas_lag_little_behind_under_load_and_report_how_much() {
-    undisturbed(replicas_lag_little);
+fn replica_lag_is_low_under_load_and_is_reported() {
+    retry_on_cpu_steal(check_replica_lag);
 }
 
-fn replicas_lag_little() {
+fn check_replica_lag() {
     const SAMPLES: usize = 30;
     const ROWS: u64 = 300;
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let mut writer = cluster.connect("cluster");
     create_table(&mut writer);
-    let loads: Vec<Load> = (1..=4).map(|client| Load::start(cluster.address("cluster"), client)).collect();
+    let loads: Vec<WriteLoad> =
+        (1..=4).map(|client| WriteLoad::start(cluster.address("cluster"), client)).collect();
     let mut samples: BTreeMap<String, Vec<f64>> = BTreeMap::new();
-    let enough = poll(DEADLINE, || {
+    let enough = poll(DEFAULT_TIMEOUT, || {
         for (replica, lag) in reported_lags(&mut writer) {
-            let seen = samples.entry(replica).or_default();
-            // A replica measures twice a second; a figure shown before is not a new sample.
-            seen.extend(lag.filter(|lag| seen.last() != Some(lag)));
+            let load_result = samples.entry(replica).or_default();
+            // A replica measures its lag twice a second, so a repeated value is not a new sample.
+            load_result.extend(lag.filter(|lag| load_result.last() != Some(lag)));
         }
         (samples.len() == 2 && samples.values().all(|lags| lags.len() >= SAMPLES)).then_some(())
     });
@@ -167,9 +174,9 @@ fn replicas_lag_little() {
     for id in 1..=ROWS {
         run(&mut writer, &format!("INSERT INTO journal VALUES ({id}, 'awaited')"));
         let acknowledged = Instant::now();
-        let look = format!("SELECT COUNT(*) FROM journal WHERE id = {id}");
-        while value(&mut replica, &look) == 0 {
-            assert!(acknowledged.elapsed() < DEADLINE, "row {id} never arrived");
+        let query = format!("SELECT COUNT(*) FROM journal WHERE id = {id}");
+        while query_value(&mut replica, &query) == 0 {
+            assert!(acknowledged.elapsed() < DEFAULT_TIMEOUT, "row {id} never arrived");
         }
         lags.push(acknowledged.elapsed());
     }
@@ -178,8 +185,8 @@ fn replicas_lag_little() {
 }
 
 #[test]
-fn what_is_prepared_can_be_committed_after_the_writer_was_killed() {
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+fn prepared_xa_transaction_can_be_committed_after_failover() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let mut connection = cluster.connect("cluster");
     create_table(&mut connection);
     for statement in [
@@ -198,17 +205,20 @@ fn what_is_prepared_can_be_committed_after_the_writer_was_killed() {
     run(&mut connection, "SET innodb_lock_wait_timeout = 1");
     run(&mut connection, "UPDATE journal SET body = 'newer' WHERE id = 2");
     let waits = connection.query_drop("UPDATE journal SET body = 'newer' WHERE id = 1");
-    assert_eq!(code(&waits), Some(1205), "it is still locked");
+    assert_eq!(error_code(&waits), Some(1205), "it is still locked");
     let prepared: Vec<(u32, u32, u32, String)> = connection.query("XA RECOVER").expect("it reads");
     assert_eq!(prepared, [(1, 1, 0, "x".to_owned())]);
     run(&mut connection, "XA COMMIT 'x'");
-    assert_eq!(value(&mut connection, "SELECT COUNT(*) FROM journal WHERE body IN ('new', 'newer')"), 2);
-    assert_eq!(code(&connection.query_drop("XA COMMIT 'x'")), Some(1397));
+    assert_eq!(
+        query_value(&mut connection, "SELECT COUNT(*) FROM journal WHERE body IN ('new', 'newer')"),
+        2
+    );
+    assert_eq!(error_code(&connection.query_drop("XA COMMIT 'x'")), Some(1397));
 }
 
 #[test]
-fn a_planned_failover_goes_to_the_instance_that_it_names() {
-    let cluster = Cluster::up(&Manifest::single_master(), &[]);
+fn planned_failover_promotes_the_named_instance() {
+    let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     for _ in 0..2 {
         let state = cluster.status();
         let replicas = members(&state, "instances").filter(|one| one["role"] == "reader").map(name_of);
@@ -218,5 +228,5 @@ fn a_planned_failover_goes_to_the_instance_that_it_names() {
         cluster.wait_until_ready();
     }
     let refused = cluster.try_playground(&["failover", &cluster.writer()]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("the writer already"), "{refused:?}");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("already the writer"), "{refused:?}");
 }

@@ -1,4 +1,4 @@
-//! Snapshots, clones and the way back.
+//! Snapshots, clones and restores.
 
 use std::io::Write;
 use std::os::unix::fs::FileExt;
@@ -7,22 +7,22 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use mysql::prelude::Queryable;
-use node_base_backup::Seed;
+use node_base_backup::BaseBackup;
 
-use crate::harness::{Cluster, Manifest, borealis_node, code, members, run, value};
-use crate::load::{Load, Seen, create_table};
+use crate::harness::{PlaygroundFixture, TestManifest, borealis_node, error_code, members, query_value, run};
+use crate::load::{LoadResult, WriteLoad, create_table};
 
 const ROWS: &str = "SELECT COUNT(*) FROM journal";
 
-/// What was acknowledged before that moment.
-fn before(seen: &Seen, moment: Instant) -> Seen {
-    let acknowledged = seen.acknowledged.iter().filter(|(at, _)| *at < moment).copied().collect();
-    Seen { acknowledged, failures: Vec::new() }
+/// Returns the writes that were acknowledged before `cutoff`.
+fn acknowledged_before(load_result: &LoadResult, cutoff: Instant) -> LoadResult {
+    let acknowledged = load_result.acknowledged.iter().filter(|(at, _)| *at < cutoff).copied().collect();
+    LoadResult { acknowledged, failures: Vec::new() }
 }
 
 #[test]
-fn a_clone_has_all_that_was_acknowledged_and_then_both_write_on_alone() {
-    let cluster = Cluster::up(&Manifest { instances: 2, ..Manifest::small() }, &[]);
+fn clone_has_all_acknowledged_writes_and_is_independent() {
+    let cluster = PlaygroundFixture::up(&TestManifest { instances: 2, ..TestManifest::small() }, &[]);
     let mut client = cluster.connect("cluster");
     create_table(&mut client);
     run(&mut client, "CREATE TABLE ticks (id INT AUTO_INCREMENT PRIMARY KEY, made VARCHAR(60))");
@@ -30,44 +30,48 @@ fn a_clone_has_all_that_was_acknowledged_and_then_both_write_on_alone() {
         &mut client,
         "CREATE EVENT tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO ticks (made) VALUES (UUID())",
     );
-    let load = Load::start(cluster.address("cluster"), 1);
-    load.wait_for_more(300);
+    let load = WriteLoad::start(cluster.address("cluster"), 1);
+    load.wait_for_writes(300);
     let asked = Instant::now();
     let clone = cluster.clone_with(&[]);
     println!("a clone was there after {:?}", asked.elapsed());
     let ticks = "SELECT COUNT(*) FROM ticks";
-    let (mut cloned, ticked) = (clone.connect("cluster"), value(&mut clone.connect("cluster"), ticks));
-    let others = Load::start(clone.address("cluster"), 2);
-    others.wait_for_more(300);
-    load.wait_for_more(300);
-    // What a replica passes on reaches the clone's own writer.
+    let (mut cloned, ticked) = (clone.connect("cluster"), query_value(&mut clone.connect("cluster"), ticks));
+    let others = WriteLoad::start(clone.address("cluster"), 2);
+    others.wait_for_writes(300);
+    load.wait_for_writes(300);
+    // Writes forwarded by the clone's replica reach the clone's own writer.
     let mut replica = clone.connect(&clone.replica());
     run(&mut replica, "SET aurora_replica_read_consistency = 'SESSION'");
     run(&mut replica, "INSERT INTO journal VALUES (9, 'by a replica')");
-    let (seen, seen_there) = (load.stop(), others.stop());
-    seen.none_failed("a clone is made");
-    seen_there.none_failed("the clone writes");
+    let (load_result, seen_there) = (load.stop(), others.stop());
+    load_result.assert_no_failures("a clone is made");
+    seen_there.assert_no_failures("the clone writes");
 
-    let acknowledged = before(&seen, asked);
+    let acknowledged = acknowledged_before(&load_result, asked);
     assert!(acknowledged.acknowledged.len() >= 300);
-    assert!(acknowledged.lost(&mut cloned).is_empty());
-    assert!(seen.lost(&mut client).is_empty() && seen_there.lost(&mut cloned).is_empty());
-    assert_eq!(value(&mut client, &format!("{ROWS} WHERE id > 2000000 OR id = 9")), 0, "the clone's rows");
-    assert_eq!(value(&mut cloned, &format!("{ROWS} WHERE id = 9")), 1);
-    let last = seen.acknowledged.last().expect("there are many").1;
-    assert_eq!(value(&mut cloned, &format!("{ROWS} WHERE id = {last}")), 0, "the source's rows");
-    assert_eq!(value(&mut cloned, ticks), ticked, "nobody has asked the clone for events");
+    assert!(acknowledged.lost_rows(&mut cloned).is_empty());
+    assert!(load_result.lost_rows(&mut client).is_empty() && seen_there.lost_rows(&mut cloned).is_empty());
+    assert_eq!(
+        query_value(&mut client, &format!("{ROWS} WHERE id > 2000000 OR id = 9")),
+        0,
+        "the clone's rows"
+    );
+    assert_eq!(query_value(&mut cloned, &format!("{ROWS} WHERE id = 9")), 1);
+    let last = load_result.acknowledged.last().expect("there are many").1;
+    assert_eq!(query_value(&mut cloned, &format!("{ROWS} WHERE id = {last}")), 0, "the source's rows");
+    assert_eq!(query_value(&mut cloned, ticks), ticked, "the event scheduler is disabled in the clone");
     assert!(cluster.playground(&["snapshots"]).contains("no snapshots"), "it has cleaned up");
-    // The source is no part of it.
+    // The clone does not depend on its source.
     cluster.playground(&["down"]);
     clone.playground(&["lose-disk", "it-storage-1"]);
     clone.wait_until_ready();
-    assert!(seen_there.lost(&mut clone.connect("cluster")).is_empty());
+    assert!(seen_there.lost_rows(&mut clone.connect("cluster")).is_empty());
 }
 
 #[test]
-fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn restore_to_snapshot_is_reversible() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut client = cluster.connect("cluster");
     create_table(&mut client);
     run(&mut client, "INSERT INTO journal VALUES (1, 'kept')");
@@ -78,9 +82,11 @@ fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
-    assert!(refused(&["restore", "tuesday"]).contains("there is no snapshot tuesday: the names are monday"));
+    assert!(
+        refused(&["restore", "tuesday"]).contains("snapshot tuesday not found. Available snapshots: monday")
+    );
     run(&mut client, "DROP TABLE journal");
-    // The snapshot knows nothing of these epochs.
+    // The snapshot predates these epochs.
     for _ in 0..3 {
         cluster.playground(&["kill", "it-0"]);
         cluster.playground(&["start", "it-0"]);
@@ -89,23 +95,24 @@ fn a_cluster_goes_back_to_a_snapshot_and_forwards_again() {
     let port = cluster.status()["cluster"]["port"].clone();
     println!("{}", cluster.playground(&["restore", "monday"]));
     assert_eq!(cluster.status()["cluster"]["port"], port);
-    assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), ROWS), 1);
     run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (3, 'another way')");
     cluster.playground(&["restore", "before-restore-1"]);
     let gone = cluster.connect("cluster").query_drop(ROWS);
     assert!(gone.expect_err("it was dropped").to_string().contains("1146"));
-    // What is in use elsewhere can be removed.
+    // A snapshot can be deleted while its data is in use elsewhere.
     cluster.playground(&["restore", "monday"]);
     cluster.playground(&["snapshots", "monday", "--delete"]);
     cluster.playground(&["kill", "it-storage-0"]);
     cluster.playground(&["start", "it-storage-0"]);
     cluster.wait_until_ready();
-    assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), ROWS), 1);
 }
 
 #[test]
-fn the_way_back_mends_a_cluster_however_it_was_broken() {
-    let cluster = Cluster::up(&Manifest { storage: 3, ..Manifest::small() }, &["--cuttable"]);
+fn restore_repairs_a_broken_cluster() {
+    let cluster =
+        PlaygroundFixture::up(&TestManifest { storage: 3, ..TestManifest::small() }, &["--cuttable"]);
     create_table(&mut cluster.connect("cluster"));
     run(&mut cluster.connect("cluster"), "INSERT INTO journal VALUES (1, 'kept')");
     cluster.playground(&["snapshot", "monday"]);
@@ -121,20 +128,20 @@ fn the_way_back_mends_a_cluster_however_it_was_broken() {
         if !can_be_kept {
             let storage =
                 || members(&cluster.status(), "storage").map(|one| one["pid"].clone()).collect::<Vec<_>>();
-            let (before, refused) = (storage(), cluster.try_playground(&["restore", "monday"]));
+            let (acknowledged_before, refused) = (storage(), cluster.try_playground(&["restore", "monday"]));
             let said = String::from_utf8_lossy(&refused.stderr);
             assert!(!refused.status.success() && said.contains("--force"), "{orders:?}: {said}");
-            assert_eq!(storage(), before, "{orders:?}: storage nodes are left as they are");
+            assert_eq!(storage(), acknowledged_before, "{orders:?}: storage nodes are left as they are");
         }
         let said = cluster.playground(&["restore", "monday", "--force"]);
-        assert_eq!(said.contains("undoes that"), can_be_kept, "{orders:?}: {said}");
-        assert_eq!(value(&mut cluster.connect("cluster"), ROWS), 1, "{orders:?}");
+        assert_eq!(said.contains("To undo this"), can_be_kept, "{orders:?}: {said}");
+        assert_eq!(query_value(&mut cluster.connect("cluster"), ROWS), 1, "{orders:?}");
     }
 }
 
 #[test]
-fn a_file_begins_a_cluster_of_another_shape_and_a_damaged_one_begins_none() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn snapshot_file_bootstraps_other_topology_unless_damaged() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut client = cluster.connect("cluster");
     create_table(&mut client);
     run(&mut client, "INSERT INTO journal VALUES (1, 'shared')");
@@ -142,14 +149,14 @@ fn a_file_begins_a_cluster_of_another_shape_and_a_damaged_one_begins_none() {
     let file = file.to_str().expect("temporary paths are text");
     cluster.playground(&["snapshot", "--output", file]);
     let twice = cluster.try_playground(&["snapshot", "--output", file]);
-    assert!(String::from_utf8_lossy(&twice.stderr).contains("is there already"));
+    assert!(String::from_utf8_lossy(&twice.stderr).contains("already exists"));
 
-    let other = Manifest { mode: "MultiMaster", instances: 2, ..Manifest::small() };
-    let begun = cluster.beside(&other.yaml(), &["--seed", file]);
-    assert_eq!(value(&mut begun.connect("it-1"), ROWS), 1);
+    let other = TestManifest { mode: "MultiMaster", instances: 2, ..TestManifest::small() };
+    let begun = cluster.start_sibling(&other.yaml(), &["--seed", file]);
+    assert_eq!(query_value(&mut begun.connect("it-1"), ROWS), 1);
     run(&mut begun.connect("it-0"), "INSERT INTO journal VALUES (2, 'there')");
-    assert_eq!(value(&mut begun.connect("it-1"), ROWS), 2);
-    assert_eq!(value(&mut client, ROWS), 1);
+    assert_eq!(query_value(&mut begun.connect("it-1"), ROWS), 2);
+    assert_eq!(query_value(&mut client, ROWS), 1);
 
     let mut bytes = std::fs::read(file).expect("it is there");
     let middle = bytes.len() / 2;
@@ -164,17 +171,17 @@ fn a_file_begins_a_cluster_of_another_shape_and_a_damaged_one_begins_none() {
 
 #[test]
 fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     let mut client = cluster.connect("cluster");
     create_table(&mut client);
     run(&mut client, "INSERT INTO journal VALUES (1, 'kept')");
     cluster.playground(&["snapshot", "ready"]);
-    let snapshot = Seed::open(&cluster.data().join("snapshots/ready")).expect("it was made");
-    let clone = cluster.stopped_beside();
-    // This is what a clone leaves that is interrupted before its first start.
+    let snapshot = BaseBackup::open(&cluster.data().join("snapshots/ready")).expect("it was made");
+    let clone = cluster.prepare_sibling();
+    // Recreate the state of a clone that was interrupted before its first start.
     let interrupt = || {
         for disk in ["storage/it-storage-0", "storage.new/it-storage-1"] {
-            snapshot.place(&clone.data().join(disk).join("seed")).expect("placed");
+            snapshot.copy_to(&clone.data().join(disk).join("seed")).expect("placed");
         }
         std::fs::write(clone.data().join("lock"), "").expect("written");
     };
@@ -184,9 +191,9 @@ fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
     retry.args(["playground", "clone", "--snapshot", "ready", "--port", "0", "-f", "/dev/stdin"]);
     retry.arg("--data-dir").arg(cluster.data()).arg("--to").arg(clone.data());
     let mut retry = retry.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("it starts");
-    retry.stdin.take().expect("a pipe").write_all(Manifest::small().yaml().as_bytes()).expect("it reads");
+    retry.stdin.take().expect("a pipe").write_all(TestManifest::small().yaml().as_bytes()).expect("it reads");
     assert!(retry.wait().expect("it ends").success());
-    assert_eq!(value(&mut clone.connect("cluster"), ROWS), 1);
+    assert_eq!(query_value(&mut clone.connect("cluster"), ROWS), 1);
     snapshot.verify().expect("the source's files are intact");
 
     // A new, empty cluster in that directory does not inherit the leftovers.
@@ -195,8 +202,8 @@ fn an_interrupted_clone_can_be_retried_and_never_writes_to_its_source() {
     clone.playground(&["down"]);
     assert!(!clone.data().exists(), "`down` removes the leftovers");
     interrupt();
-    clone.up_again();
-    assert_eq!(code(&clone.connect("cluster").query_drop(ROWS)), Some(1146));
+    clone.restart();
+    assert_eq!(error_code(&clone.connect("cluster").query_drop(ROWS)), Some(1146));
 }
 
 /// Flips a bit in the middle of the largest table below `dir`. Returns its path within `dir`.
@@ -214,8 +221,8 @@ fn damage_largest_table(dir: &Path) -> String {
 }
 
 #[test]
-fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
-    let cluster = Cluster::up(&Manifest::small(), &[]);
+fn corruption_does_not_spread_between_disks_and_snapshots() {
+    let cluster = PlaygroundFixture::up(&TestManifest::small(), &[]);
     cluster.playground(&["snapshot", "empty"]);
     let mut client = cluster.connect("cluster");
     run(&mut client, "CREATE TABLE blobs (id INT PRIMARY KEY, content BLOB)");
@@ -224,7 +231,7 @@ fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
         "INSERT INTO blobs WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) \
          SELECT i, RANDOM_BYTES(1000) FROM n",
     );
-    // A snapshot makes the first node write its rows to tables.
+    // Taking a snapshot makes the first node flush its rows to sorted tables.
     cluster.playground(&["snapshot", "spoiled"]);
     let table = damage_largest_table(&cluster.storage_dir("it-storage-0"));
     let refused = |arguments: &[&str], file: &str| {
@@ -232,7 +239,7 @@ fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success() && said.contains(file) && said.contains("damaged"), "{said}");
     };
-    let (pids, clone) = (cluster.pids(), cluster.stopped_beside());
+    let (pids, clone) = (cluster.pids(), cluster.prepare_sibling());
     refused(&["restore", "spoiled"], &table);
     refused(
         &["clone", "--snapshot", "spoiled", "--port", "0", "--to", &clone.data().to_string_lossy()],
@@ -243,7 +250,7 @@ fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
     cluster.playground(&["restore", "empty"]);
     cluster.playground(&["restore", "before-restore-1"]);
     let bytes = "SELECT SUM(LENGTH(content)) FROM blobs";
-    assert_eq!(value(&mut cluster.connect("cluster"), bytes), 500_000);
+    assert_eq!(query_value(&mut cluster.connect("cluster"), bytes), 500_000);
 
     // After a restore all disks share their tables, so no node has a good copy.
     let table = damage_largest_table(&cluster.storage_dir("it-storage-0"));
@@ -253,7 +260,7 @@ fn a_damaged_disk_spoils_no_snapshot_and_a_damaged_snapshot_replaces_no_disk() {
 
 #[test]
 fn an_exported_file_has_live_rows_only() {
-    let cluster = Cluster::up(&Manifest { mode: "MultiMaster", ..Manifest::small() }, &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest { mode: "MultiMaster", ..TestManifest::small() }, &[]);
     let mut client = cluster.connect("it-0");
     for statement in [
         "CREATE TABLE people (id INT AUTO_INCREMENT PRIMARY KEY, mail VARBINARY(50) UNIQUE, note TEXT)",
@@ -280,10 +287,10 @@ fn an_exported_file_has_live_rows_only() {
     let content = String::from_utf8_lossy(&std::fs::read(file).expect("it is there")).into_owned();
     assert!(content.contains("kept@here") && !content.contains("@secret"));
 
-    let begun = cluster.beside(&Manifest::small().yaml(), &["--seed", file]);
+    let begun = cluster.start_sibling(&TestManifest::small().yaml(), &["--seed", file]);
     let mut there = begun.connect("cluster");
     run(&mut there, "INSERT INTO people (mail) VALUES ('deleted@secret'), ('masked@secret')");
-    assert_eq!(value(&mut there, "SELECT COUNT(*) FROM people WHERE id > 3"), 2, "no id is reused");
-    assert_eq!(value(&mut there, "SELECT id FROM people WHERE mail = 'x'"), 2);
-    assert_eq!(code(&there.query_drop("INSERT INTO people (mail) VALUES ('kept@here')")), Some(1062));
+    assert_eq!(query_value(&mut there, "SELECT COUNT(*) FROM people WHERE id > 3"), 2, "no id is reused");
+    assert_eq!(query_value(&mut there, "SELECT id FROM people WHERE mail = 'x'"), 2);
+    assert_eq!(error_code(&there.query_drop("INSERT INTO people (mail) VALUES ('kept@here')")), Some(1062));
 }

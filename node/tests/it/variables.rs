@@ -1,4 +1,5 @@
-//! Settings: each variable that the table marks as acting has an observable effect, and a parameter without effect is reported.
+//! Every system variable that is marked as implemented must have an observable effect, and parameters without
+//! an effect must be reported.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -8,13 +9,15 @@ use std::time::{Duration, Instant};
 use mysql::prelude::Queryable;
 use mysql::{Conn, LocalInfileHandler, OptsBuilder, Row};
 
-use crate::harness::{Cluster, DEADLINE, Manifest, code, instance, poll, port_of, run, value};
+use crate::harness::{
+    DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, instance, poll, port_of, query_value, run,
+};
 
 const TABLE: &str = include_str!("../../sql/catalog/src/variables/table.txt");
 
 /// `(variable, value, statements, result)`: the statements give the result in a session that has set the value, and another
 /// result in a session that has not. A result is the first row of the last statement, or the code of the first error.
-const IN_A_SESSION: &[(&str, &str, &str, &str)] = &[
+const SESSION_CASES: &[(&str, &str, &str, &str)] = &[
     (
         "auto_increment_increment",
         "5",
@@ -73,7 +76,7 @@ const IN_A_SESSION: &[(&str, &str, &str, &str)] = &[
 ];
 
 /// `(variable, two values, statements)`: the statements give different results with the two values.
-const AGAINST_ANOTHER_VALUE: &[(&str, [&str; 2], &str)] = &[
+const TWO_VALUE_CASES: &[(&str, [&str; 2], &str)] = &[
     (
         "sql_big_selects",
         ["0", "1"],
@@ -85,11 +88,11 @@ const AGAINST_ANOTHER_VALUE: &[(&str, [&str; 2], &str)] = &[
 const NEW_DATABASE: &str = "DROP DATABASE IF EXISTS other; CREATE DATABASE other; \
     SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = 'other'";
 
-type Scenario = fn(&Cluster);
+type Scenario = fn(&PlaygroundFixture);
 
-/// Variables whose effect takes more than statements of one session.
+/// Variables whose effect cannot be shown with statements in a single session.
 const SCENARIOS: &[(&[&str], Scenario)] = &[
-    (&["innodb_lock_wait_timeout", "lock_wait_timeout"], waits_end),
+    (&["innodb_lock_wait_timeout", "lock_wait_timeout"], lock_waits_time_out),
     (&["transaction_isolation", "innodb_snapshot_isolation"], isolation_changes),
     (
         &["wait_timeout", "connect_timeout", "net_read_timeout", "net_write_timeout"],
@@ -109,7 +112,8 @@ const SCENARIOS: &[(&[&str], Scenario)] = &[
     ),
 ];
 
-/// Variables that need a failover, a lost vote or another cluster: the file and the name of the test that shows each.
+/// Variables that need a failover, a lost vote or another cluster, each with the file and name of the test
+/// that covers it.
 const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (
         &[
@@ -118,12 +122,12 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
             "borealis_replica_lag_milliseconds",
         ],
         include_str!("realism.rs"),
-        "failovers_replicas_and_limits_are_as_they_are_told_to_be_while_the_cluster_runs",
+        "failover_time_replica_lag_and_limits_can_be_changed_at_runtime",
     ),
     (
         &["borealis_stale_endpoint_seconds"],
         include_str!("realism.rs"),
-        "a_pool_stays_with_the_old_writer_that_a_slow_endpoint_still_leads_to",
+        "pool_stays_on_old_writer_while_the_endpoint_is_stale",
     ),
     (
         &["borealis_autocommit_retries"],
@@ -133,12 +137,12 @@ const IN_OTHER_TESTS: &[(&[&str], &str, &str)] = &[
     (
         &["aurora_mm_session_consistency_level"],
         include_str!("../../sql/catalog/src/variables/tests.rs"),
-        "instance_raw_reads_without_asking_the_volume",
+        "instance_raw_consistency_reads_locally",
     ),
     (&["performance_schema"], include_str!("variables.rs"), "parameters_without_effect_are_reported"),
 ];
 
-/// The first row of the last statement, or the code of the first error.
+/// Returns the first row of the last statement, or the code of the first error.
 fn result(connection: &mut Conn, statements: &str) -> String {
     let mut row = None;
     for statement in statements.split("; ") {
@@ -156,13 +160,13 @@ fn result(connection: &mut Conn, statements: &str) -> String {
 }
 
 #[test]
-fn every_acting_variable_has_an_observable_effect() {
+fn every_implemented_variable_has_an_observable_effect() {
     let acting = TABLE.lines().filter_map(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
         [name, _, "acts" | "startup", ..] if name != "#" => Some(name),
         _ => None,
     });
-    let shown = (IN_A_SESSION.iter().map(|it| it.0))
-        .chain(AGAINST_ANOTHER_VALUE.iter().map(|it| it.0))
+    let shown = (SESSION_CASES.iter().map(|it| it.0))
+        .chain(TWO_VALUE_CASES.iter().map(|it| it.0))
         .chain(SCENARIOS.iter().flat_map(|it| it.0).copied())
         .chain(IN_OTHER_TESTS.iter().flat_map(|it| it.0).copied());
     let (acting, shown): (BTreeSet<_>, BTreeSet<_>) = (acting.collect(), shown.collect());
@@ -175,7 +179,7 @@ fn every_acting_variable_has_an_observable_effect() {
         assert!(file.contains(&format!("#[test]\nfn {test}()")), "there is no test {test}");
     }
 
-    let cluster = Cluster::up(&Manifest { instances: 2, ..Manifest::small() }, &[]);
+    let cluster = PlaygroundFixture::up(&TestManifest { instances: 2, ..TestManifest::small() }, &[]);
     let mut admin = cluster.connect("cluster");
     for statement in [
         "CREATE TABLE t (id INT PRIMARY KEY, n INT)",
@@ -195,13 +199,13 @@ fn every_acting_variable_has_an_observable_effect() {
         result(&mut session, statements)
     };
     let mut wrong = Vec::new();
-    for (name, value, statements, expected) in IN_A_SESSION {
+    for (name, value, statements, expected) in SESSION_CASES {
         let (before, after) = (with(name, "DEFAULT", statements), with(name, value, statements));
         if before == after || !after.starts_with(expected) {
             wrong.push(format!("{name}: {before} by default, {after} with {value}"));
         }
     }
-    for (name, [one, other], statements) in AGAINST_ANOTHER_VALUE {
+    for (name, [one, other], statements) in TWO_VALUE_CASES {
         if with(name, one, statements) == with(name, other, statements) {
             wrong.push(format!("{name}: the same with {one} and {other}"));
         }
@@ -210,8 +214,9 @@ fn every_acting_variable_has_an_observable_effect() {
     SCENARIOS.iter().for_each(|(_, scenario)| scenario(&cluster));
 }
 
-/// The defaults are longer than a connection of the tests waits for an answer.
-fn waits_end(cluster: &Cluster) {
+/// The default lock timeouts are longer than the test connections' read timeout, so they would fail this
+/// test.
+fn lock_waits_time_out(cluster: &PlaygroundFixture) {
     let (mut holder, mut waiter) = (cluster.connect("cluster"), cluster.connect("cluster"));
     run(&mut holder, "BEGIN; UPDATE t SET n = 1 WHERE id = 1");
     assert_eq!(
@@ -222,7 +227,7 @@ fn waits_end(cluster: &Cluster) {
     run(&mut holder, "ROLLBACK");
 }
 
-fn isolation_changes(cluster: &Cluster) {
+fn isolation_changes(cluster: &PlaygroundFixture) {
     let mut other = cluster.connect("cluster");
     let mut after_a_commit = |setting: &str, statements: &str| {
         let mut session = cluster.connect("cluster");
@@ -239,12 +244,12 @@ fn isolation_changes(cluster: &Cluster) {
 }
 
 /// Waits for a session to end, for less time than any of the default timeouts.
-fn wait_until_gone(admin: &mut Conn, id: u32, why: &str) {
+fn wait_until_session_ends(admin: &mut Conn, id: u32, variable: &str) {
     let open = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE id = {id}");
-    poll(Duration::from_secs(25), || (value(admin, &open) == 0).then_some(())).expect(why);
+    poll(Duration::from_secs(25), || (query_value(admin, &open) == 0).then_some(())).expect(variable);
 }
 
-fn silent_clients_are_dropped(cluster: &Cluster) {
+fn silent_clients_are_dropped(cluster: &PlaygroundFixture) {
     let mut admin = cluster.connect("cluster");
     let mut idle = cluster.connect("cluster");
     run(&mut idle, "SET wait_timeout = 1");
@@ -257,27 +262,28 @@ fn silent_clients_are_dropped(cluster: &Cluster) {
     let mut loader = cluster.connect("cluster");
     let (loader_id, mut watcher) = (loader.connection_id(), cluster.connect("cluster"));
     loader.set_local_infile_handler(Some(LocalInfileHandler::new(move |_, file| {
-        wait_until_gone(&mut watcher, loader_id, "net_read_timeout");
+        wait_until_session_ends(&mut watcher, loader_id, "net_read_timeout");
         file.write_all(b"9\n")
     })));
     run(&mut loader, "SET net_read_timeout = 1");
     assert!(loader.query_drop("LOAD DATA LOCAL INFILE 'rows' INTO TABLE ids").is_err());
 
-    wait_until_gone(&mut admin, idle.connection_id(), "wait_timeout");
-    wait_until_gone(&mut admin, stalled_id, "net_write_timeout");
+    wait_until_session_ends(&mut admin, idle.connection_id(), "wait_timeout");
+    wait_until_session_ends(&mut admin, stalled_id, "net_write_timeout");
     unread.iter();
     assert!(unread.iter().expect("the SELECT has begun").any(|row| row.is_err()));
 
     run(&mut admin, "SET GLOBAL connect_timeout = 2");
     let port = port_of(&instance(&cluster.status(), &cluster.writer())["port"]);
-    let (mut stranger, begin) = (TcpStream::connect(("127.0.0.1", port)).expect("connected"), Instant::now());
-    stranger.set_read_timeout(Some(DEADLINE)).expect("a timeout");
-    stranger.read_to_end(&mut Vec::new()).expect("the server closes it");
+    let (mut idle_socket, begin) =
+        (TcpStream::connect(("127.0.0.1", port)).expect("connected"), Instant::now());
+    idle_socket.set_read_timeout(Some(DEFAULT_TIMEOUT)).expect("a timeout");
+    idle_socket.read_to_end(&mut Vec::new()).expect("the server closes it");
     assert!(begin.elapsed() < Duration::from_secs(10), "the default is 10 s: {:?}", begin.elapsed());
     run(&mut admin, "SET GLOBAL connect_timeout = DEFAULT");
 }
 
-fn clients_are_refused(cluster: &Cluster) {
+fn clients_are_refused(cluster: &PlaygroundFixture) {
     let (mut admin, address) = (cluster.connect("cluster"), cluster.address("cluster"));
     let mut refusal = |name: &str, value: &str, attempt: &dyn Fn(OptsBuilder) -> mysql::Result<()>| {
         attempt(address.clone()).expect(name);
@@ -290,16 +296,16 @@ fn clients_are_refused(cluster: &Cluster) {
         (0..3).map(|_| Conn::new(address.clone())).collect::<Result<Vec<_>, _>>().map(drop)
     };
     assert!(refusal("max_connections", "1", &three).is_err());
-    assert_eq!(code(&refusal("require_secure_transport", "ON", &three)), Some(3159));
+    assert_eq!(error_code(&refusal("require_secure_transport", "ON", &three)), Some(3159));
     let load = |address: OptsBuilder| {
         let handler = LocalInfileHandler::new(|_, file| file.write_all(b"9\n"));
         Conn::new(address.local_infile_handler(Some(handler)))?
             .query_drop("LOAD DATA LOCAL INFILE 'rows' INTO TABLE ids")
     };
-    assert_eq!(code(&refusal("local_infile", "OFF", &load)), Some(3948));
+    assert_eq!(error_code(&refusal("local_infile", "OFF", &load)), Some(3948));
 }
 
-fn queries_are_logged(cluster: &Cluster) {
+fn queries_are_logged(cluster: &PlaygroundFixture) {
     let mut admin = cluster.connect("cluster");
     let mut logged = |marker: u32, settings: &str| {
         assert_eq!(result(&mut admin, &format!("SET {settings}; DO {marker}")), "no row");
@@ -317,18 +323,19 @@ fn queries_are_logged(cluster: &Cluster) {
     assert_eq!(logged(5, "GLOBAL slow_query_log = OFF"), "0,0");
 }
 
-fn events_run(cluster: &Cluster) {
+fn events_run(cluster: &PlaygroundFixture) {
     let mut admin = cluster.connect("cluster");
     run(&mut admin, "SET GLOBAL event_scheduler = OFF, GLOBAL server_id = 77; TRUNCATE ids");
     run(&mut admin, "CREATE EVENT tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO ids VALUES ()");
-    assert_eq!(value(&mut admin, "SELECT originator FROM information_schema.events"), 77);
+    assert_eq!(query_value(&mut admin, "SELECT originator FROM information_schema.events"), 77);
     assert_eq!(result(&mut admin, "DO SLEEP(1.5); SELECT COUNT(*) FROM ids"), "0");
     run(&mut admin, "SET GLOBAL event_scheduler = ON");
-    poll(DEADLINE, || (value(&mut admin, "SELECT COUNT(*) FROM ids") > 0).then_some(())).expect("it runs");
+    poll(DEFAULT_TIMEOUT, || (query_value(&mut admin, "SELECT COUNT(*) FROM ids") > 0).then_some(()))
+        .expect("it runs");
     run(&mut admin, "DROP EVENT tick");
 }
 
-fn transactions_are_limited(cluster: &Cluster) {
+fn transactions_are_limited(cluster: &PlaygroundFixture) {
     let mut admin = cluster.connect("cluster");
     let insert = "BEGIN; INSERT INTO texts VALUES (SPACE(2000000)); ROLLBACK";
     run(&mut admin, "CREATE TABLE texts (body LONGTEXT)");
@@ -337,7 +344,7 @@ fn transactions_are_limited(cluster: &Cluster) {
     assert_eq!(result(&mut admin, insert), "1197");
 }
 
-fn writes_are_forwarded(cluster: &Cluster) {
+fn writes_are_forwarded(cluster: &PlaygroundFixture) {
     let (mut admin, replica) = (cluster.connect("cluster"), cluster.replica());
     let forwarded = "SET aurora_replica_read_consistency = 'GLOBAL'; BEGIN; UPDATE t SET n = 5 WHERE id = 1";
     assert_eq!(result(&mut cluster.connect(&replica), "UPDATE t SET n = 5"), "1290");
@@ -349,7 +356,7 @@ fn writes_are_forwarded(cluster: &Cluster) {
     );
     let mut idle = cluster.connect(&replica);
     assert_eq!(result(&mut idle, forwarded), "no row");
-    // The row is free once the writer has ended the idle transaction.
+    // The row lock is released once the writer has ended the idle transaction.
     run(&mut admin, "UPDATE t SET n = 6 WHERE id = 1");
 }
 
@@ -357,7 +364,10 @@ fn writes_are_forwarded(cluster: &Cluster) {
 fn parameters_without_effect_are_reported() {
     let more = "  parameters:\n    lower_case_table_names: 1\n    log_bin: changes\n    auto_increment_increment: 1\n    \
                 performance_schema: 0\n    max_connections: 50\n";
-    let cluster = Cluster::up(&Manifest { mode: "MultiMaster", more, ..Manifest::small() }, &[]);
+    let cluster = PlaygroundFixture::up(
+        &TestManifest { mode: "MultiMaster", extra_spec: more, ..TestManifest::small() },
+        &[],
+    );
     let names = |map: &serde_json::Value| {
         map.as_object().map(|map| map.keys().cloned().collect::<Vec<_>>().join(" "))
     };
@@ -379,5 +389,5 @@ fn parameters_without_effect_are_reported() {
         "SELECT @@lower_case_table_names, @@log_bin, @@auto_increment_increment, @@max_connections";
     assert_eq!(result(&mut session, in_force), "0,0,16,50");
     let digests = "SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest";
-    assert_eq!(value(&mut session, digests), 0, "performance_schema is off");
+    assert_eq!(query_value(&mut session, digests), 0, "performance_schema is off");
 }

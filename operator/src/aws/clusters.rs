@@ -1,4 +1,4 @@
-//! What the API of Amazon RDS wants done, as changes of `AuroraCluster` resources. The operator carries them out.
+//! Implements RDS API operations as changes to `AuroraCluster` resources, which the operator then reconciles.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,76 +19,86 @@ use kube::core::NamespaceResourceScope;
 use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Resource, ResourceExt};
 use node_aws::platform::{
-    Cluster, CustomEndpoint, Done, NewCluster, Origin, Parameters, Platform, Refused, Snapshots, State,
+    ClusterParameters, CustomEndpoint, DbCluster, NewCluster, ParameterRejection, Platform, PlatformResult,
+    ResourceState, RestoreSource, SnapshotListing,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tracing::warn;
 
-use super::members::{ANNOTATION_INSTANCES, Members};
-use super::snapshots::{history, may_go};
-use super::view::{self, Memory};
+use super::instance_map::{ANNOTATION_INSTANCES, InstanceMap};
+use super::snapshots::{check_deletable, enable_archive_patch};
+use super::view::{self, ViewState};
 use super::{endpoints, parameters};
-use crate::children::{GuardedCluster, PodSeen, pod_row, pod_selector, selector_of};
-use crate::controller::build::{self, Credentials, Owner, read, secret_of};
-use crate::controller::in_one;
+use crate::children::{GuardedCluster, ObservedPod, cluster_selector, observe_pod, pod_selector};
+use crate::controller::build::{
+    self, GeneratedCredentials, OwnerCluster, credentials_secret_name, read_secret_value,
+};
+use crate::controller::join_spec_errors;
 use crate::node_client::StatusStream;
-use crate::requests::fresh_value;
+use crate::requests::unused_request_value;
 
-/// How often a change is tried that others are quicker than: the operator writes the status all the time.
-const TRIES: u32 = 30;
-/// How long a server may take to say what it thinks of its parameters.
-const HEARING: Duration = Duration::from_secs(4);
-/// How long the operator may take to do what others wait for.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum number of attempts for a patch. Conflicts are common, because the operator updates the status
+/// frequently.
+const MAX_PATCH_ATTEMPTS: u32 = 30;
+/// How long to wait for an instance to report whether it accepts new parameters.
+const PARAMETER_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long to wait for the operator to handle an earlier request.
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The clusters of a namespace.
-pub(super) struct Clusters {
+/// The RDS API's backend for the clusters of one Kubernetes namespace.
+pub(super) struct KubernetesPlatform {
     client: Client,
     namespace: String,
-    /// What new clusters have beside what clients say.
+    /// Default spec for new clusters.
     template: AuroraClusterSpec,
     runtime: Handle,
-    known: Mutex<Known>,
+    cache: Mutex<PlatformCache>,
 }
 
 #[derive(Default)]
-struct Known {
-    memory: Memory,
-    /// What was seen last, for when the API server does not answer.
-    last: Vec<Cluster>,
-    /// Of the pods, by the hosts of their Services.
+struct PlatformCache {
+    view_state: ViewState,
+    /// The last successful listing, used while the API server is unavailable.
+    last_clusters: Vec<DbCluster>,
+    /// Pod IP addresses, by the DNS name of each pod's Service.
     addresses: BTreeMap<String, IpAddr>,
-    /// Those whose resource is gone, and whose pods are not.
-    ending: BTreeMap<String, Cluster>,
+    /// Deleted clusters whose pods are still terminating.
+    terminating: BTreeMap<String, DbCluster>,
 }
 
-/// What the API server says against something.
-fn said(error: kube::Error) -> String {
+/// Converts a Kubernetes client error into a message for the RDS client.
+fn error_message(error: kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
-        error => format!("the Kubernetes API does not answer: {error}"),
+        error => format!("the Kubernetes API is unavailable: {error}"),
     }
 }
 
-pub(super) fn annotate(name: &str, value: impl Into<Value>) -> Value {
+pub(super) fn annotation_patch(name: &str, value: impl Into<Value>) -> Value {
     json!({ "metadata": { "annotations": { name: value.into() } } })
 }
 
-/// A patch that makes a one-shot request, even if a manifest has made the same one before.
-pub(super) fn request(now: &AuroraCluster, annotation: &str, target: &str) -> Value {
-    annotate(annotation, fresh_value(now, annotation, target))
+/// Returns a patch that makes a one-shot request, even if a manifest has made the same request before.
+pub(super) fn request_patch(current: &AuroraCluster, annotation: &str, target: &str) -> Value {
+    annotation_patch(annotation, unused_request_value(current, annotation, target))
 }
 
-impl Clusters {
+impl KubernetesPlatform {
     pub(super) fn new(
         client: Client,
         namespace: &str,
         template: AuroraClusterSpec,
         runtime: Handle,
-    ) -> Clusters {
-        Clusters { client, namespace: namespace.to_owned(), template, runtime, known: Mutex::default() }
+    ) -> KubernetesPlatform {
+        KubernetesPlatform {
+            client,
+            namespace: namespace.to_owned(),
+            template,
+            runtime,
+            cache: Mutex::default(),
+        }
     }
 
     fn api<K>(&self) -> Api<K>
@@ -99,45 +109,47 @@ impl Clusters {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    fn wait<T>(&self, work: impl Future<Output = Result<T, kube::Error>>) -> Result<T, String> {
-        self.runtime.block_on(work).map_err(said)
+    fn block_on<T>(&self, work: impl Future<Output = Result<T, kube::Error>>) -> Result<T, String> {
+        self.runtime.block_on(work).map_err(error_message)
     }
 
-    /// Looks at everything.
-    pub(super) async fn look(&self) -> Result<Vec<Cluster>, kube::Error> {
+    /// Lists all clusters and their pods, and updates the cache.
+    pub(super) async fn list_clusters(&self) -> Result<Vec<DbCluster>, kube::Error> {
         let (resources, pods) = (self.api::<GuardedCluster>(), self.api::<Pod>());
-        let (every, of_clusters) = (ListParams::default(), ListParams::default().labels(&pod_selector()));
-        let (resources, pods) = tokio::try_join!(resources.list(&every), pods.list(&of_clusters))?;
-        // One that an older program cannot read is none to it.
+        let (all_objects, cluster_pods) =
+            (ListParams::default(), ListParams::default().labels(&pod_selector()));
+        let (resources, pods) = tokio::try_join!(resources.list(&all_objects), pods.list(&cluster_pods))?;
+        // Skip resources that this build cannot deserialize.
         let resources: Vec<AuroraCluster> =
             resources.items.into_iter().filter_map(|one| one.0.ok()).collect();
-        let users = self.users(&resources).await;
-        let pods: BTreeMap<String, PodSeen> =
-            pods.items.iter().map(|pod| (pod.name_any(), pod_row(pod))).collect();
-        let mut known = self.known.lock();
-        known.memory.users = users;
-        let address = |pod: &PodSeen| Some((ClusterName::host(&pod.name, &self.namespace), pod.address?));
-        known.addresses = pods.values().filter_map(address).collect();
-        let there = |name: &String| resources.iter().any(|resource| resource.name_any() == *name);
+        let users = self.load_admin_users(&resources).await;
+        let pods: BTreeMap<String, ObservedPod> =
+            pods.items.iter().map(|pod| (pod.name_any(), observe_pod(pod))).collect();
+        let mut cache = self.cache.lock();
+        cache.view_state.users = users;
+        let address = |pod: &ObservedPod| Some((ClusterName::host(&pod.name, &self.namespace), pod.address?));
+        cache.addresses = pods.values().filter_map(address).collect();
+        let exists = |name: &String| resources.iter().any(|resource| resource.name_any() == *name);
         let has_pods = |name: &String| pods.values().any(|pod| pod.labels.get(LABEL_INSTANCE) == Some(name));
-        known.ending.retain(|name, _| has_pods(name) && !there(name));
-        let mut clusters = view::clusters(&resources, &pods, &self.namespace, &mut known.memory);
-        clusters.extend(known.ending.values().cloned());
-        known.last.clone_from(&clusters);
+        cache.terminating.retain(|name, _| has_pods(name) && !exists(name));
+        let mut clusters = view::describe_clusters(&resources, &pods, &self.namespace, &mut cache.view_state);
+        clusters.extend(cache.terminating.values().cloned());
+        cache.last_clusters.clone_from(&clusters);
         Ok(clusters)
     }
 
-    /// The administrators' names, by the resources' uids: they never change, so each Secret is read once.
-    async fn users(&self, resources: &[AuroraCluster]) -> BTreeMap<String, String> {
-        let before = self.known.lock().memory.users.clone();
+    /// Returns the administrator's user name by resource UID. User names never change, so each Secret is read
+    /// only once.
+    async fn load_admin_users(&self, resources: &[AuroraCluster]) -> BTreeMap<String, String> {
+        let before = self.cache.lock().view_state.users.clone();
         let mut users = BTreeMap::new();
         for resource in resources {
             let uid = resource.uid().unwrap_or_default();
             let user = match before.get(&uid) {
                 Some(user) => Some(user.clone()),
-                // Without one yet, the next look finds it.
-                None => match self.api::<Secret>().get_opt(&secret_of(resource)).await {
-                    Ok(secret) => secret.and_then(|secret| read(&secret, "username")),
+                // If the Secret does not exist yet, the next listing tries again.
+                None => match self.api::<Secret>().get_opt(&credentials_secret_name(resource)).await {
+                    Ok(secret) => secret.and_then(|secret| read_secret_value(&secret, "username")),
                     Err(_) => None,
                 },
             };
@@ -146,362 +158,399 @@ impl Clusters {
         users
     }
 
-    pub(super) fn resource(&self, cluster: &str) -> Result<AuroraCluster, String> {
-        self.wait(self.api::<AuroraCluster>().get(cluster))
+    pub(super) fn get_resource(&self, cluster: &str) -> Result<AuroraCluster, String> {
+        self.block_on(self.api::<AuroraCluster>().get(cluster))
     }
 
-    /// All that this program can read.
-    pub(super) fn resources(&self) -> Result<Vec<AuroraCluster>, String> {
-        let all = self.wait(self.api::<GuardedCluster>().list(&ListParams::default()))?;
+    /// Lists all `AuroraCluster` resources that this build can deserialize.
+    pub(super) fn list_resources(&self) -> Result<Vec<AuroraCluster>, String> {
+        let all = self.block_on(self.api::<GuardedCluster>().list(&ListParams::default()))?;
         Ok(all.items.into_iter().filter_map(|one| one.0.ok()).collect())
     }
 
-    fn members(&self, cluster: &str) -> Result<Members, String> {
-        members(&self.resource(cluster)?)
+    fn get_instance_map(&self, cluster: &str) -> Result<InstanceMap, String> {
+        instance_map_of(&self.get_resource(cluster)?)
     }
 
-    /// Changes a resource as it is now; again, where somebody else was quicker. Gives back how it was.
-    pub(super) fn change(
+    /// Patches the current version of a resource, retrying on conflicts. Returns the resource as it was
+    /// before the patch.
+    pub(super) fn patch_with_retry(
         &self,
         cluster: &str,
         patch: impl Fn(&AuroraCluster) -> Result<Value, String>,
     ) -> Result<AuroraCluster, String> {
         let clusters = self.api::<AuroraCluster>();
-        for _ in 0..TRIES {
-            let now = self.resource(cluster)?;
-            let mut patch = patch(&now)?;
-            patch["metadata"]["resourceVersion"] = now.resource_version().into();
-            let how = PatchParams::default();
-            match self.runtime.block_on(clusters.patch(cluster, &how, &Patch::Merge(patch))) {
-                Ok(_) => return Ok(now),
+        for _ in 0..MAX_PATCH_ATTEMPTS {
+            let current = self.get_resource(cluster)?;
+            let mut patch = patch(&current)?;
+            patch["metadata"]["resourceVersion"] = current.resource_version().into();
+            let params = PatchParams::default();
+            match self.runtime.block_on(clusters.patch(cluster, &params, &Patch::Merge(patch))) {
+                Ok(_) => return Ok(current),
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
-                Err(error) => return Err(said(error)),
+                Err(error) => return Err(error_message(error)),
             }
         }
-        Err(format!("{cluster} changes all the time: try again"))
+        Err(format!("cannot update {cluster} because of concurrent modifications: try again"))
     }
 
-    /// Waits until the operator has done something.
-    pub(super) fn until(&self, cluster: &str, done: impl Fn(&AuroraCluster) -> bool) -> Done {
-        if done(&self.resource(cluster)?) {
+    /// Waits until the resource satisfies `done`, or is deleted.
+    pub(super) fn wait_until(&self, cluster: &str, done: impl Fn(&AuroraCluster) -> bool) -> PlatformResult {
+        if done(&self.get_resource(cluster)?) {
             return Ok(());
         }
-        let done = |now: Option<&AuroraCluster>| now.is_none_or(&done);
+        let done = |current: Option<&AuroraCluster>| current.is_none_or(&done);
         let done = await_condition(self.api(), cluster, done);
-        match self.runtime.block_on(async { tokio::time::timeout(PATIENCE, done).await }) {
+        match self.runtime.block_on(async { tokio::time::timeout(OPERATOR_TIMEOUT, done).await }) {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(format!("the Kubernetes API does not answer: {error}")),
-            Err(_) => {
-                Err("the operator has yet to do what it was asked for before: try again later".to_owned())
-            }
+            Ok(Err(error)) => Err(format!("the Kubernetes API is unavailable: {error}")),
+            Err(_) => Err("the operator has not finished an earlier request: try again later".to_owned()),
         }
     }
 
-    /// Creates the resource, without instances, and then the Secret: meanwhile the operator keeps its hands off, or it would make
-    /// one with a password of its own.
-    async fn make(&self, name: &str, spec: AuroraClusterSpec, who: Login) -> Result<(), String> {
-        let want = validate_spec(name, &spec).map_err(|errors| in_one(&errors))?;
+    /// Creates the resource without instances, and then its Secret. Reconciliation is paused in between,
+    /// because the operator would otherwise generate its own password.
+    async fn create_cluster(
+        &self,
+        name: &str,
+        spec: AuroraClusterSpec,
+        admin: AdminCredentials,
+    ) -> Result<(), String> {
+        let desired = validate_spec(name, &spec).map_err(|errors| join_spec_errors(&errors))?;
         let clusters = self.api::<AuroraCluster>();
         let mut resource = AuroraCluster::new(name, spec);
-        let notes = [(ANNOTATION_INSTANCES, ""), (ANNOTATION_PAUSED, "true")];
+        let annotations = [(ANNOTATION_INSTANCES, ""), (ANNOTATION_PAUSED, "true")];
         resource.metadata.annotations =
-            Some(notes.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        let made = clusters.create(&PostParams::default(), &resource).await.map_err(said)?;
-        if let Err(why) = self.make_secret(&want, &made, who).await {
-            // Or it would wait for ever.
-            clusters.delete(name, &DeleteParams::default()).await.map_err(said)?;
-            return Err(why);
+            Some(annotations.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let created = clusters.create(&PostParams::default(), &resource).await.map_err(error_message)?;
+        if let Err(cause) = self.create_secret(&desired, &created, admin).await {
+            // Delete the resource, which would otherwise stay paused forever.
+            clusters.delete(name, &DeleteParams::default()).await.map_err(error_message)?;
+            return Err(cause);
         }
-        let go = Patch::Merge(annotate(ANNOTATION_PAUSED, Value::Null));
-        clusters.patch(name, &PatchParams::default(), &go).await.map(drop).map_err(said)
+        let resume = Patch::Merge(annotation_patch(ANNOTATION_PAUSED, Value::Null));
+        clusters.patch(name, &PatchParams::default(), &resume).await.map(drop).map_err(error_message)
     }
 
-    async fn make_secret(
+    async fn create_secret(
         &self,
-        want: &ValidatedCluster,
-        of: &AuroraCluster,
-        who: Login,
+        desired: &ValidatedCluster,
+        resource: &AuroraCluster,
+        admin: AdminCredentials,
     ) -> Result<(), String> {
-        let Login { user, password } = who;
-        let credentials =
-            Credentials::new(want, &self.namespace, password).map_err(|error| error.to_string())?;
-        let owner = Owner {
+        let AdminCredentials { user, password } = admin;
+        let credentials = GeneratedCredentials::new(desired, &self.namespace, password)
+            .map_err(|error| error.to_string())?;
+        let owner = OwnerCluster {
             namespace: self.namespace.clone(),
-            name: of.name_any(),
-            uid: of.uid().ok_or("the resource has no uid")?,
+            name: resource.name_any(),
+            uid: resource.uid().ok_or("the created resource has no UID")?,
         };
-        let secret = build::secret(want, &owner, &Credentials { user, ..credentials }).body;
-        let secret: Secret = serde_json::from_value(secret).expect("it is a Secret");
-        self.api().create(&PostParams::default(), &secret).await.map(drop).map_err(said)
+        let secret =
+            build::credentials_secret(desired, &owner, &GeneratedCredentials { user, ..credentials }).body;
+        let secret: Secret = serde_json::from_value(secret).expect("the generated object is a valid Secret");
+        self.api().create(&PostParams::default(), &secret).await.map(drop).map_err(error_message)
     }
 
-    /// The specification of a cluster that begins with another one's rows, and who may log in there.
-    fn copy(&self, origin: &Origin) -> Result<(AuroraClusterSpec, Login), String> {
-        let (resource, begins) = match origin {
-            Origin::Cluster(cluster) => {
-                let resource = self.change(cluster, |now| Ok(history(now)))?;
-                (resource, from_moment(cluster, None))
+    /// Returns the spec and the administrator's credentials for a cluster that is restored or cloned from
+    /// `origin`.
+    fn restore_spec(&self, origin: &RestoreSource) -> Result<(AuroraClusterSpec, AdminCredentials), String> {
+        let (resource, source) = match origin {
+            RestoreSource::LatestState(cluster) => {
+                let resource = self.patch_with_retry(cluster, |current| Ok(enable_archive_patch(current)))?;
+                (resource, point_in_time_bootstrap(cluster, None))
             }
-            Origin::Moment(cluster, time) => {
+            RestoreSource::PointInTime(cluster, time) => {
                 let time = shown(u64::try_from(time.as_millisecond()).unwrap_or_default());
-                (self.resource(cluster)?, from_moment(cluster, Some(time)))
+                (self.get_resource(cluster)?, point_in_time_bootstrap(cluster, Some(time)))
             }
-            Origin::Snapshot(identifier) => {
+            RestoreSource::DbSnapshot(identifier) => {
                 let (resource, name) = self.find_snapshot(identifier)?;
                 let snapshot = FromSnapshot { cluster: resource.name_any(), name, time: None };
                 (resource, BootstrapSpec { snapshot: Some(snapshot), ..BootstrapSpec::default() })
             }
         };
-        let secret = self.wait(self.api::<Secret>().get(&secret_of(&resource)))?;
-        let login = read(&secret, "username").zip(read(&secret, "password"));
-        let (user, password) = login.ok_or("the Secret of the source has no username and password")?;
-        let bootstrap = Some(begins);
+        let secret = self.block_on(self.api::<Secret>().get(&credentials_secret_name(&resource)))?;
+        let login = read_secret_value(&secret, "username").zip(read_secret_value(&secret, "password"));
+        let (user, password) = login.ok_or("the source cluster's Secret has no username or no password")?;
+        let bootstrap = Some(source);
         let spec = AuroraClusterSpec { bootstrap, storage: resource.spec.storage, ..self.template.clone() };
-        Ok((AuroraClusterSpec { database: resource.spec.database, ..spec }, Login { user, password }))
+        Ok((
+            AuroraClusterSpec { database: resource.spec.database, ..spec },
+            AdminCredentials { user, password },
+        ))
     }
 
-    /// What a running server has against the parameters of its cluster, once it has been told; nothing if none says so in time.
-    async fn refused(&self, cluster: &str) -> BTreeMap<String, String> {
-        let hear = async {
+    /// Waits until a running instance has received the cluster's parameters, and returns those it rejected.
+    /// Returns none on timeout.
+    async fn rejected_parameters(&self, cluster: &str) -> BTreeMap<String, String> {
+        let poll = async {
             let resource = self.api::<AuroraCluster>().get(cluster).await.ok()?;
-            let want = validate_spec(cluster, &resource.spec).ok()?;
-            let own = ListParams::default().labels(&selector_of(cluster));
-            let pods = self.api::<Pod>().list(&own).await.ok()?;
-            let pods = pods.items.iter().map(pod_row);
-            let instance =
-                |pod: &PodSeen| want.name.ordinal_of(&pod.name).is_some() && pod.ready && !pod.deleting;
+            let desired = validate_spec(cluster, &resource.spec).ok()?;
+            let own_objects = ListParams::default().labels(&cluster_selector(cluster));
+            let pods = self.api::<Pod>().list(&own_objects).await.ok()?;
+            let pods = pods.items.iter().map(observe_pod);
+            let instance = |pod: &ObservedPod| {
+                desired.name.ordinal_of(&pod.name).is_some() && pod.ready && !pod.deleting
+            };
             let address = pods.filter(instance).find_map(|pod| pod.address)?;
             let mut statuses = StatusStream::open(address).await.ok()?;
             while let Ok(Some(status)) = statuses.next().await {
                 let NodeStatus::Instance(status) = status else { return None };
-                if let Some(now) = status.settings.filter(|now| now.told.parameters == want.parameters) {
-                    return Some(now.refused);
+                if let Some(current) =
+                    status.settings.filter(|current| current.told.parameters == desired.parameters)
+                {
+                    return Some(current.refused);
                 }
             }
             None
         };
-        tokio::time::timeout(HEARING, hear).await.ok().flatten().unwrap_or_default()
+        tokio::time::timeout(PARAMETER_CHECK_TIMEOUT, poll).await.ok().flatten().unwrap_or_default()
     }
 }
 
-fn from_moment(cluster: &str, time: Option<String>) -> BootstrapSpec {
+fn point_in_time_bootstrap(cluster: &str, time: Option<String>) -> BootstrapSpec {
     let point_in_time = Some(PointInTime { cluster: cluster.to_owned(), time });
     BootstrapSpec { point_in_time, ..BootstrapSpec::default() }
 }
 
-pub(super) fn members(resource: &AuroraCluster) -> Result<Members, String> {
-    Members::of(resource).ok_or_else(|| "the name of the resource cannot be that of a cluster".to_owned())
+pub(super) fn instance_map_of(resource: &AuroraCluster) -> Result<InstanceMap, String> {
+    InstanceMap::from_resource(resource)
+        .ok_or_else(|| "the resource's name is not a valid cluster name".to_owned())
 }
 
-/// The administrator.
-struct Login {
+/// The administrator's user name and password.
+struct AdminCredentials {
     user: String,
     password: String,
 }
 
-impl Platform for Clusters {
-    fn clusters(&self) -> Vec<Cluster> {
-        self.runtime.block_on(self.look()).unwrap_or_else(|error| {
-            warn!(%error, "the clusters cannot be looked at; they are taken to be as they were");
-            self.known.lock().last.clone()
+impl Platform for KubernetesPlatform {
+    fn clusters(&self) -> Vec<DbCluster> {
+        self.runtime.block_on(self.list_clusters()).unwrap_or_else(|error| {
+            warn!(%error, "failed to list clusters; using the last known state");
+            self.cache.lock().last_clusters.clone()
         })
     }
 
-    /// Its pod itself: a machine may route a Service only a second after the operator has led it there.
+    /// Returns the writer's pod address rather than the Service, because kube-proxy may apply an endpoint
+    /// change up to a second late.
     fn writer(&self, cluster: &str) -> Option<(String, u16)> {
         let cluster = self.clusters().into_iter().find(|one| one.name == cluster)?;
         let writer = cluster.instances.into_iter().find(|instance| instance.writer)?;
-        Some((self.known.lock().addresses.get(&writer.host)?.to_string(), MYSQL_PORT))
+        Some((self.cache.lock().addresses.get(&writer.host)?.to_string(), MYSQL_PORT))
     }
 
-    fn create(&self, new: NewCluster) -> Done {
+    fn create(&self, new: NewCluster) -> PlatformResult {
         if new.port.is_some_and(|port| port != MYSQL_PORT) {
-            return Err(format!("the endpoints of clusters on Kubernetes have port {MYSQL_PORT}"));
+            return Err(format!("on Kubernetes the port must be {MYSQL_PORT}"));
         }
-        let (mut spec, who) = match &new.from {
-            Some(origin) => self.copy(origin)?,
+        let (mut spec, admin) = match &new.from {
+            Some(origin) => self.restore_spec(origin)?,
             None => {
-                let password = new.password.clone().ok_or("a password is missing")?;
-                (self.template.clone(), Login { user: new.user.clone(), password })
+                let password = new.password.clone().ok_or("a master user password is required")?;
+                (self.template.clone(), AdminCredentials { user: new.user.clone(), password })
             }
         };
         spec.mode = if new.multi_master { Mode::MultiMaster } else { Mode::SingleMaster };
-        // As one of Amazon's, it has no instance yet.
+        // As in RDS, a new cluster has no instances.
         (spec.instances, spec.hibernated) = (1, true);
         spec.database = new.database.clone().unwrap_or(spec.database);
-        spec.backtrack_window = new.window().or(spec.backtrack_window);
-        spec.parameters.extend(parameters::written(&new.parameters));
-        self.runtime.block_on(self.make(&new.name, spec, who))
+        spec.backtrack_window = new.backtrack_window_spec().or(spec.backtrack_window);
+        spec.parameters.extend(parameters::to_spec_parameters(&new.parameters));
+        self.runtime.block_on(self.create_cluster(&new.name, spec, admin))
     }
 
-    /// A final snapshot would be on the volumes that are deleted: [`may_go`] refuses it like any other.
-    fn delete(&self, cluster: &str, _: Option<&str>) -> Done {
-        may_go(&self.resources()?, cluster)?;
-        let looked = self.clusters().into_iter().find(|one| one.name == cluster);
-        let own = ListParams::default().labels(&selector_of(cluster));
-        self.wait(async {
+    /// A final snapshot would be stored on the volumes being deleted, so [`check_deletable`] rejects it like
+    /// any other manual snapshot.
+    fn delete(&self, cluster: &str, _: Option<&str>) -> PlatformResult {
+        check_deletable(&self.list_resources()?, cluster)?;
+        let last_view = self.clusters().into_iter().find(|one| one.name == cluster);
+        let own_objects = ListParams::default().labels(&cluster_selector(cluster));
+        self.block_on(async {
             self.api::<AuroraCluster>().delete(cluster, &DeleteParams::default()).await?;
-            // Kubernetes keeps them until the last pod that uses them has ended.
+            // Kubernetes keeps each PVC until the last pod that uses it has terminated.
             let claims = self.api::<PersistentVolumeClaim>();
-            claims.delete_collection(&DeleteParams::default(), &own).await.map(drop)
+            claims.delete_collection(&DeleteParams::default(), &own_objects).await.map(drop)
         })?;
-        let ending = looked.map(|looked| Cluster { state: State::Deleting, instances: vec![], ..looked });
-        self.known.lock().ending.extend(ending.map(|ending| (cluster.to_owned(), ending)));
+        let terminating = last_view.map(|last_view| DbCluster {
+            state: ResourceState::Deleting,
+            instances: vec![],
+            ..last_view
+        });
+        self.cache
+            .lock()
+            .terminating
+            .extend(terminating.map(|terminating| (cluster.to_owned(), terminating)));
         Ok(())
     }
 
-    fn start(&self, cluster: &str) -> Done {
-        self.change(cluster, |_| Ok(json!({ "spec": { "hibernated": false } }))).map(drop)
+    fn start(&self, cluster: &str) -> PlatformResult {
+        self.patch_with_retry(cluster, |_| Ok(json!({ "spec": { "hibernated": false } }))).map(drop)
     }
 
-    fn stop(&self, cluster: &str) -> Done {
-        let stopped = |now: &AuroraCluster| match members(now)?.len() {
-            0 => Err("it has no instances: nothing runs".to_owned()),
+    fn stop(&self, cluster: &str) -> PlatformResult {
+        let stopped = |current: &AuroraCluster| match instance_map_of(current)?.len() {
+            0 => Err("the cluster has no instances to stop".to_owned()),
             _ => Ok(json!({ "spec": { "hibernated": true } })),
         };
-        self.change(cluster, stopped).map(drop)
+        self.patch_with_retry(cluster, stopped).map(drop)
     }
 
-    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> Done {
-        let added = |now: &AuroraCluster| {
-            let mut members = members(now)?;
-            members.add(name, tier)?;
-            Ok(members.patch(now))
+    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> PlatformResult {
+        let added = |current: &AuroraCluster| {
+            let mut instance_map = instance_map_of(current)?;
+            instance_map.add(name, tier)?;
+            Ok(instance_map.patch(current))
         };
-        self.change(cluster, added).map(drop)
+        self.patch_with_retry(cluster, added).map(drop)
     }
 
-    fn remove_instance(&self, cluster: &str, name: &str) -> Done {
-        let removed = |now: &AuroraCluster| {
-            let mut members = members(now)?;
-            members.remove(name);
-            Ok(members.patch(now))
+    fn remove_instance(&self, cluster: &str, name: &str) -> PlatformResult {
+        let removed = |current: &AuroraCluster| {
+            let mut instance_map = instance_map_of(current)?;
+            instance_map.remove(name);
+            Ok(instance_map.patch(current))
         };
-        self.change(cluster, removed).map(drop)
+        self.patch_with_retry(cluster, removed).map(drop)
     }
 
-    fn restart_instance(&self, cluster: &str, name: &str) -> Done {
-        let pod = self.members(cluster)?.pod(name)?;
-        if parameters::at_restart(&self.resource(cluster)?).is_some() {
-            self.change(cluster, |now| Ok(parameters::at_restart(now).unwrap_or_else(|| json!({}))))?;
+    fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult {
+        let pod = self.get_instance_map(cluster)?.pod_of_instance(name)?;
+        if parameters::pending_restart_patch(&self.get_resource(cluster)?).is_some() {
+            self.patch_with_retry(cluster, |current| {
+                Ok(parameters::pending_restart_patch(current).unwrap_or_else(|| json!({})))
+            })?;
         }
-        self.wait(self.api::<Pod>().delete(&pod, &DeleteParams::default())).map(drop)
+        self.block_on(self.api::<Pod>().delete(&pod, &DeleteParams::default())).map(drop)
     }
 
-    fn fail_over(&self, cluster: &str, to: Option<&str>) -> Done {
-        let asked = |now: &AuroraCluster| {
-            let members = members(now)?;
-            if now.spec.mode == Mode::MultiMaster {
-                return Err("every instance writes".to_owned());
+    fn fail_over(&self, cluster: &str, to: Option<&str>) -> PlatformResult {
+        let build_patch = |current: &AuroraCluster| {
+            let instance_map = instance_map_of(current)?;
+            if current.spec.mode == Mode::MultiMaster {
+                return Err(
+                    "a multi-master cluster cannot fail over, because every instance is a writer".to_owned()
+                );
             }
-            if members.len() < 2 {
-                return Err("there is no other instance".to_owned());
+            if instance_map.len() < 2 {
+                return Err("the cluster has no replica to fail over to".to_owned());
             }
-            let to = to.map(|to| members.pod(to)).transpose()?;
-            Ok(request(now, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
+            let to = to.map(|to| instance_map.pod_of_instance(to)).transpose()?;
+            Ok(request_patch(current, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default()))
         };
-        self.change(cluster, asked).map(drop)
+        self.patch_with_retry(cluster, build_patch).map(drop)
     }
 
-    fn backtrack(&self, cluster: &str, to: Timestamp) -> Done {
-        let asked = |now: &AuroraCluster| {
-            let earliest = now.status.as_ref().and_then(|status| status.earliest_restorable_time.as_ref());
+    fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult {
+        let build_patch = |current: &AuroraCluster| {
+            let earliest =
+                current.status.as_ref().and_then(|status| status.earliest_restorable_time.as_ref());
             let earliest: Option<Timestamp> = earliest.and_then(|time| time.parse().ok());
             match earliest {
                 Some(earliest) if earliest <= to => {
                     let to = shown(u64::try_from(to.as_millisecond()).unwrap_or_default());
-                    Ok(request(now, ANNOTATION_BACKTRACK_TO, &to))
+                    Ok(request_patch(current, ANNOTATION_BACKTRACK_TO, &to))
                 }
-                Some(earliest) => Err(format!("the earliest moment that can be reached is {earliest}")),
-                None => Err("no moment can be reached yet".to_owned()),
+                Some(earliest) => Err(format!("the earliest backtrack time is {earliest}")),
+                None => Err("the cluster has no restore point yet".to_owned()),
             }
         };
-        self.change(cluster, asked).map(drop)
+        self.patch_with_retry(cluster, build_patch).map(drop)
     }
 
-    fn go_by(
+    fn apply_parameters(
         &self,
         cluster: &str,
-        parameters: Option<&Parameters>,
+        parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, Refused> {
+    ) -> Result<Vec<String>, ParameterRejection> {
         if !tiers.is_empty() {
-            let changed = |now: &AuroraCluster| {
-                if now.spec.mode == Mode::MultiMaster {
-                    return Err("every instance writes, and none is promoted".to_owned());
+            let changed = |current: &AuroraCluster| {
+                if current.spec.mode == Mode::MultiMaster {
+                    return Err("promotion tiers do not apply to a multi-master cluster, because every instance is a writer".to_owned());
                 }
-                let mut members = members(now)?;
-                tiers.iter().for_each(|(name, tier)| members.set_tier(name, *tier));
-                Ok(members.patch(now))
+                let mut instance_map = instance_map_of(current)?;
+                tiers.iter().for_each(|(name, tier)| instance_map.set_tier(name, *tier));
+                Ok(instance_map.patch(current))
             };
-            self.change(cluster, changed)?;
+            self.patch_with_retry(cluster, changed)?;
         }
-        let Some(wanted) = parameters else { return Ok(vec![]) };
-        let mut wanted = wanted.clone();
+        let Some(requested_values) = parameters else { return Ok(vec![]) };
+        let mut requested_values = requested_values.clone();
         for (name, value) in &self.template.parameters {
-            wanted.values.entry(name.clone()).or_insert_with(|| value.to_string());
+            requested_values.values.entry(name.clone()).or_insert_with(|| value.to_string());
         }
-        let patched = |now: &AuroraCluster| {
-            let runs = !now.spec.hibernated;
-            parameters::patch(now, &wanted, runs)
+        let patched = |current: &AuroraCluster| {
+            let runs = !current.spec.hibernated;
+            parameters::parameters_patch(current, &requested_values, runs)
         };
-        let before = self.change(cluster, |now| Ok(patched(now).0))?;
-        let refused = self.runtime.block_on(self.refused(cluster));
+        let before = self.patch_with_retry(cluster, |current| Ok(patched(current).0))?;
+        let refused = self.runtime.block_on(self.rejected_parameters(cluster));
         if !refused.is_empty() {
-            self.change(cluster, |now| Ok(parameters::back(&before, now)))?;
-            let each = refused.into_iter().map(|(name, why)| format!("{name}: {why}"));
-            return Err(Refused::Ever(each.collect::<Vec<_>>().join("; ")));
+            self.patch_with_retry(cluster, |current| Ok(parameters::rollback_patch(&before, current)))?;
+            let each = refused.into_iter().map(|(name, cause)| format!("{name}: {cause}"));
+            return Err(ParameterRejection::InvalidValue(each.collect::<Vec<_>>().join("; ")));
         }
         Ok(patched(&before).1)
     }
 
-    fn change_password(&self, cluster: &str, password: &str) -> Done {
-        let name = secret_of(&self.resource(cluster)?);
+    fn change_password(&self, cluster: &str, password: &str) -> PlatformResult {
+        let name = credentials_secret_name(&self.get_resource(cluster)?);
         let secrets = self.api::<Secret>();
-        let secret = self.wait(secrets.get(&name))?;
-        let part = |key| read(&secret, key);
+        let secret = self.block_on(secrets.get(&name))?;
+        let part = |key| read_secret_value(&secret, key);
         let mut data = json!({ "password": password });
-        // A Secret that somebody has made need not have it.
+        // A user-provided Secret may not have a `uri` key.
         if let (Some(_), Some(user), Some(host), Some(database)) =
             (part("uri"), part("username"), part("host"), part("database"))
         {
-            data["uri"] = build::uri(&user, password, &host, &database).into();
+            data["uri"] = build::connection_uri(&user, password, &host, &database).into();
         }
         let patch = Patch::Merge(json!({ "stringData": data }));
-        self.wait(secrets.patch(&name, &PatchParams::default(), &patch)).map(drop)
+        self.block_on(secrets.patch(&name, &PatchParams::default(), &patch)).map(drop)
     }
 
-    fn set_endpoints(&self, cluster: &str, all: Vec<CustomEndpoint>, changed: &str) -> Done {
-        let wanted = all.iter().find(|one| one.name == changed);
-        self.change(cluster, |now| Ok(endpoints::patch(changed, wanted, &members(now)?))).map(drop)
+    fn set_endpoints(&self, cluster: &str, all: Vec<CustomEndpoint>, changed: &str) -> PlatformResult {
+        let requested_values = all.iter().find(|one| one.name == changed);
+        self.patch_with_retry(cluster, |current| {
+            Ok(endpoints::endpoint_patch(changed, requested_values, &instance_map_of(current)?))
+        })
+        .map(drop)
     }
 
     fn endpoints(&self) -> Option<Vec<(String, CustomEndpoint)>> {
-        let all = self.resources().ok()?;
-        let own =
-            all.iter().filter_map(|one| Some((one.name_any(), endpoints::all(one, &members(one).ok()?))));
-        Some(own.flat_map(|(cluster, all)| all.into_iter().map(move |one| (cluster.clone(), one))).collect())
+        let all = self.list_resources().ok()?;
+        let own_objects = all.iter().filter_map(|one| {
+            Some((one.name_any(), endpoints::list_custom_endpoints(one, &instance_map_of(one).ok()?)))
+        });
+        Some(
+            own_objects
+                .flat_map(|(cluster, all)| all.into_iter().map(move |one| (cluster.clone(), one)))
+                .collect(),
+        )
     }
 
-    /// Whether there is such a variable, a running server says ([`Platform::go_by`]).
-    fn check_parameter(&self, name: &str, value: &str) -> Done {
-        let parameters = parameters::written(&[(name.to_owned(), value.to_owned())].into());
+    /// Checks only the syntax of the name. A running instance checks whether the variable exists when the
+    /// parameters are applied.
+    fn check_parameter(&self, name: &str, value: &str) -> PlatformResult {
+        let parameters = parameters::to_spec_parameters(&[(name.to_owned(), value.to_owned())].into());
         let spec = AuroraClusterSpec { parameters, ..AuroraClusterSpec::default() };
         validate_spec("any", &spec)
             .map(drop)
             .map_err(|_| format!("Could not find parameter with name: {name}"))
     }
 
-    fn take_snapshot(&self, cluster: &str, name: &str) -> Done {
-        self.order_snapshot(cluster, name)
+    fn take_snapshot(&self, cluster: &str, name: &str) -> PlatformResult {
+        self.request_snapshot(cluster, name)
     }
 
-    fn delete_snapshot(&self, name: &str) -> Done {
-        self.forget_snapshot(name)
+    fn delete_snapshot(&self, name: &str) -> PlatformResult {
+        self.request_snapshot_deletion(name)
     }
 
-    fn snapshots(&self) -> Snapshots {
-        self.snapshots_of_all().map_or(Snapshots::Unknown, Snapshots::All)
+    fn snapshots(&self) -> SnapshotListing {
+        self.list_all_snapshots().map_or(SnapshotListing::Unknown, SnapshotListing::All)
     }
 }
 

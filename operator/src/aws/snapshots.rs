@@ -1,7 +1,8 @@
-//! Snapshots, as the API of Amazon RDS orders and lists them: annotations of the resource, and what its status says.
+//! Implements RDS snapshots: they are requested through annotations and listed from the resources' status.
 //!
-//! There an identifier is one of all clusters', here a name is one of its cluster's. What a schedule has made is called as on
-//! Amazon's side, `rds:shop-2026-12-24-03-00`, and belongs to the schedule.
+//! An RDS snapshot identifier is unique across clusters, whereas a Borealis snapshot name is unique only
+//! within its cluster. Scheduled snapshots appear as automated snapshots with RDS-style identifiers, such as
+//! `rds:shop-2026-12-24-03-00`, and are managed by the schedule.
 
 use crds::bootstrap::{BootstrapSpec, FromSnapshot, PointInTime};
 use crds::cluster::AuroraCluster;
@@ -9,72 +10,88 @@ use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::snapshots::{is_name, scheduled_at};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use node_aws::platform::{AUTOMATED, Done, Snapshot};
+use node_aws::platform::{AUTOMATED_SNAPSHOT_PREFIX, DbSnapshot, PlatformResult};
 use serde_json::{Value, json};
 
-use super::clusters::{Clusters, annotate, members, request};
-use crate::requests::pending;
+use super::clusters::{KubernetesPlatform, annotation_patch, instance_map_of, request_patch};
+use crate::requests::pending_request;
 
-/// The history of which snapshots are made, where nobody has asked for one. Amazon's is of a day at least.
-const HISTORY: &str = "24h";
+/// Backtrack window that is set when a snapshot needs an archive and the cluster has none. It matches the
+/// minimum retention in RDS.
+const DEFAULT_BACKTRACK_WINDOW: &str = "24h";
 
-/// What has to change about a cluster so that its history is kept; nothing if it is.
-pub(super) fn history(of: &AuroraCluster) -> Value {
-    if of.spec.goes_back() { json!({}) } else { json!({ "spec": { "backtrackWindow": HISTORY } }) }
+/// Returns a merge patch that enables the cluster's archive; the patch is empty if it is already enabled.
+pub(super) fn enable_archive_patch(resource: &AuroraCluster) -> Value {
+    if resource.spec.goes_back() {
+        json!({})
+    } else {
+        json!({ "spec": { "backtrackWindow": DEFAULT_BACKTRACK_WINDOW } })
+    }
 }
 
-fn identifier(cluster: &str, name: &str) -> String {
+fn rds_identifier(cluster: &str, name: &str) -> String {
     match scheduled_at(name).and_then(|_| name.split_once('-')) {
-        Some((_, time)) => format!("{AUTOMATED}{cluster}-{time}"),
+        Some((_, time)) => format!("{AUTOMATED_SNAPSHOT_PREFIX}{cluster}-{time}"),
         None => name.to_ascii_lowercase(),
     }
 }
 
-fn asked<'a>(of: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
-    pending(of, annotation).filter(|name| !name.is_empty())
+fn requested_name<'a>(resource: &'a AuroraCluster, annotation: &str) -> Option<&'a str> {
+    pending_request(resource, annotation).filter(|name| !name.is_empty())
 }
 
-fn made(of: &AuroraCluster) -> Option<&str> {
-    of.status.as_ref()?.snapshot_made.as_deref()
+fn created_snapshot(resource: &AuroraCluster) -> Option<&str> {
+    resource.status.as_ref()?.snapshot_made.as_deref()
 }
 
-fn has(of: &AuroraCluster, name: &str) -> bool {
-    of.status.iter().flat_map(|status| &status.snapshots).any(|one| one.name == name)
+fn has_snapshot(resource: &AuroraCluster, name: &str) -> bool {
+    resource.status.iter().flat_map(|status| &status.snapshots).any(|one| one.name == name)
 }
 
-/// The one that the operator has yet to make.
-fn awaited(of: &AuroraCluster) -> Option<&str> {
+/// Returns the requested snapshot that the operator has not created yet.
+fn pending_snapshot(resource: &AuroraCluster) -> Option<&str> {
     let possible = |name: &&str| is_name(name) && scheduled_at(name).is_none();
-    asked(of, ANNOTATION_SNAPSHOT).filter(possible).filter(|name| made(of) != Some(*name) && !has(of, name))
+    requested_name(resource, ANNOTATION_SNAPSHOT)
+        .filter(possible)
+        .filter(|name| created_snapshot(resource) != Some(*name) && !has_snapshot(resource, name))
 }
 
-/// The one that the operator has yet to make, if it reports that it cannot.
-fn stuck(of: &AuroraCluster) -> Option<&str> {
-    let mut conditions = of.status.iter().flat_map(|status| &status.conditions);
+/// Returns the pending snapshot if the operator reports that it cannot create it.
+fn stuck_snapshot(resource: &AuroraCluster) -> Option<&str> {
+    let mut conditions = resource.status.iter().flat_map(|status| &status.conditions);
     let blocked = conditions.any(|one| {
         one.condition_type == "Snapshots" && matches!(one.reason.as_str(), "SnapshotTrouble" | "Hibernated")
     });
-    awaited(of).filter(|_| blocked)
+    pending_snapshot(resource).filter(|_| blocked)
 }
 
-/// The names of a cluster's snapshots, and how the API shows them.
-fn all(of: &AuroraCluster) -> Vec<(String, Snapshot)> {
-    let cluster = of.name_any();
+/// Returns a cluster's snapshots: each one's name and its RDS description.
+fn list_snapshots(resource: &AuroraCluster) -> Vec<(String, DbSnapshot)> {
+    let cluster = resource.name_any();
     let snapshot = |name: &str, taken: Option<Timestamp>| {
         let (complete, taken) = (taken.is_some(), taken.unwrap_or_else(Timestamp::now));
-        let shown = Snapshot { name: identifier(&cluster, name), cluster: cluster.clone(), taken, complete };
-        (name.to_owned(), shown)
+        let described = DbSnapshot {
+            name: rds_identifier(&cluster, name),
+            cluster: cluster.clone(),
+            created_at: taken,
+            complete,
+        };
+        (name.to_owned(), described)
     };
-    let goes = asked(of, ANNOTATION_DELETE_SNAPSHOT);
-    let there = of.status.iter().flat_map(|status| &status.snapshots);
-    let there = there.filter(|one| goes != Some(one.name.as_str()));
-    let there = there.map(|one| snapshot(&one.name, Some(one.time.parse().unwrap_or_default())));
-    there.chain(awaited(of).map(|name| snapshot(name, None))).collect()
+    let deleting = requested_name(resource, ANNOTATION_DELETE_SNAPSHOT);
+    let existing = resource.status.iter().flat_map(|status| &status.snapshots);
+    let existing = existing.filter(|one| deleting != Some(one.name.as_str()));
+    let existing = existing.map(|one| snapshot(&one.name, Some(one.time.parse().unwrap_or_default())));
+    existing.chain(pending_snapshot(resource).map(|name| snapshot(name, None))).collect()
 }
 
-/// A cluster that is to begin with rows of this one, or of this snapshot of it, and has not.
-fn heir<'a>(all: &'a [AuroraCluster], cluster: &str, snapshot: Option<&str>) -> Option<&'a AuroraCluster> {
-    let inherits = |one: &&AuroraCluster| match &one.spec.bootstrap {
+/// Finds a cluster that still has to bootstrap from this cluster, or from the given snapshot of it.
+fn find_dependent_cluster<'a>(
+    clusters: &'a [AuroraCluster],
+    cluster: &str,
+    snapshot: Option<&str>,
+) -> Option<&'a AuroraCluster> {
+    let depends_on_source = |one: &&AuroraCluster| match &one.spec.bootstrap {
         Some(BootstrapSpec { snapshot: Some(FromSnapshot { cluster: from, name, .. }), .. }) => {
             from == cluster && snapshot.is_none_or(|snapshot| snapshot == name)
         }
@@ -83,102 +100,116 @@ fn heir<'a>(all: &'a [AuroraCluster], cluster: &str, snapshot: Option<&str>) -> 
         }
         Some(_) | None => false,
     };
-    let begun = |one: &AuroraCluster| {
-        let mut told = one.status.iter().flat_map(|status| &status.conditions);
-        told.any(|told| told.condition_type == "Bootstrapped" && told.status == "True")
+    let is_bootstrapped = |one: &AuroraCluster| {
+        let mut conditions = one.status.iter().flat_map(|status| &status.conditions);
+        conditions
+            .any(|conditions| conditions.condition_type == "Bootstrapped" && conditions.status == "True")
     };
-    all.iter().filter(inherits).find(|one| !begun(one))
+    clusters.iter().filter(depends_on_source).find(|one| !is_bootstrapped(one))
 }
 
-/// Why the rows of a cluster, or of a snapshot, have to stay, if they have to.
-fn needed(all: &[AuroraCluster], cluster: &str, snapshot: Option<&str>) -> Done {
-    match heir(all, cluster, snapshot) {
-        Some(heir) => Err(format!(
-            "{} gets its rows from there with its first instance, and has none yet",
-            heir.name_any()
+/// Fails if another cluster still has to bootstrap from this cluster or snapshot.
+fn check_no_dependents(clusters: &[AuroraCluster], cluster: &str, snapshot: Option<&str>) -> PlatformResult {
+    match find_dependent_cluster(clusters, cluster, snapshot) {
+        Some(dependent) => Err(format!(
+            "cluster {} is being restored from it and needs it until its first instance is created",
+            dependent.name_any()
         )),
         None => Ok(()),
     }
 }
 
-/// Whether a cluster can go with all that it keeps.
-pub(super) fn may_go(all_clusters: &[AuroraCluster], cluster: &str) -> Done {
-    needed(all_clusters, cluster, None)?;
-    let own = all_clusters.iter().filter(|one| one.name_any() == cluster).flat_map(all);
-    let ordered = own.map(|(_, one)| one.name).filter(|name| !name.starts_with(AUTOMATED));
-    match ordered.collect::<Vec<_>>().as_slice() {
+/// Fails if deleting the cluster would destroy manual snapshots, or data that another cluster still needs.
+pub(super) fn check_deletable(all_clusters: &[AuroraCluster], cluster: &str) -> PlatformResult {
+    check_no_dependents(all_clusters, cluster, None)?;
+    let own = all_clusters.iter().filter(|one| one.name_any() == cluster).flat_map(list_snapshots);
+    let manual = own.map(|(_, one)| one.name).filter(|name| !name.starts_with(AUTOMATED_SNAPSHOT_PREFIX));
+    match manual.collect::<Vec<_>>().as_slice() {
         [] => Ok(()),
         names => Err(format!(
-            "its snapshots are on its volumes and would go with it: delete {} first",
+            "the cluster's snapshots are stored on its volumes and would be lost: delete {} first",
             names.join(", ")
         )),
     }
 }
 
-impl Clusters {
-    pub(super) fn snapshots_of_all(&self) -> Result<Vec<Snapshot>, String> {
-        Ok(self.resources()?.iter().flat_map(all).map(|(_, one)| one).collect())
+impl KubernetesPlatform {
+    pub(super) fn list_all_snapshots(&self) -> Result<Vec<DbSnapshot>, String> {
+        Ok(self.list_resources()?.iter().flat_map(list_snapshots).map(|(_, one)| one).collect())
     }
 
-    /// The cluster of a snapshot, and its name there.
+    /// Returns the cluster that has the snapshot with this RDS identifier, and the snapshot's name in that
+    /// cluster.
     pub(super) fn find_snapshot(&self, identifier: &str) -> Result<(AuroraCluster, String), String> {
-        for cluster in self.resources()? {
-            if let Some((name, found)) = all(&cluster).into_iter().find(|(_, one)| one.name == identifier) {
+        for cluster in self.list_resources()? {
+            if let Some((name, found)) =
+                list_snapshots(&cluster).into_iter().find(|(_, one)| one.name == identifier)
+            {
                 return match found.complete {
                     true if cluster.spec.hibernated => Err(format!(
-                        "{} is stopped, and has it on its volumes: start it first",
+                        "the snapshot is stored on the volumes of cluster {}, which is stopped: start the cluster first",
                         found.cluster
                     )),
                     true => Ok((cluster, name)),
-                    false => Err("it is still being made".to_owned()),
+                    false => Err("the snapshot is still being created".to_owned()),
                 };
             }
         }
-        Err(format!("there is no snapshot {identifier}"))
+        Err(format!("snapshot {identifier} not found"))
     }
 
-    pub(super) fn order_snapshot(&self, cluster: &str, name: &str) -> Done {
+    pub(super) fn request_snapshot(&self, cluster: &str, name: &str) -> PlatformResult {
         if scheduled_at(name).is_some() {
-            return Err(format!("{name} is a name for snapshots of a schedule: choose another one"));
+            return Err(format!("the name {name} is reserved for scheduled snapshots: choose another name"));
         }
-        // One of that name that was made and deleted would not be made again.
-        if made(&self.resource(cluster)?) == Some(name) {
-            self.change(cluster, |_| Ok(annotate(ANNOTATION_SNAPSHOT, Value::Null)))?;
+        // The operator creates each requested name only once, so clear the old request before reusing the
+        // name of a deleted snapshot.
+        if created_snapshot(&self.get_resource(cluster)?) == Some(name) {
+            self.patch_with_retry(cluster, |_| Ok(annotation_patch(ANNOTATION_SNAPSHOT, Value::Null)))?;
         }
-        let is_free = |now: &AuroraCluster| {
-            made(now) != Some(name) && !has(now, name) && asked(now, ANNOTATION_DELETE_SNAPSHOT) != Some(name)
+        let is_free = |current: &AuroraCluster| {
+            created_snapshot(current) != Some(name)
+                && !has_snapshot(current, name)
+                && requested_name(current, ANNOTATION_DELETE_SNAPSHOT) != Some(name)
         };
-        self.until(cluster, is_free)?;
-        let ordered = |now: &AuroraCluster| {
-            if members(now)?.len() == 0 {
-                return Err("it has no instance: what runs makes snapshots".to_owned());
+        self.wait_until(cluster, is_free)?;
+        let build_patch = |current: &AuroraCluster| {
+            if instance_map_of(current)?.len() == 0 {
+                return Err(
+                    "the cluster has no instances, and only a running cluster can take a snapshot".to_owned()
+                );
             }
-            if let Some(other) = awaited(now) {
-                return Err(format!("its snapshot {other} is still being made"));
+            if let Some(other) = pending_snapshot(current) {
+                return Err(format!("snapshot {other} of this cluster is still being created"));
             }
-            let mut patch = history(now);
+            let mut patch = enable_archive_patch(current);
             patch["metadata"]["annotations"][ANNOTATION_SNAPSHOT] = name.into();
             Ok(patch)
         };
-        self.change(cluster, ordered).map(drop)
+        self.patch_with_retry(cluster, build_patch).map(drop)
     }
 
-    pub(super) fn forget_snapshot(&self, identifier: &str) -> Done {
-        // The operator would retry it for ever, and until then the cluster could not be deleted.
-        let is_stuck =
-            |one: &AuroraCluster| stuck(one).is_some_and(|name| name.eq_ignore_ascii_case(identifier));
-        if let Some(cluster) = self.resources()?.into_iter().find(is_stuck) {
-            let withdrawn = |now: &AuroraCluster| match is_stuck(now) {
-                true => Ok(annotate(ANNOTATION_SNAPSHOT, Value::Null)),
-                false => Err("its status has just changed: try again".to_owned()),
+    pub(super) fn request_snapshot_deletion(&self, identifier: &str) -> PlatformResult {
+        // Withdraw a stuck request. The operator would retry it forever, and it would block deletion of the
+        // cluster.
+        let is_stuck = |one: &AuroraCluster| {
+            stuck_snapshot(one).is_some_and(|name| name.eq_ignore_ascii_case(identifier))
+        };
+        if let Some(cluster) = self.list_resources()?.into_iter().find(is_stuck) {
+            let withdrawn = |current: &AuroraCluster| match is_stuck(current) {
+                true => Ok(annotation_patch(ANNOTATION_SNAPSHOT, Value::Null)),
+                false => Err("the snapshot's status has just changed: try again".to_owned()),
             };
-            return self.change(&cluster.name_any(), withdrawn).map(drop);
+            return self.patch_with_retry(&cluster.name_any(), withdrawn).map(drop);
         }
         let (cluster, name) = self.find_snapshot(identifier)?;
         let cluster = cluster.name_any();
-        needed(&self.resources()?, &cluster, Some(&name))?;
-        // There is one annotation for all.
-        self.until(&cluster, |now| asked(now, ANNOTATION_DELETE_SNAPSHOT).is_none())?;
-        self.change(&cluster, |now| Ok(request(now, ANNOTATION_DELETE_SNAPSHOT, &name))).map(drop)
+        check_no_dependents(&self.list_resources()?, &cluster, Some(&name))?;
+        // All deletions share one annotation, so wait until the previous one has been handled.
+        self.wait_until(&cluster, |current| requested_name(current, ANNOTATION_DELETE_SNAPSHOT).is_none())?;
+        self.patch_with_retry(&cluster, |current| {
+            Ok(request_patch(current, ANNOTATION_DELETE_SNAPSHOT, &name))
+        })
+        .map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! A resource and its pods, as the API of Amazon RDS has clusters. Pure.
+//! Describes `AuroraCluster` resources and their pods as RDS clusters and instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,205 +9,235 @@ use crds::node_api::MYSQL_PORT;
 use crds::status::{AuroraClusterStatus, BacktrackStage};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use node_aws::platform::{Cluster, Instance, State};
+use node_aws::platform::{DbCluster, DbInstance, ResourceState};
 
-use super::members::{Member, Members};
-use crate::children::PodSeen;
-use crate::controller::build::USER;
-use crate::requests::pending;
+use super::instance_map::{InstanceMap, RdsInstance};
+use crate::children::ObservedPod;
+use crate::controller::build::DEFAULT_ADMIN_USER;
+use crate::requests::pending_request;
 
-/// What the resources do not say.
+/// State that the RDS view needs but that the resources do not record.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Memory {
-    /// Pods of instances that have been available, with the uids that they had: what is not ready of them starts again, not for
-    /// the first time.
+pub(super) struct ViewState {
+    /// The pods that have been available, with their UIDs at that time. If one of them is not ready, it is
+    /// rebooting rather than being created.
     served: BTreeMap<String, String>,
-    backtracks: BTreeMap<String, Way>,
-    /// Names of endpoints whose Services have been made.
+    backtracks: BTreeMap<String, BacktrackProgress>,
+    /// Names of the custom endpoint Services that the operator has created.
     endpoints: BTreeSet<String>,
-    /// The administrators' names, by the resources' uids.
+    /// The administrator's user name, by resource UID.
     pub(super) users: BTreeMap<String, String>,
 }
 
-/// How far a way back is, or how the last one ended.
+/// The progress of the current backtrack, or the outcome of the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Asked,
-    /// The cluster has stopped serving for it.
-    Goes,
-    Refused,
+enum BacktrackProgress {
+    Requested,
+    /// The cluster has stopped serving for the backtrack.
+    InProgress,
+    Rejected,
 }
 
-/// All clusters, with their pods by name.
-pub(super) fn clusters(
+/// Describes all clusters. `pods` is keyed by pod name.
+pub(super) fn describe_clusters(
     resources: &[AuroraCluster],
-    pods: &BTreeMap<String, PodSeen>,
+    pods: &BTreeMap<String, ObservedPod>,
     namespace: &str,
-    memory: &mut Memory,
-) -> Vec<Cluster> {
-    let known: Vec<_> =
-        resources.iter().filter_map(|resource| Some((resource, Members::of(resource)?))).collect();
-    let there: BTreeSet<String> =
-        known.iter().flat_map(|(_, members)| members.pods()).map(|(pod, _)| pod).collect();
-    memory.served.retain(|pod, _| there.contains(pod));
-    memory.backtracks.retain(|name, _| resources.iter().any(|resource| resource.name_any() == *name));
-    known.iter().map(|(resource, members)| cluster(resource, members, pods, namespace, memory)).collect()
+    view_state: &mut ViewState,
+) -> Vec<DbCluster> {
+    let valid: Vec<_> = resources
+        .iter()
+        .filter_map(|resource| Some((resource, InstanceMap::from_resource(resource)?)))
+        .collect();
+    let existing: BTreeSet<String> =
+        valid.iter().flat_map(|(_, instance_map)| instance_map.pods()).map(|(pod, _)| pod).collect();
+    view_state.served.retain(|pod, _| existing.contains(pod));
+    view_state.backtracks.retain(|name, _| resources.iter().any(|resource| resource.name_any() == *name));
+    valid
+        .iter()
+        .map(|(resource, instance_map)| describe_cluster(resource, instance_map, pods, namespace, view_state))
+        .collect()
 }
 
-fn serves(pod: &PodSeen) -> bool {
+fn is_serving(pod: &ObservedPod) -> bool {
     pod.alive && pod.ready && !pod.deleting
 }
 
-/// Whether the operator has seen a writer, to which the endpoints lead.
-fn writes(status: &AuroraClusterStatus) -> bool {
+/// Returns whether the status shows a ready writer.
+fn has_ready_writer(status: &AuroraClusterStatus) -> bool {
     status.instances.iter().any(|instance| instance.role == "writer" && instance.ready)
 }
 
-fn cluster(
+fn describe_cluster(
     resource: &AuroraCluster,
-    members: &Members,
-    pods: &BTreeMap<String, PodSeen>,
+    instance_map: &InstanceMap,
+    pods: &BTreeMap<String, ObservedPod>,
     namespace: &str,
-    memory: &mut Memory,
-) -> Cluster {
+    view_state: &mut ViewState,
+) -> DbCluster {
     let (name, status) = (resource.name_any(), resource.status.clone().unwrap_or_default());
-    // Whoever has waited for an instance goes on to write. One that is available stays so during a failover.
-    if writes(&status) {
-        let ready = members.pods().filter_map(|(pod, _)| pods.get(&pod)).filter(|pod| serves(pod));
-        memory.served.extend(ready.map(|pod| (pod.name.clone(), pod.uid.clone())));
+    // An instance becomes available only once there is a writer, because clients write as soon as they have
+    // waited for it. It then stays available during a failover.
+    if has_ready_writer(&status) {
+        let ready = instance_map.pods().filter_map(|(pod, _)| pods.get(&pod)).filter(|pod| is_serving(pod));
+        view_state.served.extend(ready.map(|pod| (pod.name.clone(), pod.uid.clone())));
     }
-    let has_served = members.pods().any(|(pod, _)| memory.served.contains_key(&pod));
-    let state = state(resource, &status, members, has_served);
-    let own = ClusterName::new(&name).expect("members have seen to it");
+    let has_served = instance_map.pods().any(|(pod, _)| view_state.served.contains_key(&pod));
+    let state = cluster_state(resource, &status, instance_map, has_served);
+    let cluster_name = ClusterName::new(&name).expect("InstanceMap has validated the cluster name");
     let single = resource.spec.mode == Mode::SingleMaster;
     let endpoint = |service: String| single.then(|| ClusterName::host(&service, namespace));
     let time = |text: &Option<String>| text.as_ref()?.parse::<Timestamp>().ok();
-    let way = follow(memory.backtracks.get(&name).copied(), resource, &status);
-    match way {
-        Some(way) => memory.backtracks.insert(name.clone(), way),
-        None => memory.backtracks.remove(&name),
+    let backtrack = backtrack_progress(view_state.backtracks.get(&name).copied(), resource, &status);
+    match backtrack {
+        Some(backtrack) => view_state.backtracks.insert(name.clone(), backtrack),
+        None => view_state.backtracks.remove(&name),
     };
-    let customs = customs(resource, &status, &own, &mut memory.endpoints);
+    let customs = custom_endpoints(resource, &status, &cluster_name, &mut view_state.endpoints);
     let customs = customs.into_iter().map(|(name, service)| (name, ClusterName::host(&service, namespace)));
     let customs = customs.collect();
-    let zones = zones(&status);
-    let instance = |(pod, member): (String, &Member)| {
-        let seen = pods.get(&pod);
+    let zones = sorted_zones(&status);
+    let instance = |(pod, member): (String, &RdsInstance)| {
+        let observed_pod = pods.get(&pod);
         let summary = status.instances.iter().find(|summary| summary.name == pod);
-        let served = memory.served.get(&pod);
-        let state = match (state, seen.is_some_and(|seen| serves(seen) && served == Some(&seen.uid))) {
-            (State::Available | State::Starting | State::Creating, true) => State::Available,
-            (State::Available | State::Starting, false) if served.is_some() => State::Rebooting,
-            (State::Available | State::Starting, false) => State::Creating,
+        let served = view_state.served.get(&pod);
+        let state = match (
+            state,
+            observed_pod
+                .is_some_and(|observed_pod| is_serving(observed_pod) && served == Some(&observed_pod.uid)),
+        ) {
+            (ResourceState::Available | ResourceState::Starting | ResourceState::Creating, true) => {
+                ResourceState::Available
+            }
+            (ResourceState::Available | ResourceState::Starting, false) if served.is_some() => {
+                ResourceState::Rebooting
+            }
+            (ResourceState::Available | ResourceState::Starting, false) => ResourceState::Creating,
             (of_cluster, _) => of_cluster,
         };
         let writer = summary.is_some_and(|summary| summary.role == "writer");
         let zone = summary.and_then(|summary| summary.zone.as_ref());
-        Instance {
+        DbInstance {
             name: member.name.clone(),
             state,
-            writer: writer && state == State::Available,
+            writer: writer && state == ResourceState::Available,
             host: ClusterName::host(&pod, namespace),
             port: MYSQL_PORT,
             zone: zone
                 .and_then(|zone| zones.iter().position(|one| *one == zone))
                 .map_or(0, |at| (at % 26) as u8),
             tier: member.tier,
-            run: seen.map_or(0, |pod| fingerprint(&pod.uid)),
+            incarnation: observed_pod.map_or(0, |pod| hash_uid(&pod.uid)),
         }
     };
-    Cluster {
+    DbCluster {
         state,
         multi_master: !single,
         user: resource
             .uid()
-            .and_then(|uid| memory.users.get(&uid).cloned())
-            .unwrap_or_else(|| USER.to_owned()),
+            .and_then(|uid| view_state.users.get(&uid).cloned())
+            .unwrap_or_else(|| DEFAULT_ADMIN_USER.to_owned()),
         port: MYSQL_PORT,
-        endpoint: endpoint(own.cluster_endpoint()),
-        reader: endpoint(own.reader_endpoint()),
-        customs,
-        instances: members.pods().map(instance).collect(),
-        restorable: time(&status.earliest_restorable_time).zip(time(&status.latest_restorable_time)),
-        backtrack_failed: way == Some(Way::Refused),
+        endpoint: endpoint(cluster_name.cluster_endpoint()),
+        reader: endpoint(cluster_name.reader_endpoint()),
+        custom_endpoints: customs,
+        instances: instance_map.pods().map(instance).collect(),
+        restorable_range: time(&status.earliest_restorable_time).zip(time(&status.latest_restorable_time)),
+        backtrack_failed: backtrack == Some(BacktrackProgress::Rejected),
         name,
     }
 }
 
-/// The endpoints that lead to some instances, with their Services, once the operator has made these.
-fn customs(
+/// Returns the names and Services of the custom endpoints that the operator has created.
+fn custom_endpoints(
     resource: &AuroraCluster,
     status: &AuroraClusterStatus,
-    own: &ClusterName,
-    known: &mut BTreeSet<String>,
+    cluster_name: &ClusterName,
+    created: &mut BTreeSet<String>,
 ) -> Vec<(String, String)> {
-    let mut all: Vec<_> =
-        resource.spec.endpoints.keys().map(|name| (name.clone(), own.custom_endpoint(name))).collect();
+    let mut all: Vec<_> = resource
+        .spec
+        .endpoints
+        .keys()
+        .map(|name| (name.clone(), cluster_name.custom_endpoint(name)))
+        .collect();
     if Some(status.observed_generation) == resource.metadata.generation {
-        known.extend(all.iter().map(|(_, service)| service.clone()));
+        created.extend(all.iter().map(|(_, service)| service.clone()));
     }
-    // One that is made again begins anew.
+    // Forget deleted endpoints, so that a recreated one counts as new.
     let gone = |service: &String| {
-        service.starts_with(&own.custom_endpoint("")) && all.iter().all(|(_, one)| one != service)
+        service.starts_with(&cluster_name.custom_endpoint("")) && all.iter().all(|(_, one)| one != service)
     };
-    known.retain(|service| !gone(service));
-    all.retain(|(_, service)| known.contains(service));
+    created.retain(|service| !gone(service));
+    all.retain(|(_, service)| created.contains(service));
     all
 }
 
-fn fingerprint(uid: &str) -> u64 {
+fn hash_uid(uid: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     uid.hash(&mut hasher);
     hasher.finish()
 }
 
-/// Every zone in which the cluster has something, in order.
-fn zones(status: &AuroraClusterStatus) -> Vec<&String> {
+/// Returns the zones of the cluster's pods, sorted by name.
+fn sorted_zones(status: &AuroraClusterStatus) -> Vec<&String> {
     let storage = status.storage.nodes.iter().filter_map(|node| node.zone.as_ref());
     let all = storage.chain(status.instances.iter().filter_map(|instance| instance.zone.as_ref()));
     all.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn state(
+fn cluster_state(
     resource: &AuroraCluster,
     status: &AuroraClusterStatus,
-    members: &Members,
+    instance_map: &InstanceMap,
     has_served: bool,
-) -> State {
+) -> ResourceState {
     if resource.metadata.deletion_timestamp.is_some() {
-        return State::Deleting;
+        return ResourceState::Deleting;
     }
-    if asks_for_backtrack(resource) || status.requested_backtrack.is_some() {
-        return State::Backtracking;
+    if has_backtrack_request(resource) || status.requested_backtrack.is_some() {
+        return ResourceState::Backtracking;
     }
-    if members.len() == 0 {
-        // As on Aurora, where the volume alone makes a cluster.
-        return State::Available;
+    if instance_map.len() == 0 {
+        // As in Aurora, a cluster without instances is available.
+        return ResourceState::Available;
     }
     let current = Some(status.observed_generation) == resource.metadata.generation;
     match (resource.spec.hibernated, status.phase.as_str()) {
-        (true, "Hibernated") if current => State::Stopped,
-        (true, _) => State::Stopping,
-        (false, "Invalid") => State::Failed,
+        (true, "Hibernated") if current => ResourceState::Stopped,
+        (true, _) => ResourceState::Stopping,
+        (false, "Invalid") => ResourceState::Failed,
         (false, "" | "Creating" | "Hibernated" | "Hibernating" | "Backtracking") => {
-            if has_served || status.epoch.is_some() { State::Starting } else { State::Creating }
+            if has_served || status.epoch.is_some() {
+                ResourceState::Starting
+            } else {
+                ResourceState::Creating
+            }
         }
-        (false, _) => State::Available,
+        (false, _) => ResourceState::Available,
     }
 }
 
-fn asks_for_backtrack(resource: &AuroraCluster) -> bool {
-    pending(resource, ANNOTATION_BACKTRACK_TO).is_some()
+fn has_backtrack_request(resource: &AuroraCluster) -> bool {
+    pending_request(resource, ANNOTATION_BACKTRACK_TO).is_some()
 }
 
-fn follow(before: Option<Way>, resource: &AuroraCluster, status: &AuroraClusterStatus) -> Option<Way> {
+fn backtrack_progress(
+    before: Option<BacktrackProgress>,
+    resource: &AuroraCluster,
+    status: &AuroraClusterStatus,
+) -> Option<BacktrackProgress> {
     match (&status.requested_backtrack, before) {
-        (Some(request), _) if request.stage != BacktrackStage::Preparing => Some(Way::Goes),
-        (Some(_), _) => Some(Way::Asked),
-        (None, _) if asks_for_backtrack(resource) => Some(Way::Asked),
-        // It has not got further than the archive.
-        (None, Some(Way::Asked | Way::Refused)) => Some(Way::Refused),
-        (None, Some(Way::Goes) | None) => None,
+        (Some(request), _) if request.stage != BacktrackStage::Preparing => {
+            Some(BacktrackProgress::InProgress)
+        }
+        (Some(_), _) => Some(BacktrackProgress::Requested),
+        (None, _) if has_backtrack_request(resource) => Some(BacktrackProgress::Requested),
+        // The request disappeared before it left the `Preparing` stage, so it was rejected.
+        (None, Some(BacktrackProgress::Requested | BacktrackProgress::Rejected)) => {
+            Some(BacktrackProgress::Rejected)
+        }
+        (None, Some(BacktrackProgress::InProgress) | None) => None,
     }
 }
 

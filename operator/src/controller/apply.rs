@@ -1,4 +1,4 @@
-//! Carries a plan out, in order. Decides nothing.
+//! Executes the steps of a reconciliation plan in order. All decisions are made in `plan`.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -21,205 +21,229 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::build::Object;
-use super::observe::{ObserveError, Observed};
+use super::build::DesiredObject;
+use super::observe::{ObserveError, ObservedCluster};
 use super::ownership::is_owned;
-use super::plan::backtrack::refuse;
-use super::plan::rollout::Rollout;
-use super::plan::{Plan, Step};
-use super::status::Note;
-use super::storage_copies;
-use crate::children::{ChildRef, ClusterRef, Kind, Version};
-use crate::context::{Applied, Context, FIELD_MANAGER};
-use crate::node_client::{self, NodeError, Trust};
+use super::plan::backtrack::rejection_event;
+use super::plan::rollout::RolloutProgress;
+use super::plan::{PlanStep, ReconcilePlan};
+use super::status::ClusterEvent;
+use super::volume_snapshots;
+use crate::children::{ChildKind, ChildRef, ClusterRef, ObjectVersion};
+use crate::context::{AppliedObjects, Context, FIELD_MANAGER};
+use crate::node_client::{self, NodeClientError, TlsTrust};
 use crate::zones::LABEL_ZONE;
 
-/// Annotation of a pod: when its kubelet was last made to look at it.
+/// Pod annotation with the time at which the operator last made the kubelet resync the pod.
 const ANNOTATION_REFRESHED: &str = "borealis.dev/refreshed";
-/// How long a disruption budget may say no before it is believed.
-const BUDGET_PATIENCE: Duration = Duration::from_secs(3);
+/// How long to retry an eviction that a PodDisruptionBudget blocks.
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, thiserror::Error)]
-#[error("failed to {action} {what}")]
+#[error("failed to {action} {target}")]
 pub(crate) struct ApplyError {
     action: &'static str,
-    what: String,
+    target: String,
     #[source]
     source: Box<kube::Error>,
 }
 
-/// What a plan came to.
+/// The result of executing a reconciliation plan.
 #[derive(Debug, Default)]
-pub(crate) struct Done {
-    pub(crate) applied: Applied,
-    /// The resource's version after the changes that this pass has made to it.
+pub(crate) struct ReconcileOutcome {
+    pub(crate) applied: AppliedObjects,
+    /// The resource version after this reconciliation's changes to the resource.
     pub(crate) version: Option<String>,
     pub(crate) requested_failover: Option<RequestedFailover>,
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
-    pub(crate) rollout: Option<Rollout>,
-    pub(crate) notes: Vec<Note>,
+    pub(crate) rollout: Option<RolloutProgress>,
+    pub(crate) events: Vec<ClusterEvent>,
     /// Objects of other owners that have names which the cluster needs.
     pub(crate) conflicts: Vec<ChildRef>,
-    /// Instances were told what to go by, and have yet to say that they do.
-    pub(crate) told: bool,
-    /// The first label, image or replacement that was refused. Nothing else depends on them, so the rest was done all the
-    /// same.
-    pub(crate) refused: Option<ApplyError>,
-    /// Why volumes do not grow, in Kubernetes' words.
-    pub(crate) growth_refused: Option<String>,
-    /// Why a snapshot is not made or removed, for a person.
-    pub(crate) snapshot_refused: Option<String>,
+    /// Whether a request was sent to a node and its effect has not been observed yet.
+    pub(crate) awaiting_nodes: bool,
+    /// The first error from a step that no other step depends on, such as labeling or evicting a pod. The
+    /// remaining steps were still executed.
+    pub(crate) deferred_error: Option<ApplyError>,
+    /// The API server's message if it rejected a volume expansion.
+    pub(crate) expansion_error: Option<String>,
+    /// The error message if a snapshot could not be created or deleted.
+    pub(crate) snapshot_error: Option<String>,
 }
 
-impl Done {
-    /// The request in this annotation is still pending, so nothing has been done about it.
-    fn not_acknowledged(&mut self, annotation: &str) {
+impl ReconcileOutcome {
+    /// Drops a planned failover if its annotation could not be acknowledged, because the failover was not
+    /// started.
+    fn cancel_unacknowledged(&mut self, annotation: &str) {
         if annotation == ANNOTATION_FAILOVER_TO {
             self.requested_failover = None;
         }
     }
 
-    /// What came of something that was asked for a snapshot's sake. False: it is under way.
-    fn hear(&mut self, done: Result<bool, OrderError>) {
-        match done {
-            Ok(done) => self.told |= !done,
-            Err(error) => self.snapshot_refused = Some(error.to_string()),
+    /// Records the result of a snapshot request. `Ok(false)` means that it is still in progress.
+    fn record_snapshot_result(&mut self, finished: Result<bool, NodeRequestError>) {
+        match finished {
+            Ok(finished) => self.awaiting_nodes |= !finished,
+            Err(error) => self.snapshot_error = Some(error.to_string()),
         }
     }
 }
 
-/// Carries the plan out.
+/// Executes the plan.
 ///
 /// # Errors
 ///
-/// At the first step that the API server refuses; the steps before it stand, and repeating them is harmless.
+/// Stops at the first required step that the API server rejects. Earlier steps stay in effect and are safe to
+/// repeat.
 pub(crate) async fn apply(
     context: &Context,
     at: &ClusterRef,
-    plan: Plan,
-    seen: &Observed,
-) -> Result<Done, ApplyError> {
-    let mut done = Done {
-        applied: seen.applied.clone(),
+    plan: ReconcilePlan,
+    observed: &ObservedCluster,
+) -> Result<ReconcileOutcome, ApplyError> {
+    let mut outcome = ReconcileOutcome {
+        applied: observed.applied.clone(),
         requested_failover: plan.requested_failover,
         requested_backtrack: plan.requested_backtrack,
         rollout: plan.rollout,
-        ..Done::default()
+        ..ReconcileOutcome::default()
     };
-    let mut version = seen.version.clone();
+    let mut version = observed.version.clone();
     for step in plan.steps {
         match step {
-            Step::Label { pod, role } => {
-                let refused = label(context, at, &pod, (LABEL_ROLE, role)).await.err();
-                done.refused = done.refused.or(refused);
+            PlanStep::SetRoleLabel { pod, role } => {
+                let refused = set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await.err();
+                outcome.deferred_error = outcome.deferred_error.or(refused);
             }
-            Step::Locate { pod, zone } => {
-                let refused = label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await.err();
-                done.refused = done.refused.or(refused);
+            PlanStep::SetZoneLabel { pod, zone } => {
+                let refused = set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await.err();
+                outcome.deferred_error = outcome.deferred_error.or(refused);
             }
-            Step::Apply(object) => apply_object(context, at, object, &mut done).await?,
-            Step::Renew(object) => {
-                let refused = apply_object(context, at, object, &mut done).await.err();
-                done.refused = done.refused.or(refused);
+            PlanStep::Apply(object) => apply_object(context, at, object, &mut outcome).await?,
+            PlanStep::ApplyBestEffort(object) => {
+                let refused = apply_object(context, at, object, &mut outcome).await.err();
+                outcome.deferred_error = outcome.deferred_error.or(refused);
             }
-            Step::Create(object) => create(context, at, &object).await?,
-            Step::Delete(child) => {
-                delete(context, at, &child, DeleteParams::background()).await?;
-                done.applied.remove(&child);
+            PlanStep::Create(object) => create_if_absent(context, at, &object).await?,
+            PlanStep::Delete(child) => {
+                delete_if_owned(context, at, &child, DeleteParams::background()).await?;
+                outcome.applied.remove(&child);
             }
-            Step::Take(annotation) => {
-                let taken = json!({ "metadata": { "annotations": { annotation: null } } });
-                if !change(context, at, &mut version, taken).await? {
-                    done.not_acknowledged(annotation);
+            PlanStep::RemoveAnnotation(annotation) => {
+                let removal = json!({ "metadata": { "annotations": { annotation: null } } });
+                if !patch_cluster(context, at, &mut version, removal).await? {
+                    outcome.cancel_unacknowledged(annotation);
                     break;
                 }
             }
-            Step::Record { annotation, values } => {
-                let recorded = record(context, at, &mut version, annotation, &values).await;
+            PlanStep::RecordHandled { annotation, values } => {
+                let recorded = record_handled_values(context, at, &mut version, annotation, &values).await;
                 if !matches!(recorded, Ok(true)) {
-                    done.refused = done.refused.or(recorded.err());
-                    done.not_acknowledged(annotation);
+                    outcome.deferred_error = outcome.deferred_error.or(recorded.err());
+                    outcome.cancel_unacknowledged(annotation);
                     break;
                 }
             }
-            Step::Prepare { archive, moment } => prepare(archive, moment, seen, &mut done).await,
-            Step::Snapshot { archive, name } => {
+            PlanStep::PrepareRestorePoint { archive, target_time } => {
+                prepare_restore_point(archive, target_time, observed, &mut outcome).await
+            }
+            PlanStep::CreateSnapshot { archive, name } => {
                 let request = SnapshotRequest { name, remove: false };
-                done.hear(snapshot(context, at, archive, &request, seen).await);
+                outcome.record_snapshot_result(
+                    send_snapshot_request(context, at, archive, &request, observed).await,
+                );
             }
-            Step::Forget { archive, name, copy } => {
-                done.hear(forget(context, at, (archive, name), copy, seen).await);
+            PlanStep::DeleteSnapshot { archive, name, volume_snapshot } => {
+                outcome.record_snapshot_result(
+                    delete_snapshot(context, at, (archive, name), volume_snapshot, observed).await,
+                );
             }
-            Step::Copy(object) => {
-                done.hear(create(context, at, &object).await.map(|()| true).map_err(OrderError::Copy))
-            }
-            Step::Configure { instance, settings } => {
-                done.told = true;
-                if let Err(error) = configure(context, at, instance, &settings, seen).await {
-                    warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to tell an instance its settings");
+            PlanStep::CreateVolumeSnapshot(object) => outcome.record_snapshot_result(
+                create_if_absent(context, at, &object)
+                    .await
+                    .map(|()| true)
+                    .map_err(NodeRequestError::VolumeSnapshot),
+            ),
+            PlanStep::SendSettings { instance, settings } => {
+                outcome.awaiting_nodes = true;
+                if let Err(error) = send_settings(context, at, instance, &settings, observed).await {
+                    warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
                 }
             }
-            Step::Specify(spec) => match change(context, at, &mut version, json!({ "spec": spec })).await {
+            PlanStep::PatchSpec(spec) => {
+                match patch_cluster(context, at, &mut version, json!({ "spec": spec })).await {
+                    Ok(true) => {}
+                    Ok(false) => break,
+                    Err(refused) => outcome.deferred_error = outcome.deferred_error.or(Some(refused)),
+                }
+            }
+            PlanStep::EvictPod { pod, uid } => match evict_pod(context, at, &pod, uid).await {
                 Ok(true) => {}
-                Ok(false) => break,
-                Err(refused) => done.refused = done.refused.or(Some(refused)),
-            },
-            Step::Replace { pod, uid } => match replace(context, at, &pod, uid).await {
-                Ok(true) => {}
-                Ok(false) => done.rollout.iter_mut().for_each(|rollout| {
-                    rollout.now = format!("the disruption budget does not allow to replace {pod} now");
+                Ok(false) => outcome.rollout.iter_mut().for_each(|rollout| {
+                    rollout.message =
+                        format!("the PodDisruptionBudget does not currently allow evicting {pod}");
                 }),
-                Err(refused) => done.refused = done.refused.or(Some(refused)),
+                Err(refused) => outcome.deferred_error = outcome.deferred_error.or(Some(refused)),
             },
-            Step::Resign { writer, epoch, others, to } => {
+            PlanStep::StepDown { writer, epoch, others, to } => {
                 let request = ResignRequest { to, epoch: Some(epoch) };
-                if let Err(error) = resign(context, at, (writer, &others), &request, seen).await {
-                    let text = format!("the writer did not hand over: {error}");
-                    let note = Note { kind: EventType::Warning, reason: EventReason::FailoverRefused, text };
-                    done.notes.push(note);
-                    done.requested_failover = None;
+                if let Err(error) =
+                    request_step_down(context, at, (writer, &others), &request, observed).await
+                {
+                    let text = format!("the writer did not step down: {error}");
+                    let event = ClusterEvent {
+                        kind: EventType::Warning,
+                        reason: EventReason::FailoverRefused,
+                        message: text,
+                    };
+                    outcome.events.push(event);
+                    outcome.requested_failover = None;
                 }
             }
-            Step::Refresh { pod } => {
-                done.told = true;
-                let refreshed = refresh(context, at, &pod, seen).await.err();
-                done.refused = done.refused.or(refreshed);
+            PlanStep::RefreshPod { pod } => {
+                outcome.awaiting_nodes = true;
+                let refreshed = refresh_pod(context, at, &pod, observed).await.err();
+                outcome.deferred_error = outcome.deferred_error.or(refreshed);
             }
-            // What one volume's class refuses, it refuses all.
-            Step::Grow { .. } if done.growth_refused.is_some() => {}
-            Step::Grow { claim, to } => done.growth_refused = grow(context, at, &claim, &to).await?,
-            Step::AnnotateClaim { claim, annotations } => {
+            // All PVCs share one StorageClass, so if one expansion is rejected, all will be.
+            PlanStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
+            PlanStep::ExpandClaim { claim, to } => {
+                outcome.expansion_error = expand_claim(context, at, &claim, &to).await?
+            }
+            PlanStep::AnnotateClaim { claim, annotations } => {
                 let refused = annotate_claim(context, at, &claim, annotations).await.err();
-                done.refused = done.refused.or(refused);
+                outcome.deferred_error = outcome.deferred_error.or(refused);
             }
-            Step::Release(child) => delete(context, at, &child, DeleteParams::orphan()).await?,
-            Step::Tell(note) => done.notes.push(note),
+            PlanStep::DeleteOrphaning(child) => {
+                delete_if_owned(context, at, &child, DeleteParams::orphan()).await?
+            }
+            PlanStep::EmitEvent(event) => outcome.events.push(event),
         }
     }
-    Ok(Done { version, ..done })
+    Ok(ReconcileOutcome { version, ..outcome })
 }
 
-fn failed(action: &'static str, what: &str) -> impl FnOnce(kube::Error) -> ApplyError {
-    let what = what.to_owned();
-    move |source| ApplyError { action, what, source: Box::new(source) }
+fn apply_error(action: &'static str, target: &str) -> impl FnOnce(kube::Error) -> ApplyError {
+    let target = target.to_owned();
+    move |source| ApplyError { action, target, source: Box::new(source) }
 }
 
-fn ignore_absent(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
+fn ignore_not_found(result: Result<(), kube::Error>) -> Result<(), kube::Error> {
     match result {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
         other => other,
     }
 }
 
-pub(super) fn api(context: &Context, at: &ClusterRef, kind: Kind) -> Api<DynamicObject> {
+pub(super) fn dynamic_api(context: &Context, at: &ClusterRef, kind: ChildKind) -> Api<DynamicObject> {
     let resource = match kind {
-        Kind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
-        Kind::Service => ApiResource::erase::<Service>(&()),
-        Kind::EndpointSlice => ApiResource::erase::<EndpointSlice>(&()),
-        Kind::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
-        Kind::Secret => ApiResource::erase::<Secret>(&()),
-        Kind::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
-        Kind::VolumeSnapshot => storage_copies::resource(),
+        ChildKind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
+        ChildKind::Service => ApiResource::erase::<Service>(&()),
+        ChildKind::EndpointSlice => ApiResource::erase::<EndpointSlice>(&()),
+        ChildKind::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
+        ChildKind::Secret => ApiResource::erase::<Secret>(&()),
+        ChildKind::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
+        ChildKind::VolumeSnapshot => volume_snapshots::api_resource(),
     };
     Api::namespaced_with(context.client.clone(), &at.namespace, &resource)
 }
@@ -227,19 +251,21 @@ pub(super) fn api(context: &Context, at: &ClusterRef, kind: Kind) -> Api<Dynamic
 async fn apply_object(
     context: &Context,
     at: &ClusterRef,
-    object: Object,
-    done: &mut Done,
+    object: DesiredObject,
+    outcome: &mut ReconcileOutcome,
 ) -> Result<(), ApplyError> {
-    // Forced: without it, somebody's `kubectl edit` would make every later pass fail with a conflict.
+    // Force the apply; otherwise one `kubectl edit` would make every later reconciliation fail with a field
+    // conflict.
     let parameters = PatchParams::apply(FIELD_MANAGER).force();
-    let objects = api(context, at, object.child.kind);
+    let objects = dynamic_api(context, at, object.child.kind);
     let body = Patch::Apply(&object.body);
     let mut applied = objects.patch(&object.child.name, &parameters, &body).await;
-    if let (Kind::StatefulSet, Err(kube::Error::Api(status))) = (object.child.kind, &applied)
+    if let (ChildKind::StatefulSet, Err(kube::Error::Api(status))) = (object.child.kind, &applied)
         && status.code == 422
     {
-        // It has the strategy of an older operator, for which Kubernetes has filled in what this one may not have: an apply
-        // cannot take away what no apply has set.
+        // The StatefulSet has an older operator's update strategy. Kubernetes defaulted its `rollingUpdate`
+        // field, which is invalid with `OnDelete`, and server-side apply cannot remove a field that it does
+        // not own.
         let strategy = json!({ "spec": { "updateStrategy": { "type": "OnDelete", "rollingUpdate": null } } });
         let changed =
             objects.patch(&object.child.name, &PatchParams::default(), &Patch::Merge(strategy)).await;
@@ -248,44 +274,48 @@ async fn apply_object(
             Err(_) => applied,
         };
     }
-    let what = format!("{} {}", object.child.kind.name(), object.child.name);
-    let applied = applied.map_err(failed("apply", &what))?;
+    let target = format!("{} {}", object.child.kind.name(), object.child.name);
+    let applied = applied.map_err(apply_error("apply", &target))?;
     let hash = object.hash();
-    done.applied.insert(object.child, (hash, Version::of(&applied)));
+    outcome.applied.insert(object.child, (hash, ObjectVersion::from_object(&applied)));
     Ok(())
 }
 
 /// Deletes the object if it belongs to the cluster.
-async fn delete(
+async fn delete_if_owned(
     context: &Context,
     at: &ClusterRef,
     child: &ChildRef,
-    how: DeleteParams,
+    params: DeleteParams,
 ) -> Result<(), ApplyError> {
-    let objects = api(context, at, child.kind);
-    let found = objects.get_metadata_opt(&child.name).await.map_err(failed("delete", &child.name))?;
+    let objects = dynamic_api(context, at, child.kind);
+    let found = objects.get_metadata_opt(&child.name).await.map_err(apply_error("delete", &child.name))?;
     let Some(found) = found.filter(|found| is_owned(found, &at.name)) else { return Ok(()) };
-    let how = how.preconditions(Preconditions { uid: found.metadata.uid, resource_version: None });
-    match objects.delete(&child.name, &how).await {
+    let params = params.preconditions(Preconditions { uid: found.metadata.uid, resource_version: None });
+    match objects.delete(&child.name, &params).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
-        deleted => deleted.map(|_| ()).map_err(failed("delete", &child.name)),
+        deleted => deleted.map(|_| ()).map_err(apply_error("delete", &child.name)),
     }
 }
 
-async fn create(context: &Context, at: &ClusterRef, object: &Object) -> Result<(), ApplyError> {
-    let objects = api(context, at, object.child.kind);
+async fn create_if_absent(
+    context: &Context,
+    at: &ClusterRef,
+    object: &DesiredObject,
+) -> Result<(), ApplyError> {
+    let objects = dynamic_api(context, at, object.child.kind);
     let body: DynamicObject = serde_json::from_value(object.body.clone())
-        .map_err(|error| failed("create", &object.child.name)(kube::Error::SerdeError(error)))?;
+        .map_err(|error| apply_error("create", &object.child.name)(kube::Error::SerdeError(error)))?;
     let parameters = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
     match objects.create(&parameters, &body).await {
         Ok(_) => Ok(()),
-        // Somebody was faster: theirs counts.
+        // The object already exists; keep it as it is.
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-        Err(error) => Err(failed("create", &object.child.name)(error)),
+        Err(error) => Err(apply_error("create", &object.child.name)(error)),
     }
 }
 
-async fn label(
+async fn set_pod_label(
     context: &Context,
     at: &ClusterRef,
     pod: &str,
@@ -294,14 +324,19 @@ async fn label(
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
     let patch = json!({ "metadata": { "labels": { label: value } } });
     let patched = pods.patch_metadata(pod, &PatchParams::default(), &Patch::Merge(patch)).await;
-    ignore_absent(patched.map(|_| ())).map_err(failed("label the pod", pod))
+    ignore_not_found(patched.map(|_| ())).map_err(apply_error("label pod", pod))
 }
 
-async fn refresh(context: &Context, at: &ClusterRef, pod: &str, seen: &Observed) -> Result<(), ApplyError> {
+async fn refresh_pod(
+    context: &Context,
+    at: &ClusterRef,
+    pod: &str,
+    observed: &ObservedCluster,
+) -> Result<(), ApplyError> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
-    let patch = json!({ "metadata": { "annotations": { ANNOTATION_REFRESHED: seen.now.to_string() } } });
+    let patch = json!({ "metadata": { "annotations": { ANNOTATION_REFRESHED: observed.now.to_string() } } });
     let patched = pods.patch_metadata(pod, &PatchParams::default(), &Patch::Merge(patch)).await;
-    ignore_absent(patched.map(|_| ())).map_err(failed("refresh the pod", pod))
+    ignore_not_found(patched.map(|_| ())).map_err(apply_error("refresh pod", pod))
 }
 
 async fn annotate_claim(
@@ -313,11 +348,11 @@ async fn annotate_claim(
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
     let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
     let patched = claims.patch_metadata(claim, &PatchParams::default(), &patch).await;
-    ignore_absent(patched.map(|_| ())).map_err(failed("annotate the claim", claim))
+    ignore_not_found(patched.map(|_| ())).map_err(apply_error("annotate PersistentVolumeClaim", claim))
 }
 
-/// Has a claim ask for that size. What comes back is why that is not to be had.
-async fn grow(
+/// Raises a PVC's storage request to `to`. Returns the API server's message if it rejects the expansion.
+async fn expand_claim(
     context: &Context,
     at: &ClusterRef,
     claim: &str,
@@ -329,30 +364,31 @@ async fn grow(
         Ok(_) => Ok(None),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 422) => Ok(Some(status.message.clone())),
-        Err(error) => Err(failed("enlarge the volume of", claim)(error)),
+        Err(error) => Err(apply_error("expand PersistentVolumeClaim", claim)(error)),
     }
 }
 
-/// Has the pod made anew. False: its disruption budget does not allow that now.
-async fn replace(context: &Context, at: &ClusterRef, pod: &str, uid: String) -> Result<bool, ApplyError> {
+/// Evicts a pod so that its StatefulSet recreates it. Returns false if the PodDisruptionBudget blocks the
+/// eviction.
+async fn evict_pod(context: &Context, at: &ClusterRef, pod: &str, uid: String) -> Result<bool, ApplyError> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
-    // That very pod: whoever was faster has replaced it already.
+    // The UID precondition protects a pod that has already been recreated.
     let preconditions = Some(Preconditions { uid: Some(uid), resource_version: None });
     let delete_options = Some(DeleteParams { preconditions, ..DeleteParams::default() });
     let evict = EvictParams { delete_options, ..EvictParams::default() };
-    match timeout(BUDGET_PATIENCE, pods.evict(pod, &evict)).await {
+    match timeout(EVICTION_TIMEOUT, pods.evict(pod, &evict)).await {
         Ok(Ok(_)) => Ok(true),
         Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => Ok(true),
         Ok(Err(kube::Error::Api(status))) if status.code == 429 => Ok(false),
-        Ok(Err(error)) => Err(failed("replace the pod", pod)(error)),
-        // The client asks again and again while the budget says no.
+        Ok(Err(error)) => Err(apply_error("evict pod", pod)(error)),
+        // The client keeps retrying while the PodDisruptionBudget blocks the eviction, so this is a timeout.
         Err(_) => Ok(false),
     }
 }
 
-/// Changes the resource of that version, which becomes another. False: it is not as it was, so somebody may have done the
-/// same, or something else.
-async fn change(
+/// Patches the resource if it still has `version`, and updates `version`. Returns false if the resource was
+/// modified or deleted concurrently.
+async fn patch_cluster(
     context: &Context,
     at: &ClusterRef,
     version: &mut Option<String>,
@@ -367,15 +403,16 @@ async fn change(
             Ok(true)
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
-        Err(error) => Err(failed("change the resource", &at.name)(error)),
+        Err(error) => Err(apply_error("patch AuroraCluster", &at.name)(error)),
     }
 }
 
-/// Records the handled values of an annotation, like [`change`] only in that version of the resource.
+/// Records an annotation's handled values in the status. Like [`patch_cluster`], it requires the resource to
+/// have `version`.
 ///
-/// This is a merge patch, so the field does not belong to the server-side apply of the status: neither a pass with an
-/// outdated resource nor an older operator can remove it.
-async fn record(
+/// This is a merge patch, so the field does not belong to the server-side apply of the status: neither a
+/// reconciliation of a stale resource nor an older operator can remove it.
+async fn record_handled_values(
     context: &Context,
     at: &ClusterRef,
     version: &mut Option<String>,
@@ -385,119 +422,147 @@ async fn record(
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
     let status = json!({ "handledAnnotations": { annotation: values } });
     let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": version }, "status": status }));
-    // An older resource definition would drop the field silently, and the request would run again and again.
+    // Use strict validation: an older CRD would drop the field silently, and the request would be repeated
+    // forever.
     match clusters.patch_status(&at.name, &PatchParams::default().validation_strict(), &patch).await {
         Ok(changed) => {
             *version = changed.metadata.resource_version;
             Ok(true)
         }
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(false),
-        Err(error) => Err(failed("record in the status", annotation)(error)),
+        Err(error) => Err(apply_error("record the handled annotation", annotation)(error)),
     }
 }
 
 #[derive(Debug, thiserror::Error)]
-enum OrderError {
-    #[error("failed to read the Secret {name}: {source}")]
+enum NodeRequestError {
+    #[error("failed to read Secret {name}: {source}")]
     Secret { name: String, source: Box<kube::Error> },
-    #[error("{}", super::chain(.0))]
+    #[error("{}", super::format_error_chain(.0))]
     Certificates(ObserveError),
     #[error("{0}")]
-    Node(node_client::NodeError),
-    #[error("{name}: {why}")]
-    Snapshot { name: String, why: String },
-    #[error("{}", super::chain(.0))]
-    Copy(ApplyError),
+    Node(node_client::NodeClientError),
+    #[error("{name}: {message}")]
+    Snapshot { name: String, message: String },
+    #[error("{}", super::format_error_chain(.0))]
+    VolumeSnapshot(ApplyError),
 }
 
-async fn resign(
+async fn request_step_down(
     context: &Context,
     at: &ClusterRef,
     (writer, others): (IpAddr, &[IpAddr]),
     request: &ResignRequest,
-    seen: &Observed,
-) -> Result<(), OrderError> {
-    let (authorization, trust) = (authorization(context, at, seen).await?, trust(context, at, seen).await?);
-    // One that does not hear it may take the seat itself: then the failover went elsewhere, as after a failure.
-    let told =
-        others.iter().map(|other| node_client::resign(*other, request, &authorization, trust.as_ref()));
-    let _ = futures::future::join_all(told).await;
-    node_client::resign(writer, request, &authorization, trust.as_ref()).await.map_err(OrderError::Node)
+    observed: &ObservedCluster,
+) -> Result<(), NodeRequestError> {
+    let (authorization, trust) =
+        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+    // Errors are ignored. A replica that misses the request may promote itself, as in an unplanned failover.
+    let requests = others
+        .iter()
+        .map(|other| node_client::request_step_down(*other, request, &authorization, trust.as_ref()));
+    let _ = futures::future::join_all(requests).await;
+    node_client::request_step_down(writer, request, &authorization, trust.as_ref())
+        .await
+        .map_err(NodeRequestError::Node)
 }
 
-/// Has the archive make a moment. Once it is there the cluster may end for it; if it cannot be had the request is dropped.
-async fn prepare(archive: IpAddr, moment: u64, seen: &Observed, done: &mut Done) {
-    let Some(request) = &mut done.requested_backtrack else { return };
-    match node_client::prepare(archive, &MomentRequest { moment }).await {
+/// Asks the archive to build a restore point. Advances the backtrack to `Stopping` once it is ready, and
+/// drops the request if the archive rejects it.
+async fn prepare_restore_point(
+    archive: IpAddr,
+    target_time: u64,
+    observed: &ObservedCluster,
+    outcome: &mut ReconcileOutcome,
+) {
+    let Some(request) = &mut outcome.requested_backtrack else { return };
+    match node_client::prepare_restore_point(archive, &MomentRequest { moment: target_time }).await {
         Ok(true) => {
-            (request.stage, request.since) = (BacktrackStage::Stopping, seen.now.to_string());
+            (request.stage, request.since) = (BacktrackStage::Stopping, observed.now.to_string());
         }
         Ok(false) => {}
-        Err(NodeError::Refused { body, .. }) => {
-            if let Step::Tell(note) = refuse(body) {
-                done.notes.push(note);
+        Err(NodeClientError::Refused { body, .. }) => {
+            if let PlanStep::EmitEvent(event) = rejection_event(body) {
+                outcome.events.push(event);
             }
-            done.requested_backtrack = None;
+            outcome.requested_backtrack = None;
         }
-        // It is asked again.
-        Err(error) => warn!(%archive, %error, "failed to ask the archive for a moment"),
+        // The next reconciliation retries.
+        Err(error) => warn!(%archive, %error, "failed to request a restore point from the archive"),
     }
 }
 
-/// Has the archive keep a snapshot no longer.
-async fn forget(
+/// Deletes a snapshot from the archive, together with its VolumeSnapshot if it has one.
+async fn delete_snapshot(
     context: &Context,
     at: &ClusterRef,
     (archive, name): (IpAddr, String),
-    copy: Option<String>,
-    seen: &Observed,
-) -> Result<bool, OrderError> {
-    if let Some(copy) = copy {
-        // First: by the snapshot that is left the next pass knows that it has to go.
-        let child = ChildRef { kind: Kind::VolumeSnapshot, name: copy };
-        delete(context, at, &child, DeleteParams::background()).await.map_err(OrderError::Copy)?;
+    volume_snapshot: Option<String>,
+    observed: &ObservedCluster,
+) -> Result<bool, NodeRequestError> {
+    if let Some(volume_snapshot) = volume_snapshot {
+        // Delete the VolumeSnapshot first. If that fails, the remaining snapshot makes the next
+        // reconciliation retry.
+        let child = ChildRef { kind: ChildKind::VolumeSnapshot, name: volume_snapshot };
+        delete_if_owned(context, at, &child, DeleteParams::background())
+            .await
+            .map_err(NodeRequestError::VolumeSnapshot)?;
     }
-    snapshot(context, at, archive, &SnapshotRequest { name, remove: true }, seen).await
+    send_snapshot_request(context, at, archive, &SnapshotRequest { name, remove: true }, observed).await
 }
 
-/// False: it is in the making.
-async fn snapshot(
+/// Sends a snapshot request to the archive. Returns false while it is in progress.
+async fn send_snapshot_request(
     context: &Context,
     at: &ClusterRef,
     archive: IpAddr,
     request: &SnapshotRequest,
-    seen: &Observed,
-) -> Result<bool, OrderError> {
-    let (authorization, trust) = (authorization(context, at, seen).await?, trust(context, at, seen).await?);
-    let kept = node_client::snapshot(archive, request, &authorization, trust.as_ref()).await;
-    kept.map_err(|error| match error {
-        NodeError::Refused { body, .. } => OrderError::Snapshot { name: request.name.clone(), why: body },
-        error => OrderError::Node(error),
+    observed: &ObservedCluster,
+) -> Result<bool, NodeRequestError> {
+    let (authorization, trust) =
+        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+    let result = node_client::send_snapshot_request(archive, request, &authorization, trust.as_ref()).await;
+    result.map_err(|error| match error {
+        NodeClientError::Refused { body, .. } => {
+            NodeRequestError::Snapshot { name: request.name.clone(), message: body }
+        }
+        error => NodeRequestError::Node(error),
     })
 }
 
-async fn configure(
+async fn send_settings(
     context: &Context,
     at: &ClusterRef,
     instance: IpAddr,
     settings: &Settings,
-    seen: &Observed,
-) -> Result<(), OrderError> {
-    let (authorization, trust) = (authorization(context, at, seen).await?, trust(context, at, seen).await?);
-    node_client::configure(instance, settings, &authorization, trust.as_ref()).await.map_err(OrderError::Node)
+    observed: &ObservedCluster,
+) -> Result<(), NodeRequestError> {
+    let (authorization, trust) =
+        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+    node_client::send_settings(instance, settings, &authorization, trust.as_ref())
+        .await
+        .map_err(NodeRequestError::Node)
 }
 
-async fn trust(context: &Context, at: &ClusterRef, seen: &Observed) -> Result<Option<Trust>, OrderError> {
-    super::peers::trust(context, at, seen).await.map_err(OrderError::Certificates)
+async fn load_trust(
+    context: &Context,
+    at: &ClusterRef,
+    observed: &ObservedCluster,
+) -> Result<Option<TlsTrust>, NodeRequestError> {
+    super::node_tls::load_tls_trust(context, at, observed).await.map_err(NodeRequestError::Certificates)
 }
 
-/// What a node asks for before it takes orders: the administrator's name and password.
-async fn authorization(context: &Context, at: &ClusterRef, seen: &Observed) -> Result<String, OrderError> {
-    let name = &seen.secret_name;
+/// Returns the `Authorization` header, with the administrator's credentials, that nodes require for commands.
+async fn admin_authorization(
+    context: &Context,
+    at: &ClusterRef,
+    observed: &ObservedCluster,
+) -> Result<String, NodeRequestError> {
+    let name = &observed.secret_name;
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
     let secret = secrets.get(name).await;
     let secret =
-        secret.map_err(|source| OrderError::Secret { name: name.clone(), source: Box::new(source) })?;
+        secret.map_err(|source| NodeRequestError::Secret { name: name.clone(), source: Box::new(source) })?;
     let value = |key: &str| secret.data.as_ref().and_then(|data| data.get(key)).map(|value| value.0.clone());
     let (user, password) = (value("username").unwrap_or_default(), value("password").unwrap_or_default());
     Ok(crds::node_api::basic_authorization(&user, &password))

@@ -1,19 +1,20 @@
-//! The objects of a cluster, as they are applied. Pure; cannot fail: everything was validated before.
+//! Builds the desired Kubernetes objects of a cluster. These functions do no I/O and cannot fail, because the
+//! spec has been validated.
 //!
-//! Objects are JSON, so that server-side apply owns exactly the fields that stand here; a test reads each back
-//! through its Kubernetes type, so that a misspelt field is found.
+//! The objects are JSON, so that server-side apply owns exactly the fields written here. A test round-trips
+//! each one through its Kubernetes type to catch misspelled fields.
 
 pub(crate) mod archive;
-pub(crate) mod beginning;
-pub(crate) mod budget;
-pub(crate) mod copies;
-pub(crate) mod frames;
-pub(crate) mod peers;
+pub(crate) mod base_templates;
+pub(crate) mod bootstrap;
+pub(crate) mod disruption_budget;
+mod endpoint_slice;
+pub(crate) mod node_tls;
+mod object_store;
 pub(crate) mod pod;
 mod secret;
 mod service;
-mod slice;
-mod store;
+pub(crate) mod volume_snapshots;
 pub(crate) mod workload;
 
 use std::collections::BTreeMap;
@@ -25,31 +26,34 @@ use crds::status::BacktrackStage;
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use crate::children::{ChildRef, Kind};
-use crate::context::Settings;
+use crate::children::{ChildKind, ChildRef};
+use crate::context::OperatorSettings;
 
-use beginning::Beginning;
-pub(crate) use frames::Frames;
-pub(crate) use secret::{Credentials, USER, read, secret, secret_of, uri};
-pub(crate) use slice::{ANNOTATION_WRITER, Backend, slice};
+pub(crate) use base_templates::BaseTemplates;
+use bootstrap::DiskBootstrap;
+pub(crate) use endpoint_slice::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
+pub(crate) use secret::{
+    DEFAULT_ADMIN_USER, GeneratedCredentials, connection_uri, credentials_secret, credentials_secret_name,
+    read_secret_value,
+};
 
-/// The resource that owns a cluster's objects.
+/// The `AuroraCluster` that owns the generated objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Owner {
+pub(crate) struct OwnerCluster {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) uid: String,
 }
 
-/// An object, as it is applied.
+/// The desired state of a Kubernetes object, as sent in a server-side apply.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Object {
+pub(crate) struct DesiredObject {
     pub(crate) child: ChildRef,
     pub(crate) body: Value,
 }
 
-impl Object {
-    /// A fingerprint of what is asked for.
+impl DesiredObject {
+    /// Returns a hash of the desired state.
     pub(crate) fn hash(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.body.to_string().hash(&mut hasher);
@@ -57,48 +61,50 @@ impl Object {
     }
 }
 
-/// The frames of both StatefulSets' pods, as they are kept; none where there is no such set yet.
+/// Inputs for building objects that come from the cluster's current state rather than from its spec. The base
+/// templates are empty for a StatefulSet that does not exist yet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Kept {
-    pub(crate) storage: Frames,
-    pub(crate) instances: Frames,
-    /// Size that the storage nodes' StatefulSet gives to new volumes: Kubernetes lets nobody change it.
+pub(crate) struct PinnedState {
+    pub(crate) storage: BaseTemplates,
+    pub(crate) instances: BaseTemplates,
+    /// Size in the storage StatefulSet's volume claim template, which is immutable.
     pub(crate) volume_size: Option<String>,
-    /// That StatefulSet is about to be made again. Until it is there, the frames are kept at the Service of the same name.
-    pub(crate) parked: bool,
-    /// Size that the archive's StatefulSet gives to a new volume.
+    /// Whether the storage StatefulSet is being recreated. In the meantime its base templates are stored on
+    /// the Service of the same name.
+    pub(crate) recreating_storage_set: bool,
+    /// Size in the archive StatefulSet's volume claim template.
     pub(crate) archive_size: Option<String>,
-    /// How far the cluster is on its way back to a moment, once it has stopped serving for that.
-    pub(crate) backtracks: Option<BacktrackStage>,
-    /// What the disks of storage nodes begin from, until they have.
-    pub(crate) beginning: Option<Beginning>,
-    /// The storage Service selects only the pods of this backtrack.
+    /// The stage of the current backtrack, once the cluster has stopped serving for it.
+    pub(crate) backtrack_stage: Option<BacktrackStage>,
+    /// The restore point that the storage nodes' disks still have to be initialized from.
+    pub(crate) bootstrap: Option<DiskBootstrap>,
+    /// If set, the storage Service selects only the pods with this backtrack label.
     pub(crate) storage_fence: Option<String>,
-    /// They begin from what a store has, or another volume: the archive gets it.
-    pub(crate) recovers: bool,
-    /// Which snapshot that is, on a volume that has it with others.
+    /// Whether the archive restores the initial data from object storage or from a VolumeSnapshot.
+    pub(crate) restoring: bool,
+    /// Name of the snapshot to restore from a VolumeSnapshot, which may contain several.
     pub(crate) snapshot: Option<String>,
-    /// No instance is left that needs the storage nodes.
-    pub(crate) no_instance: bool,
+    /// Whether all instance pods are gone, so that the storage nodes may stop.
+    pub(crate) no_instance_pods: bool,
 }
 
-/// What is to run of a cluster.
-pub(crate) struct Runs {
+/// Which components of a cluster should have pods.
+pub(crate) struct ActiveComponents {
     pub(crate) instances: bool,
     pub(crate) storage: bool,
     pub(crate) archive: bool,
 }
 
-impl Runs {
-    fn of(want: &ValidatedCluster, kept: &Kept) -> Runs {
-        let all = |instances, storage, archive| Runs { instances, storage, archive };
-        if kept.recovers && kept.beginning.is_none() {
+impl ActiveComponents {
+    fn compute(desired: &ValidatedCluster, pinned: &PinnedState) -> ActiveComponents {
+        let all = |instances, storage, archive| ActiveComponents { instances, storage, archive };
+        if pinned.restoring && pinned.bootstrap.is_none() {
             return all(false, false, true);
         }
-        match kept.backtracks {
+        match pinned.backtrack_stage {
             None | Some(BacktrackStage::Preparing) => {
-                let sleeps = want.hibernated && kept.no_instance;
-                all(!want.hibernated, !sleeps, !sleeps)
+                let hibernated = desired.hibernated && pinned.no_instance_pods;
+                all(!desired.hibernated, !hibernated, !hibernated)
             }
             Some(BacktrackStage::Replacing) => all(false, false, true),
             Some(BacktrackStage::Stopping | BacktrackStage::Recording | BacktrackStage::Beginning) => {
@@ -108,41 +114,46 @@ impl Runs {
     }
 }
 
-impl Kept {
-    /// Nothing has ever been made of this cluster.
-    pub(crate) fn is_new(&self) -> bool {
-        self.storage.image().is_none() && self.instances.image().is_none()
+impl PinnedState {
+    /// Returns whether no StatefulSet has been created for this cluster yet.
+    pub(crate) fn is_new_cluster(&self) -> bool {
+        self.storage.current_image().is_none() && self.instances.current_image().is_none()
     }
 }
 
-/// Every object that does not depend on who writes.
-pub(crate) fn objects(
-    want: &ValidatedCluster,
-    owner: &Owner,
-    settings: &Settings,
-    kept: &Kept,
-) -> Vec<Object> {
+/// Builds every object that does not depend on which instance is the writer.
+pub(crate) fn desired_objects(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
+) -> Vec<DesiredObject> {
     let mut objects = vec![
-        service::headless_storage(want, owner, kept),
-        service::headless_instances(want, owner),
-        workload::storage(want, owner, settings, kept),
-        workload::instances(want, owner, settings, kept),
-        budget::storage(want, owner),
-        budget::instances(want, owner),
+        service::headless_storage(desired, owner, pinned),
+        service::headless_instances(desired, owner),
+        workload::storage_stateful_set(desired, owner, settings, pinned),
+        workload::instance_stateful_set(desired, owner, settings, pinned),
+        disruption_budget::storage_budget(desired, owner),
+        disruption_budget::instance_budget(desired, owner),
     ];
-    if want.mode == Mode::SingleMaster {
-        objects.push(service::endpoint(want, owner, want.name.cluster_endpoint()));
-        objects.push(service::endpoint(want, owner, want.name.reader_endpoint()));
+    if desired.mode == Mode::SingleMaster {
+        objects.push(service::selectorless_service(desired, owner, desired.name.cluster_endpoint()));
+        objects.push(service::selectorless_service(desired, owner, desired.name.reader_endpoint()));
     }
-    let customs = want.endpoints.iter().map(|custom| want.name.custom_endpoint(&custom.name));
-    objects.extend(customs.map(|name| service::endpoint(want, owner, name)));
-    objects.extend(archive::objects(want, owner, settings, kept));
-    objects.extend((0..want.instances).map(|ordinal| service::instance(want, owner, ordinal)));
+    let custom_endpoints = desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name));
+    objects.extend(custom_endpoints.map(|name| service::selectorless_service(desired, owner, name)));
+    objects.extend(archive::objects(desired, owner, settings, pinned));
+    objects.extend((0..desired.instances).map(|ordinal| service::instance_service(desired, owner, ordinal)));
     objects
 }
 
-/// Metadata of an owned object.
-fn metadata(owner: &Owner, cluster: &ClusterName, name: &str, more_labels: &[(&str, &str)]) -> Value {
+/// Builds the metadata of a child object, with the cluster's labels and owner reference.
+fn owned_metadata(
+    owner: &OwnerCluster,
+    cluster: &ClusterName,
+    name: &str,
+    more_labels: &[(&str, &str)],
+) -> Value {
     let mut labels = cluster.labels();
     labels.extend(more_labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     json!({
@@ -159,19 +170,22 @@ fn metadata(owner: &Owner, cluster: &ClusterName, name: &str, more_labels: &[(&s
     })
 }
 
-fn object(kind: Kind, api_version: &str, metadata: Value, rest: Value) -> Object {
+fn new_object(kind: ChildKind, api_version: &str, metadata: Value, rest: Value) -> DesiredObject {
     let name = metadata["name"].as_str().unwrap_or_default().to_owned();
     let mut body = json!({ "apiVersion": api_version, "kind": kind.name(), "metadata": metadata });
     if let (Value::Object(body), Value::Object(rest)) = (&mut body, rest) {
         body.extend(rest);
     }
-    Object { child: ChildRef { kind, name }, body }
+    DesiredObject { child: ChildRef { kind, name }, body }
 }
 
-/// The user's additions first, so that ours win.
-fn merged(theirs: &BTreeMap<String, String>, ours: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut all = theirs.clone();
-    all.extend(ours);
+/// Merges the user's labels or annotations with the operator's, which take precedence.
+fn merge_overrides(
+    overrides: &BTreeMap<String, String>,
+    required: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let mut all = overrides.clone();
+    all.extend(required);
     all
 }
 

@@ -1,5 +1,5 @@
-//! What there is: the cluster's objects and pods, and what its nodes say of themselves. The only IO is the
-//! question whether the Secret exists, asked once.
+//! Collects the observed state of a cluster: its child objects, its pods, and the status that its nodes
+//! report. Most of it comes from caches; the API server is queried only for what the watches do not cover.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,42 +21,44 @@ use kube::api::{ApiResource, DynamicObject};
 use kube::{Api, Resource, ResourceExt};
 
 use super::build::archive::ANNOTATION_SIZE;
-use super::build::frames::ANNOTATION_FRAMES;
-use super::build::peers::PeerCertificates;
-use super::build::workload::set_name;
-use super::build::{Credentials, Frames, Kept, Owner};
-use super::claims::ClaimSeen;
-use super::storage_copies::{Copies, Given};
-use super::volumes::{self, Volumes};
-use crate::children::{ChildRef, ChildSeen, ClusterRef, Kind, PodSeen, Version, owner_uid};
-use crate::context::{Applied, Context, Known, SecretKnown};
-use crate::nodes::NodeSeen;
-use crate::protection::Protection;
-use crate::requests::{ManifestAnnotations, pending};
+use super::build::base_templates::ANNOTATION_BASE_TEMPLATES;
+use super::build::node_tls::PeerCertificates;
+use super::build::workload::stateful_set_name;
+use super::build::{BaseTemplates, GeneratedCredentials, OwnerCluster, PinnedState};
+use super::claims::ObservedClaim;
+use super::volume_snapshots::{ObservedVolumeSnapshots, SourceVolumeSnapshot};
+use super::volumes::{self, ObservedVolumes};
+use crate::children::{
+    ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
+};
+use crate::context::{AppliedObjects, CachedSecret, Context, ReconcileCache};
+use crate::deletion_protection::ProtectionPolicyState;
+use crate::node_status::ObservedNode;
+use crate::requests::{ManifestAnnotations, pending_request};
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ObserveError {
-    #[error("failed to look for the Secret {name}")]
+    #[error("failed to read Secret {name}")]
     Secret {
         name: String,
         #[source]
         source: Box<kube::Error>,
     },
-    // This error type is no `std::error::Error` here, so it cannot be a source.
-    #[error("failed to get random bytes for a password: {0}")]
+    // `getrandom::Error` does not implement `std::error::Error` in this build, so it cannot be a source.
+    #[error("failed to generate a random password: {0}")]
     Random(getrandom::Error),
-    #[error("failed to make certificates")]
+    #[error("failed to generate certificates")]
     Certificate(#[from] CertificateError),
-    #[error("failed to read the StatefulSet {name}")]
-    Set {
+    #[error("failed to read StatefulSet {name}")]
+    StatefulSet {
         name: String,
         #[source]
         source: Box<kube::Error>,
     },
-    #[error("failed to read the storage nodes' volumes")]
+    #[error("failed to read the cluster's PersistentVolumeClaims")]
     Volumes(#[source] Box<kube::Error>),
-    #[error("failed to look for the cluster {name}")]
-    Origin {
+    #[error("failed to read the source cluster {name}")]
+    SourceCluster {
         name: String,
         #[source]
         source: Box<kube::Error>,
@@ -67,122 +69,122 @@ pub(crate) enum ObserveError {
         #[source]
         source: Box<kube::Error>,
     },
-    #[error("the resource has no uid")]
+    #[error("the resource has no UID")]
     NoUid,
 }
 
-/// Everything that a plan is made from.
+/// The observed state of a cluster, from which a reconciliation plan is computed.
 #[derive(Clone, Debug)]
-pub(crate) struct Observed {
-    pub(crate) owner: Owner,
+pub(crate) struct ObservedCluster {
+    pub(crate) owner: OwnerCluster,
     pub(crate) now: Timestamp,
-    /// When the resource was.
+    /// The resource's creation time.
     pub(crate) created: Option<Timestamp>,
     pub(crate) generation: i64,
-    /// The resource's version that all this is about.
+    /// The `resourceVersion` of the observed resource.
     pub(crate) version: Option<String>,
     pub(crate) status: AuroraClusterStatus,
     /// The one-shot annotations that come from a manifest.
     pub(crate) manifest: ManifestAnnotations,
     /// The target of a failover request that has not been handled.
     pub(crate) failover_to: Option<String>,
-    /// The cluster from a moment of which this one begins, until it has.
-    pub(crate) origin: Option<Origin>,
-    /// The VolumeSnapshot with which this one begins, until it has.
-    pub(crate) given: Option<Given>,
-    /// Its own VolumeSnapshots, if there are to be any.
-    pub(crate) copies: Option<Copies>,
+    /// The source cluster, until this cluster has bootstrapped from it.
+    pub(crate) source_cluster: Option<ObservedSourceCluster>,
+    /// The source VolumeSnapshot, until this cluster has bootstrapped from it.
+    pub(crate) source_volume_snapshot: Option<SourceVolumeSnapshot>,
+    /// The cluster's own VolumeSnapshots, if the spec enables them.
+    pub(crate) volume_snapshots: Option<ObservedVolumeSnapshots>,
     /// The target of a backtrack request that has not been handled.
     pub(crate) backtrack_to: Option<String>,
-    /// The annotation that names a snapshot which is to be made.
+    /// Name of the snapshot that an annotation asks to create.
     pub(crate) snapshot: Option<String>,
-    /// The annotation that names one which shall go.
+    /// Name of the snapshot that an annotation asks to delete.
     pub(crate) delete_snapshot: Option<String>,
-    /// Somebody has asked for hands off.
+    /// Whether reconciliation is paused by an annotation.
     pub(crate) paused: bool,
-    /// Instances that there are or should be, by ordinal.
-    pub(crate) instances: Vec<InstanceSeen>,
-    /// Storage nodes that there are or should be, by number.
-    pub(crate) storage: Vec<StorageSeen>,
-    /// The archive's pod, if there is one, and what it says.
-    pub(crate) archive: Option<ArchiveSeen>,
-    pub(crate) children: BTreeMap<ChildRef, ChildSeen>,
-    pub(crate) applied: Applied,
-    /// The image that the specification names.
+    /// The instances that exist or should exist, by ordinal.
+    pub(crate) instances: Vec<ObservedInstance>,
+    /// The storage nodes that exist or should exist, by index.
+    pub(crate) storage: Vec<ObservedStorageNode>,
+    /// The archive's pod and status, if the pod exists.
+    pub(crate) archive: Option<ObservedArchive>,
+    pub(crate) children: BTreeMap<ChildRef, ObservedChild>,
+    pub(crate) applied: AppliedObjects,
+    /// The image in the spec, before the operator fills in a default.
     pub(crate) image: Option<String>,
-    /// The frames of the pods that there are.
-    pub(crate) kept: Kept,
-    /// Pods that do not know their zones, with these.
-    pub(crate) zones: Vec<(String, String)>,
-    /// A random password and certificates, if there is no Secret.
-    pub(crate) new_credentials: Option<Credentials>,
-    /// Certificates for the nodes, if they need them and have none, or old ones.
-    pub(crate) new_peer_certificates: Option<(PeerCertificates, Replaced)>,
-    /// What the specification says of encryption between nodes.
+    /// The base templates and other pinned values of the existing StatefulSets.
+    pub(crate) pinned: PinnedState,
+    /// The pods that lack a zone label, each with the zone of its Kubernetes node.
+    pub(crate) missing_zone_labels: Vec<(String, String)>,
+    /// A random password and certificates, if the credentials Secret does not exist.
+    pub(crate) new_credentials: Option<GeneratedCredentials>,
+    /// New node certificates, if the current ones are missing or due for renewal.
+    pub(crate) new_peer_certificates: Option<(PeerCertificates, ExistingTlsSecrets)>,
+    /// The value of `spec.tls.betweenNodes`.
     pub(crate) specified_between_nodes: Option<BetweenNodes>,
-    /// What pods are made with.
+    /// The TLS mode between nodes that new pods get.
     pub(crate) between_nodes: BetweenNodes,
     pub(crate) secret_name: String,
-    /// The Secret has changed a moment ago.
+    /// Whether the credentials Secret changed within the last few seconds.
     pub(crate) secret_changed: bool,
-    /// The volumes, while they may be other than specified.
-    pub(crate) volumes: Option<Volumes>,
-    /// The claims that its pods use, if they were listed in this pass.
-    pub(crate) claims: Option<Vec<ClaimSeen>>,
-    /// Whether Kubernetes refuses to delete the resource, if it shall.
-    pub(crate) protection: Option<Protection>,
-    /// What to remember of all this.
-    pub(crate) known: Known,
-    /// Whether nothing is left of a former cluster of the same name, and every node has been asked at least once or
-    /// this is not the first pass.
+    /// The storage volumes, unless they are known to match the spec.
+    pub(crate) volumes: Option<ObservedVolumes>,
+    /// The PVCs that the cluster's pods use, if they were listed in this reconciliation.
+    pub(crate) claims: Option<Vec<ObservedClaim>>,
+    /// The state of the deletion protection policy, if the spec requests protection.
+    pub(crate) protection: Option<ProtectionPolicyState>,
+    /// The cache to carry over to the next reconciliation.
+    pub(crate) cache: ReconcileCache,
+    /// Whether this observation is complete enough to act on: no objects of a deleted cluster with the same
+    /// name remain, and, in the first reconciliation, every node has been contacted.
     pub(crate) settled: bool,
 }
 
-/// Which Secrets of the nodes there are already.
+/// Which of the two node TLS Secrets already exist.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Replaced {
+pub(crate) struct ExistingTlsSecrets {
     pub(crate) authorities: bool,
     pub(crate) certificates: bool,
 }
 
-/// An instance.
+/// An instance's pod and reported status.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct InstanceSeen {
+pub(crate) struct ObservedInstance {
     pub(crate) name: String,
     pub(crate) ordinal: u16,
-    pub(crate) pod: Option<PodSeen>,
-    pub(crate) node: NodeSeen,
+    pub(crate) pod: Option<ObservedPod>,
+    pub(crate) node: ObservedNode,
 }
 
-/// A storage node.
+/// A storage node's pod and reported status.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StorageSeen {
+pub(crate) struct ObservedStorageNode {
     pub(crate) name: String,
-    pub(crate) pod: Option<PodSeen>,
-    pub(crate) node: NodeSeen,
+    pub(crate) pod: Option<ObservedPod>,
+    pub(crate) node: ObservedNode,
 }
 
-/// A cluster from a moment of which another one begins.
+/// The source cluster from which another cluster is bootstrapped.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Origin {
-    pub(crate) is_there: bool,
-    /// Its history is kept.
-    pub(crate) goes_back: bool,
+pub(crate) struct ObservedSourceCluster {
+    pub(crate) exists: bool,
+    /// Whether the source cluster archives its change log.
+    pub(crate) has_archive: bool,
     pub(crate) between_nodes: BetweenNodes,
-    /// What its archive says, if it answers.
-    pub(crate) says: Option<ArchiveStatus>,
+    /// The status of the source cluster's archive, if it has reported one.
+    pub(crate) archive_status: Option<ArchiveStatus>,
 }
 
-/// The archive.
+/// The archive's pod and reported status.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ArchiveSeen {
-    pub(crate) pod: PodSeen,
-    pub(crate) node: NodeSeen,
+pub(crate) struct ObservedArchive {
+    pub(crate) pod: ObservedPod,
+    pub(crate) node: ObservedNode,
 }
 
-impl ArchiveSeen {
-    /// What it says now.
-    pub(crate) fn says(&self) -> Option<&ArchiveStatus> {
+impl ObservedArchive {
+    /// Returns the archive's status if it is reachable.
+    pub(crate) fn live_status(&self) -> Option<&ArchiveStatus> {
         match &self.node.status {
             Some(NodeStatus::Archive(status)) if self.node.reachable => Some(status),
             Some(_) | None => None,
@@ -190,33 +192,36 @@ impl ArchiveSeen {
     }
 }
 
-impl InstanceSeen {
-    /// What it last said, if it is who answers at its address.
-    pub(crate) fn said(&self) -> Option<&InstanceStatus> {
+impl ObservedInstance {
+    /// Returns the last reported status, provided that it came from this instance and not from another one at
+    /// the same address.
+    pub(crate) fn last_status(&self) -> Option<&InstanceStatus> {
         match &self.node.status {
             Some(NodeStatus::Instance(status)) if status.name == self.name => Some(status),
             Some(_) | None => None,
         }
     }
-    /// What it says now.
-    pub(crate) fn says(&self) -> Option<&InstanceStatus> {
-        self.said().filter(|_| self.node.reachable)
+    /// Returns the instance's status if it is reachable.
+    pub(crate) fn live_status(&self) -> Option<&InstanceStatus> {
+        self.last_status().filter(|_| self.node.reachable)
     }
-    /// Whether it accepts writes.
-    pub(crate) fn writes(&self) -> bool {
+    /// Returns whether the instance is an available writer in a running pod.
+    pub(crate) fn accepts_writes(&self) -> bool {
         self.pod.as_ref().is_some_and(|pod| pod.alive && pod.address.is_some())
-            && self.says().is_some_and(|s| s.role == Role::Writer && s.state == InstanceState::Available)
+            && self
+                .live_status()
+                .is_some_and(|s| s.role == Role::Writer && s.state == InstanceState::Available)
     }
-    /// Whether it takes statements and Kubernetes leads clients to it.
-    pub(crate) fn ready(&self) -> bool {
+    /// Returns whether both the instance and its pod are ready, and the pod is not terminating.
+    pub(crate) fn is_ready(&self) -> bool {
         self.pod.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
-            && self.says().is_some_and(|status| status.ready)
+            && self.live_status().is_some_and(|status| status.ready)
     }
 }
 
-impl StorageSeen {
-    /// What it says now.
-    pub(crate) fn says(&self) -> Option<&StorageStatus> {
+impl ObservedStorageNode {
+    /// Returns the storage node's status if it is reachable.
+    pub(crate) fn live_status(&self) -> Option<&StorageStatus> {
         match &self.node.status {
             Some(NodeStatus::Storage(status)) if self.node.reachable && status.name == self.name => {
                 Some(status)
@@ -224,187 +229,202 @@ impl StorageSeen {
             Some(_) | None => None,
         }
     }
-    /// Whether its vote counts.
-    pub(crate) fn votes(&self) -> bool {
-        self.says().is_some_and(|status| status.voting)
+    /// Returns whether the storage node is reachable and counts toward the quorum.
+    pub(crate) fn is_voting(&self) -> bool {
+        self.live_status().is_some_and(|status| status.voting)
     }
 }
 
-impl Observed {
-    /// The writer with the newest epoch, of those that can be reached. Single-master mode only.
-    pub(crate) fn writer(&self, want: &ValidatedCluster) -> Option<(&InstanceSeen, u64)> {
-        if want.mode == Mode::MultiMaster {
+impl ObservedCluster {
+    /// Returns the reachable writer with the newest epoch, and that epoch. Always `None` in multi-master
+    /// mode.
+    pub(crate) fn writer(&self, desired: &ValidatedCluster) -> Option<(&ObservedInstance, u64)> {
+        if desired.mode == Mode::MultiMaster {
             return None;
         }
         newest_writer(self.instances.iter())
     }
 
-    /// Whether the watches show this very resource as the object's controller.
+    /// Returns whether the cache shows this resource, by UID, as the object's controller.
     pub(crate) fn owns(&self, child: &ChildRef) -> bool {
         self.children.get(child).is_some_and(|child| child.owner.as_ref() == Some(&self.owner.uid))
     }
 
-    /// Whether nothing shall run, and no instance does.
-    pub(crate) fn sleeps(&self, want: &ValidatedCluster) -> bool {
-        want.hibernated && self.kept.no_instance
+    /// Returns whether the cluster should be hibernated and its instance pods are gone.
+    pub(crate) fn is_hibernated(&self, desired: &ValidatedCluster) -> bool {
+        desired.hibernated && self.pinned.no_instance_pods
     }
 
-    /// Whether any instance can be reached: if none can, it may be this operator that is cut off.
+    /// Returns whether any instance is reachable. If none is, the operator itself may be partitioned.
     pub(crate) fn reaches_any_instance(&self) -> bool {
-        self.instances.iter().any(|instance| instance.says().is_some())
+        self.instances.iter().any(|instance| instance.live_status().is_some())
     }
 }
 
-/// Of two that take themselves for the writer, the newer epoch is right.
+/// Returns the instance with the newest epoch among those that claim to be the writer.
 pub(crate) fn newest_writer<'a>(
-    instances: impl Iterator<Item = &'a InstanceSeen>,
-) -> Option<(&'a InstanceSeen, u64)> {
-    let writers = instances.filter(|instance| instance.writes());
-    writers.filter_map(|writer| Some((writer, writer.says()?.epoch))).max_by_key(|(_, epoch)| *epoch)
+    instances: impl Iterator<Item = &'a ObservedInstance>,
+) -> Option<(&'a ObservedInstance, u64)> {
+    let writers = instances.filter(|instance| instance.accepts_writes());
+    writers.filter_map(|writer| Some((writer, writer.live_status()?.epoch))).max_by_key(|(_, epoch)| *epoch)
 }
 
-/// How long a Secret is believed to be as it was, unless it is watched.
-const SECRET_MEMORY: Duration = Duration::from_secs(60);
-/// How long pods are refreshed after a change of their Secret: a kubelet may hear of a pod before it hears of the Secret.
-const REFRESHING: Duration = Duration::from_secs(4);
+/// How long the result of checking an unwatched Secret is cached.
+const SECRET_CACHE_TTL: Duration = Duration::from_secs(60);
+/// How long pods keep being refreshed after their Secret changes, because a kubelet may see the pod update
+/// before the Secret update.
+const SECRET_REFRESH_PERIOD: Duration = Duration::from_secs(4);
 
-/// Collects what there is.
+/// Collects the observed state of a cluster.
 ///
 /// # Errors
 ///
-/// If the API server does not say whether the Secret exists.
+/// Fails if a request to the API server fails, or if credentials cannot be generated.
 pub(crate) async fn observe(
     context: &Context,
     at: &ClusterRef,
     cluster: &AuroraCluster,
-    want: &ValidatedCluster,
-) -> Result<Observed, ObserveError> {
+    desired: &ValidatedCluster,
+) -> Result<ObservedCluster, ObserveError> {
     let uid = cluster.meta().uid.clone().ok_or(ObserveError::NoUid)?;
-    let memory = context.memory(at, &uid);
-    let children = context.children.of(at);
-    let before = memory.known.secret.filter(|secret| secret.name == want.secret_name);
-    let (secret, known_secret) = look_for_secret(context, at, want, &uid, before, &children).await?;
+    let state = context.reconcile_state(at, &uid);
+    let children = context.children.for_cluster(at);
+    let before = state.cache.secret.filter(|secret| secret.name == desired.secret_name);
+    let (secret, cached_secret) = check_secret(context, at, desired, &uid, before, &children).await?;
     let new_credentials = match secret {
-        SecretSeen::Absent => {
-            let password = random_word(24).map_err(ObserveError::Random)?;
-            Some(Credentials::new(want, &at.namespace, password)?)
+        SecretState::Absent => {
+            let password = random_token(24).map_err(ObserveError::Random)?;
+            Some(GeneratedCredentials::new(desired, &at.namespace, password)?)
         }
-        SecretSeen::There | SecretSeen::OfFormerCluster => None,
+        SecretState::Present | SecretState::OwnedByDeletedCluster => None,
     };
-    let is_former = |child: &ChildSeen| child.owner.as_ref().is_some_and(|owner| *owner != uid);
-    let former = secret == SecretSeen::OfFormerCluster || children.values().any(is_former);
-    let frames = async |part| frames(context, at, cluster, want, part, &children).await;
+    let is_former = |child: &ObservedChild| child.owner.as_ref().is_some_and(|owner| *owner != uid);
+    let former = secret == SecretState::OwnedByDeletedCluster || children.values().any(is_former);
+    let frames =
+        async |component| load_base_templates(context, at, cluster, desired, component, &children).await;
     let storage = frames(Component::Storage).await?;
-    let volumes = volumes::look(context, at, want, memory.known.volumes.as_ref()).await;
+    let volumes = volumes::observe_volumes(context, at, desired, state.cache.volumes.as_ref()).await;
     let volumes = volumes.map_err(|source| ObserveError::Volumes(Box::new(source)))?;
     let settled = match &volumes {
-        Some(volumes) => volumes.settled(want),
-        None => memory.known.volumes.filter(|settled| settled.is_about(want)),
+        Some(volumes) => volumes.verified_sizes(desired),
+        None => state.cache.volumes.filter(|settled| settled.matches_spec(desired)),
     };
-    let template =
-        volumes.as_ref().map(|volumes| &volumes.template).or(settled.as_ref().map(|one| &one.template));
-    let set = ChildRef { kind: Kind::StatefulSet, name: want.name.storage() };
-    let renewed = volumes.as_ref().is_some_and(|volumes| volumes.needs_new_template(want));
-    let pods: BTreeMap<String, PodSeen> =
-        context.pods.of(at).into_iter().map(|(child, pod)| (child.name, pod)).collect();
-    let zones = zones(context, &pods).await;
-    let (instances, storage_nodes) = members(context, want, &pods);
-    let kept = Kept {
-        no_instance: instances.iter().all(|instance| instance.pod.is_none()),
-        parked: storage.image().is_some() && (renewed || !children.contains_key(&set)),
+    let template = volumes
+        .as_ref()
+        .map(|volumes| &volumes.template_size)
+        .or(settled.as_ref().map(|one| &one.template_size));
+    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.storage() };
+    let renewed = volumes.as_ref().is_some_and(|volumes| volumes.needs_new_template(desired));
+    let pods: BTreeMap<String, ObservedPod> =
+        context.pods.for_cluster(at).into_iter().map(|(child, pod)| (child.name, pod)).collect();
+    let zones = missing_zone_labels(context, &pods).await;
+    let (instances, storage_nodes) = observe_nodes(context, desired, &pods);
+    let pinned = PinnedState {
+        no_instance_pods: instances.iter().all(|instance| instance.pod.is_none()),
+        recreating_storage_set: storage.current_image().is_some()
+            && (renewed || !children.contains_key(&set)),
         volume_size: template.cloned(),
-        archive_size: archive_size(want, &children),
+        archive_size: archive_size(desired, &children),
         storage,
         instances: frames(Component::Instance).await?,
-        backtracks: None,
-        beginning: None,
+        backtrack_stage: None,
+        bootstrap: None,
         storage_fence: None,
-        recovers: false,
+        restoring: false,
         snapshot: None,
     };
-    let asked_before = memory.passes > 0;
-    let asked = |pod: &PodSeen| pod.address.is_none() || context.nodes.get(&pod.uid).asked;
-    Ok(Observed {
-        owner: Owner { namespace: at.namespace.clone(), name: at.name.clone(), uid: uid.clone() },
+    let reconciled_before = state.reconciliations > 0;
+    let was_contacted = |pod: &ObservedPod| pod.address.is_none() || context.nodes.get(&pod.uid).contacted;
+    Ok(ObservedCluster {
+        owner: OwnerCluster { namespace: at.namespace.clone(), name: at.name.clone(), uid: uid.clone() },
         now: Timestamp::now(),
         created: cluster.creation_timestamp().map(|created| created.0),
         generation: cluster.metadata.generation.unwrap_or_default(),
         version: cluster.metadata.resource_version.clone(),
         status: cluster.status.clone().unwrap_or_default(),
-        manifest: ManifestAnnotations::of(cluster),
-        failover_to: pending(cluster, ANNOTATION_FAILOVER_TO).map(str::to_owned),
-        origin: None,
-        given: None,
-        copies: None,
-        backtrack_to: pending(cluster, ANNOTATION_BACKTRACK_TO).map(str::to_owned),
+        manifest: ManifestAnnotations::from_cluster(cluster),
+        failover_to: pending_request(cluster, ANNOTATION_FAILOVER_TO).map(str::to_owned),
+        source_cluster: None,
+        source_volume_snapshot: None,
+        volume_snapshots: None,
+        backtrack_to: pending_request(cluster, ANNOTATION_BACKTRACK_TO).map(str::to_owned),
         snapshot: cluster.annotations().get(ANNOTATION_SNAPSHOT).cloned(),
-        delete_snapshot: pending(cluster, ANNOTATION_DELETE_SNAPSHOT).map(str::to_owned),
+        delete_snapshot: pending_request(cluster, ANNOTATION_DELETE_SNAPSHOT).map(str::to_owned),
         paused: cluster.annotations().get(ANNOTATION_PAUSED).is_some_and(|text| text != "false"),
         instances,
         storage: storage_nodes,
         archive: pods
-            .get(&format!("{}-0", want.name.archive_set()))
-            .map(|pod| ArchiveSeen { node: context.nodes.get(&pod.uid), pod: pod.clone() }),
+            .get(&format!("{}-0", desired.name.archive_set()))
+            .map(|pod| ObservedArchive { node: context.nodes.get(&pod.uid), pod: pod.clone() }),
         children,
-        applied: memory.applied,
-        image: want.image.clone(),
-        kept,
-        zones,
+        applied: state.applied,
+        image: desired.image.clone(),
+        pinned,
+        missing_zone_labels: zones,
         new_credentials,
         new_peer_certificates: None,
-        specified_between_nodes: want.between_nodes,
+        specified_between_nodes: desired.between_nodes,
         between_nodes: BetweenNodes::default(),
-        secret_name: want.secret_name.clone(),
-        secret_changed: known_secret.changed.is_some_and(|changed| changed.elapsed() < REFRESHING),
+        secret_name: desired.secret_name.clone(),
+        secret_changed: cached_secret
+            .changed_at
+            .is_some_and(|changed| changed.elapsed() < SECRET_REFRESH_PERIOD),
         volumes,
         claims: None,
-        protection: if want.deletion_protection { Some(context.policies.protection().await) } else { None },
-        known: Known {
-            secret: Some(known_secret),
-            peers: memory.known.peers,
-            volumes: settled,
-            copies: memory.known.copies,
-            claims: memory.known.claims,
+        protection: if desired.deletion_protection {
+            Some(context.policies.policy_state().await)
+        } else {
+            None
         },
-        settled: !former && (asked_before || pods.values().filter(|pod| pod.alive).all(asked)),
+        cache: ReconcileCache {
+            secret: Some(cached_secret),
+            certificates_checked_at: state.cache.certificates_checked_at,
+            volumes: settled,
+            volume_snapshots: state.cache.volume_snapshots,
+            claims_listed_at: state.cache.claims_listed_at,
+        },
+        settled: !former && (reconciled_before || pods.values().filter(|pod| pod.alive).all(was_contacted)),
     })
 }
 
-fn archive_size(want: &ValidatedCluster, children: &BTreeMap<ChildRef, ChildSeen>) -> Option<String> {
-    let set = ChildRef { kind: Kind::StatefulSet, name: want.name.archive_set() };
+fn archive_size(desired: &ValidatedCluster, children: &BTreeMap<ChildRef, ObservedChild>) -> Option<String> {
+    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.archive_set() };
     children.get(&set)?.annotations.get(ANNOTATION_SIZE).cloned()
 }
 
-fn members(
+fn observe_nodes(
     context: &Context,
-    want: &ValidatedCluster,
-    pods: &BTreeMap<String, PodSeen>,
-) -> (Vec<InstanceSeen>, Vec<StorageSeen>) {
-    let node_of = |pod: Option<&PodSeen>| pod.map(|pod| context.nodes.get(&pod.uid)).unwrap_or_default();
-    // Pods above the number asked for are on their way out, and one of them may still be the writer.
-    let is_instance = |pod: &&PodSeen| {
-        pod.labels.get(LABEL_COMPONENT).is_some_and(|part| part == Component::Instance.label())
+    desired: &ValidatedCluster,
+    pods: &BTreeMap<String, ObservedPod>,
+) -> (Vec<ObservedInstance>, Vec<ObservedStorageNode>) {
+    let node_of = |pod: Option<&ObservedPod>| pod.map(|pod| context.nodes.get(&pod.uid)).unwrap_or_default();
+    // Include pods beyond the desired count: they are terminating, but one of them may still be the writer.
+    let is_instance = |pod: &&ObservedPod| {
+        pod.labels.get(LABEL_COMPONENT).is_some_and(|component| component == Component::Instance.label())
     };
-    let existing = pods.values().filter(is_instance).filter_map(|pod| want.name.ordinal_of(&pod.name));
-    let ordinals: std::collections::BTreeSet<u16> = (0..want.instances).chain(existing).collect();
+    let existing = pods.values().filter(is_instance).filter_map(|pod| desired.name.ordinal_of(&pod.name));
+    let ordinals: std::collections::BTreeSet<u16> = (0..desired.instances).chain(existing).collect();
     let instances = ordinals.into_iter().map(|ordinal| {
-        let name = want.name.instance(ordinal);
+        let name = desired.name.instance(ordinal);
         let pod = pods.get(&name);
-        InstanceSeen { ordinal, pod: pod.cloned(), node: node_of(pod), name }
+        ObservedInstance { ordinal, pod: pod.cloned(), node: node_of(pod), name }
     });
-    let storage = (0..want.storage_nodes).map(|id| {
-        let name = want.name.storage_node(id);
+    let storage = (0..desired.storage_nodes).map(|id| {
+        let name = desired.name.storage_node(id);
         let pod = pods.get(&name);
-        StorageSeen { pod: pod.cloned(), node: node_of(pod), name }
+        ObservedStorageNode { pod: pod.cloned(), node: node_of(pod), name }
     });
     (instances.collect(), storage.collect())
 }
 
-async fn zones(context: &Context, pods: &BTreeMap<String, PodSeen>) -> Vec<(String, String)> {
+async fn missing_zone_labels(
+    context: &Context,
+    pods: &BTreeMap<String, ObservedPod>,
+) -> Vec<(String, String)> {
     let mut zones = Vec::new();
     for pod in pods.values().filter(|pod| pod.alive && pod.zone.is_none()) {
-        if let Some(machine) = &pod.node
-            && let Some(zone) = context.zones.of(machine).await
+        if let Some(node_name) = &pod.node
+            && let Some(zone) = context.zones.zone_of_node(node_name).await
         {
             zones.push((pod.name.clone(), zone));
         }
@@ -412,89 +432,91 @@ async fn zones(context: &Context, pods: &BTreeMap<String, PodSeen>) -> Vec<(Stri
     zones
 }
 
-/// What the StatefulSet's pods are made of. Only one that an older operator has made is read for it, once.
-async fn frames(
+/// Returns a StatefulSet's base templates from its annotation. A StatefulSet from an older operator has none,
+/// so it is read once and adopted.
+async fn load_base_templates(
     context: &Context,
     at: &ClusterRef,
     cluster: &AuroraCluster,
-    want: &ValidatedCluster,
-    part: Component,
-    children: &BTreeMap<ChildRef, ChildSeen>,
-) -> Result<Frames, ObserveError> {
-    let name = set_name(want, part);
-    let written = |annotations: &BTreeMap<String, String>| {
-        annotations.get(ANNOTATION_FRAMES).and_then(|text| serde_json::from_str(text).ok())
+    desired: &ValidatedCluster,
+    component: Component,
+    children: &BTreeMap<ChildRef, ObservedChild>,
+) -> Result<BaseTemplates, ObserveError> {
+    let name = stateful_set_name(desired, component);
+    let parse_annotation = |annotations: &BTreeMap<String, String>| {
+        annotations.get(ANNOTATION_BASE_TEMPLATES).and_then(|text| serde_json::from_str(text).ok())
     };
-    let child = ChildRef { kind: Kind::StatefulSet, name: name.clone() };
+    let child = ChildRef { kind: ChildKind::StatefulSet, name: name.clone() };
     let Some(child) = children.get(&child) else {
-        // The storage nodes' may be about to be made again.
-        let parked = ChildRef { kind: Kind::Service, name };
+        // While the storage StatefulSet is being recreated, its Service holds the annotation.
+        let service_ref = ChildRef { kind: ChildKind::Service, name };
         return Ok(children
-            .get(&parked)
-            .and_then(|service| written(&service.annotations))
+            .get(&service_ref)
+            .and_then(|service| parse_annotation(&service.annotations))
             .unwrap_or_default());
     };
-    if let Some(frames) = written(&child.annotations) {
-        return Ok(frames);
+    if let Some(templates) = parse_annotation(&child.annotations) {
+        return Ok(templates);
     }
     let resource = ApiResource::erase::<StatefulSet>(&());
     let sets: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &at.namespace, &resource);
     let set = sets.get_opt(&name).await;
-    let set = set.map_err(|source| ObserveError::Set { name, source: Box::new(source) })?;
-    let Some(set) = set else { return Ok(Frames::default()) };
-    if let Some(frames) = set.metadata.annotations.as_ref().and_then(written) {
-        return Ok(frames);
+    let set = set.map_err(|source| ObserveError::StatefulSet { name, source: Box::new(source) })?;
+    let Some(set) = set else { return Ok(BaseTemplates::default()) };
+    if let Some(templates) = set.metadata.annotations.as_ref().and_then(parse_annotation) {
+        return Ok(templates);
     }
-    let seen = cluster.status.as_ref().map(|status| status.observed_generation);
-    let unchanged = seen.is_some() && seen == cluster.metadata.generation;
-    Ok(Frames::adopt(&set.data["spec"]["template"], want, part, unchanged))
+    let observed_generation = cluster.status.as_ref().map(|status| status.observed_generation);
+    let unchanged = observed_generation.is_some() && observed_generation == cluster.metadata.generation;
+    Ok(BaseTemplates::adopt(&set.data["spec"]["template"], desired, component, unchanged))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SecretSeen {
+enum SecretState {
     Absent,
-    /// Made by us or by the user.
-    There,
-    /// About to be deleted with the cluster of the same name that it was made for.
-    OfFormerCluster,
+    /// The operator or the user has created the Secret.
+    Present,
+    /// The Secret belongs to a deleted cluster with the same name and is about to be garbage-collected.
+    OwnedByDeletedCluster,
 }
 
-/// Looks for the Secret where that was not done lately. The operator's own are watched, others are not.
-async fn look_for_secret(
+/// Checks whether the credentials Secret exists, unless it was checked recently. Only Secrets that the
+/// operator created are watched.
+async fn check_secret(
     context: &Context,
     at: &ClusterRef,
-    want: &ValidatedCluster,
+    desired: &ValidatedCluster,
     uid: &str,
-    before: Option<SecretKnown>,
-    children: &BTreeMap<ChildRef, ChildSeen>,
-) -> Result<(SecretSeen, SecretKnown), ObserveError> {
-    let name = want.secret_name.clone();
-    let (seen, looked, version) = match &before {
-        Some(known) if known.looked.elapsed() < SECRET_MEMORY => {
-            let watched = children.get(&ChildRef { kind: Kind::Secret, name: name.clone() });
-            let version = watched.map(|secret| secret.version.clone()).or_else(|| known.version.clone());
-            (SecretSeen::There, known.looked, version)
+    before: Option<CachedSecret>,
+    children: &BTreeMap<ChildRef, ObservedChild>,
+) -> Result<(SecretState, CachedSecret), ObserveError> {
+    let name = desired.secret_name.clone();
+    let (state, checked_at, version) = match &before {
+        Some(cache) if cache.checked_at.elapsed() < SECRET_CACHE_TTL => {
+            let watched = children.get(&ChildRef { kind: ChildKind::Secret, name: name.clone() });
+            let version = watched.map(|secret| secret.version.clone()).or_else(|| cache.version.clone());
+            (SecretState::Present, cache.checked_at, version)
         }
         _ => {
             let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
             let found = secrets.get_metadata_opt(&name).await;
             let found = found
                 .map_err(|source| ObserveError::Secret { name: name.clone(), source: Box::new(source) })?;
-            let seen = match found.as_ref().map(|secret| owner_uid(secret, &at.name)) {
-                None => SecretSeen::Absent,
-                Some(Some(owner)) if owner != uid => SecretSeen::OfFormerCluster,
-                Some(_) => SecretSeen::There,
+            let state = match found.as_ref().map(|secret| owner_uid(secret, &at.name)) {
+                None => SecretState::Absent,
+                Some(Some(owner)) if owner != uid => SecretState::OwnedByDeletedCluster,
+                Some(_) => SecretState::Present,
             };
-            (seen, Instant::now(), found.as_ref().map(Version::of))
+            (state, Instant::now(), found.as_ref().map(ObjectVersion::from_object))
         }
     };
     let other = before.as_ref().is_some_and(|before| before.version.is_some() && before.version != version);
-    let changed = if other { Some(Instant::now()) } else { before.and_then(|before| before.changed) };
-    Ok((seen, SecretKnown { name, looked, version, changed }))
+    let changed = if other { Some(Instant::now()) } else { before.and_then(|before| before.changed_at) };
+    Ok((state, CachedSecret { name, checked_at, version, changed_at: changed }))
 }
 
-/// So many random characters of 64: each has 6 bits.
-pub(crate) fn random_word(length: usize) -> Result<String, getrandom::Error> {
+/// Returns a random string of `length` characters, each with 6 bits of entropy.
+pub(crate) fn random_token(length: usize) -> Result<String, getrandom::Error> {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut bytes = vec![0_u8; length];
     getrandom::fill(&mut bytes)?;

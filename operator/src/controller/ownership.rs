@@ -7,14 +7,14 @@ use crds::validate::ValidatedCluster;
 use futures::future::try_join_all;
 use kube::ResourceExt;
 
-use super::apply::api;
-use super::observe::{ObserveError, Observed};
-use super::plan::{Plan, Step};
-use crate::children::{ChildRef, ClusterRef, Kind, owner_uid};
+use super::apply::dynamic_api;
+use super::observe::{ObserveError, ObservedCluster};
+use super::plan::{PlanStep, ReconcilePlan};
+use crate::children::{ChildKind, ChildRef, ClusterRef, owner_uid};
 use crate::context::Context;
 
-/// Whether an object belongs to the cluster of this name: the cluster controls it, or it has the cluster's labels and no
-/// controller, as after `kubectl delete --cascade=orphan` or a restore of the namespace.
+/// Returns whether an object belongs to the named cluster: the cluster controls it, or it has the cluster's
+/// labels and no controller, as after `kubectl delete --cascade=orphan` or a restore of the namespace.
 pub(crate) fn is_owned(object: &impl ResourceExt, cluster: &str) -> bool {
     let has_controller = object.owner_references().iter().any(|owner| owner.controller == Some(true));
     let labels = [(LABEL_NAME, APPLICATION), (LABEL_INSTANCE, cluster), (LABEL_MANAGED_BY, OPERATOR)];
@@ -27,72 +27,84 @@ pub(crate) fn is_owned(object: &impl ResourceExt, cluster: &str) -> bool {
 /// # Errors
 ///
 /// If the API server does not say whether an object exists.
-pub(super) async fn restrict(
+pub(super) async fn restrict_to_owned(
     context: &Context,
     at: &ClusterRef,
-    want: &ValidatedCluster,
-    seen: &Observed,
-    plan: &mut Plan,
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    plan: &mut ReconcilePlan,
 ) -> Result<Vec<ChildRef>, ObserveError> {
-    let look_up =
-        async |child: ChildRef| match api(context, at, child.kind).get_metadata_opt(&child.name).await {
-            Ok(found) => Ok(found.is_some_and(|found| !is_owned(&found, &at.name)).then_some(child)),
-            Err(error) => Err(ObserveError::Owner { name: child.name, source: Box::new(error) }),
-        };
-    let foreign = try_join_all(unverified(want, seen, plan).into_iter().map(look_up)).await?;
-    Ok(drop_conflicts(want, seen, plan, foreign.into_iter().flatten().collect()))
+    let look_up = async |child: ChildRef| match dynamic_api(context, at, child.kind)
+        .get_metadata_opt(&child.name)
+        .await
+    {
+        Ok(found) => Ok(found.is_some_and(|found| !is_owned(&found, &at.name)).then_some(child)),
+        Err(error) => Err(ObserveError::Owner { name: child.name, source: Box::new(error) }),
+    };
+    let foreign = try_join_all(unverified_targets(desired, observed, plan).into_iter().map(look_up)).await?;
+    Ok(drop_conflicts(desired, observed, plan, foreign.into_iter().flatten().collect()))
 }
 
-/// The objects that a step writes or depends on. An EndpointSlice would add its addresses to any Service of its name.
-fn targets(step: &Step) -> Vec<ChildRef> {
-    let (Step::Apply(object) | Step::Renew(object)) = step else { return vec![] };
+/// Returns the objects that a step writes or affects. An EndpointSlice affects the Service of the same name,
+/// to which it adds its addresses.
+fn step_targets(step: &PlanStep) -> Vec<ChildRef> {
+    let (PlanStep::Apply(object) | PlanStep::ApplyBestEffort(object)) = step else { return vec![] };
     let child = object.child.clone();
-    let service = ChildRef { kind: Kind::Service, name: child.name.clone() };
-    if child.kind == Kind::EndpointSlice { vec![child, service] } else { vec![child] }
+    let service = ChildRef { kind: ChildKind::Service, name: child.name.clone() };
+    if child.kind == ChildKind::EndpointSlice { vec![child, service] } else { vec![child] }
 }
 
-fn unverified(want: &ValidatedCluster, seen: &Observed, plan: &Plan) -> Vec<ChildRef> {
-    // The publisher writes this one, but cannot report a conflict.
-    let published = (want.mode == Mode::SingleMaster)
-        .then(|| ChildRef { kind: Kind::EndpointSlice, name: want.name.cluster_endpoint() });
-    let mut all: Vec<ChildRef> = plan.steps.iter().flat_map(targets).chain(published).collect();
-    all.retain(|child| !seen.owns(child));
+fn unverified_targets(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    plan: &ReconcilePlan,
+) -> Vec<ChildRef> {
+    // The publisher writes the cluster endpoint's EndpointSlice, but cannot report a conflict itself.
+    let published = (desired.mode == Mode::SingleMaster)
+        .then(|| ChildRef { kind: ChildKind::EndpointSlice, name: desired.name.cluster_endpoint() });
+    let mut all: Vec<ChildRef> = plan.steps.iter().flat_map(step_targets).chain(published).collect();
+    all.retain(|child| !observed.owns(child));
     all.sort();
     all.dedup();
     all
 }
 
 fn drop_conflicts(
-    want: &ValidatedCluster,
-    seen: &Observed,
-    plan: &mut Plan,
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    plan: &mut ReconcilePlan,
     mut foreign: Vec<ChildRef>,
 ) -> Vec<ChildRef> {
     let mut blocked = foreign.clone();
-    // A new StatefulSet mounts whatever claim has the right name. The storage nodes of a running cluster already use theirs.
+    // A new StatefulSet mounts any PVC with the right name. The storage nodes of a running cluster already
+    // use their PVCs.
     let is_new_set = |child: &ChildRef| {
-        child.kind == Kind::StatefulSet
-            && !seen.children.contains_key(child)
-            && (seen.kept.is_new() || child.name != want.name.storage())
+        child.kind == ChildKind::StatefulSet
+            && !observed.children.contains_key(child)
+            && (observed.pinned.is_new_cluster() || child.name != desired.name.storage())
     };
-    for set in plan.steps.iter().flat_map(targets).filter(is_new_set) {
-        let claims = seen.claims.iter().flatten();
-        for claim in claims.filter(|claim| claim.is_of(&set.name) && !claim.is_usable_by(&want.name)) {
-            foreign.push(ChildRef { kind: Kind::PersistentVolumeClaim, name: claim.name.clone() });
+    for set in plan.steps.iter().flat_map(step_targets).filter(is_new_set) {
+        let claims = observed.claims.iter().flatten();
+        for claim in
+            claims.filter(|claim| claim.belongs_to_set(&set.name) && !claim.is_usable_by(&desired.name))
+        {
+            foreign.push(ChildRef { kind: ChildKind::PersistentVolumeClaim, name: claim.name.clone() });
             blocked.push(set.clone());
         }
     }
-    if seen.kept.is_new() && !foreign.is_empty() {
-        // Half a cluster is of no use, and would leave claims behind.
+    if observed.pinned.is_new_cluster() && !foreign.is_empty() {
+        // Create nothing: a partial cluster is useless and would leave PVCs behind.
         plan.steps.clear();
     }
-    // Certificates are useless without the authority that has issued them.
-    let blocks_secrets = blocked.iter().any(|child| child.kind == Kind::Secret);
+    // Certificates are useless without their CA, so a conflict on one TLS Secret blocks both.
+    let blocks_secrets = blocked.iter().any(|child| child.kind == ChildKind::Secret);
     plan.steps.retain(|step| match step {
-        Step::Create(object) | Step::Renew(object) if blocks_secrets && object.child.kind == Kind::Secret => {
-            object.child.name == want.secret_name
+        PlanStep::Create(object) | PlanStep::ApplyBestEffort(object)
+            if blocks_secrets && object.child.kind == ChildKind::Secret =>
+        {
+            object.child.name == desired.secret_name
         }
-        _ => !targets(step).iter().any(|child| blocked.contains(child)),
+        _ => !step_targets(step).iter().any(|child| blocked.contains(child)),
     });
     foreign
 }
@@ -103,31 +115,35 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::children::ChildSeen;
-    use crate::controller::apply::Done;
+    use crate::children::ObservedChild;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::{owner, settings};
-    use crate::controller::build::{self, Kept};
-    use crate::controller::claims::ClaimSeen;
+    use crate::controller::build::{self, PinnedState};
+    use crate::controller::claims::ObservedClaim;
     use crate::controller::plan::plan;
-    use crate::controller::plan::tests::{seen, specified};
-    use crate::controller::status::{next, notes};
+    use crate::controller::plan::tests::{default_spec, observed_cluster};
+    use crate::controller::status::{next_status, transition_events};
 
-    fn whole_plan(seen: &Observed) -> Plan {
-        plan(&specified(), seen, build::objects(&specified(), &owner(), &settings(), &seen.kept))
+    fn full_plan(observed: &ObservedCluster) -> ReconcilePlan {
+        plan(
+            &default_spec(),
+            observed,
+            build::desired_objects(&default_spec(), &owner(), &settings(), &observed.pinned),
+        )
     }
 
     fn service(name: &str) -> ChildRef {
-        ChildRef { kind: Kind::Service, name: name.to_owned() }
+        ChildRef { kind: ChildKind::Service, name: name.to_owned() }
     }
 
     #[test]
-    fn an_object_is_owned_by_its_controller_or_without_one_by_all_three_labels() {
+    fn ownership_requires_controller_reference_or_all_three_labels() {
         let owned = |metadata: Value| {
             let service: Service =
                 serde_json::from_value(json!({ "metadata": metadata })).expect("a Service");
             is_owned(&service, "shop")
         };
-        let labels = specified().name.labels();
+        let labels = default_spec().name.labels();
         let controller = |kind, name| json!([{ "apiVersion": "v1", "kind": kind, "name": name, "uid": "u", "controller": true }]);
         assert!(owned(json!({ "ownerReferences": controller("AuroraCluster", "shop") })));
         assert!(owned(json!({ "labels": labels })));
@@ -140,38 +156,38 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_with_a_name_conflict_creates_nothing_and_says_why() {
-        let mut seen = Observed { kept: Kept::default(), ..seen("---") };
-        let mut plan = whole_plan(&seen);
-        assert!(unverified(&specified(), &seen, &plan).contains(&service("shop-storage")));
-        let conflicts = drop_conflicts(&specified(), &seen, &mut plan, vec![service("shop-storage")]);
+    fn new_cluster_with_name_conflict_creates_nothing_and_reports_it() {
+        let mut observed = ObservedCluster { pinned: PinnedState::default(), ..observed_cluster("---") };
+        let mut plan = full_plan(&observed);
+        assert!(unverified_targets(&default_spec(), &observed, &plan).contains(&service("shop-storage")));
+        let conflicts = drop_conflicts(&default_spec(), &observed, &mut plan, vec![service("shop-storage")]);
         assert_eq!(plan.steps, []);
-        let done = Done { conflicts, ..Done::default() };
+        let outcome = ReconcileOutcome { conflicts, ..ReconcileOutcome::default() };
         for warnings in [1, 0] {
-            let status = next(&specified(), &seen, &done, "");
+            let status = next_status(&default_spec(), &observed, &outcome, "");
             let ready = &status.conditions[0];
             assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "NameConflict"));
             assert!(ready.message.contains("Service shop-storage"), "{}", ready.message);
-            let told = notes(&seen.status, &status);
-            assert_eq!(told.iter().filter(|note| note.text == ready.message).count(), warnings);
-            seen.status = status;
+            let reported = transition_events(&observed.status, &status);
+            assert_eq!(reported.iter().filter(|event| event.message == ready.message).count(), warnings);
+            observed.status = status;
         }
     }
 
     #[test]
     fn a_running_cluster_skips_only_the_foreign_service_and_its_endpoints() {
-        let seen = seen("xrr");
-        let mut plan = whole_plan(&seen);
+        let observed = observed_cluster("xrr");
+        let mut plan = full_plan(&observed);
         let before = plan.steps.len();
-        drop_conflicts(&specified(), &seen, &mut plan, vec![service("shop-2")]);
+        drop_conflicts(&default_spec(), &observed, &mut plan, vec![service("shop-2")]);
         assert_eq!(plan.steps.len(), before - 2);
-        assert!(plan.steps.iter().flat_map(targets).all(|child| child.name != "shop-2"));
+        assert!(plan.steps.iter().flat_map(step_targets).all(|child| child.name != "shop-2"));
     }
 
     #[test]
-    fn claims_of_a_deleted_cluster_are_used_and_those_of_another_application_are_not() {
+    fn claims_of_deleted_cluster_are_reused_but_foreign_claims_are_not() {
         let cases = [
-            (json!(specified().name.archive_selector()), true),
+            (json!(default_spec().name.archive_selector()), true),
             (json!({ LABEL_INSTANCE: "shop" }), true),
             (json!({}), true),
             (json!({ LABEL_INSTANCE: "shop", LABEL_NAME: "minio" }), false),
@@ -179,21 +195,26 @@ mod tests {
         ];
         for (labels, usable) in cases {
             let labels = serde_json::from_value(labels).expect("labels");
-            let claim = ClaimSeen { name: "data-shop-storage-0".to_owned(), labels, ..ClaimSeen::default() };
-            let seen = Observed { kept: Kept::default(), claims: Some(vec![claim.clone()]), ..seen("---") };
-            let mut plan = whole_plan(&seen);
-            let protects = |step: &Step| matches!(step, Step::AnnotateClaim { annotations, .. } if annotations.to_string().contains("Prune=false"));
+            let claim =
+                ObservedClaim { name: "data-shop-storage-0".to_owned(), labels, ..ObservedClaim::default() };
+            let observed = ObservedCluster {
+                pinned: PinnedState::default(),
+                claims: Some(vec![claim.clone()]),
+                ..observed_cluster("---")
+            };
+            let mut plan = full_plan(&observed);
+            let protects = |step: &PlanStep| matches!(step, PlanStep::AnnotateClaim { annotations, .. } if annotations.to_string().contains("Prune=false"));
             assert_eq!(plan.steps.iter().any(protects), usable, "{claim:?}");
-            let conflicts = drop_conflicts(&specified(), &seen, &mut plan, vec![]);
+            let conflicts = drop_conflicts(&default_spec(), &observed, &mut plan, vec![]);
             assert_eq!((conflicts.is_empty(), plan.steps.is_empty()), (usable, !usable), "{claim:?}");
         }
     }
 
     #[test]
     fn a_service_that_only_has_the_clusters_labels_is_not_deleted() {
-        let mut seen = seen("Wrr");
-        // `kubectl expose service shop-0 --name shop-public` copies them.
-        seen.children.insert(service("shop-public"), ChildSeen::default());
-        assert!(!whole_plan(&seen).steps.iter().any(|step| matches!(step, Step::Delete(_))));
+        let mut observed = observed_cluster("Wrr");
+        // `kubectl expose service shop-0 --name shop-public` copies the labels.
+        observed.children.insert(service("shop-public"), ObservedChild::default());
+        assert!(!full_plan(&observed).steps.iter().any(|step| matches!(step, PlanStep::Delete(_))));
     }
 }

@@ -1,18 +1,19 @@
-//! What to do next, as data. No client and no clock: equal inputs give equal plans.
+//! Computes the reconciliation plan from the desired and observed state. It uses no client and no clock, so
+//! equal inputs give equal plans.
 //!
-//! Where the cluster endpoint leads is not decided here, but by every replica of the operator (`crate::publisher`).
+//! The cluster endpoint is not planned here: every operator replica updates it (`crate::publisher`).
 //!
 //! Invariants:
-//! - From the loss of a writer until the cluster endpoint leads to the next one no other EndpointSlice is written:
-//!   kube-proxy would hold the next change, which is the new writer's, back for a second.
-//! - A failover that was asked for is taken before anything is done about it, so that nobody does it twice.
+//! - No other EndpointSlice is written between the loss of a writer and the switch of the cluster endpoint,
+//!   because kube-proxy would then delay the switch by a second.
+//! - A failover request is acknowledged before it is acted on, so that it never runs twice.
 
 pub(crate) mod backtrack;
-pub(crate) mod beginnings;
+pub(crate) mod bootstrap;
 mod endpoints;
 mod failover;
 pub(crate) mod image;
-pub(crate) mod peers;
+pub(crate) mod node_tls;
 mod requests;
 pub(crate) mod rollout;
 mod secret;
@@ -29,147 +30,167 @@ use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
 use serde_json::Value;
 
-use super::build::{self, Object};
-use super::observe::Observed;
-use super::status::Note;
-use crate::children::{ChildRef, Kind};
-use rollout::Rollout;
+use super::build::{self, DesiredObject};
+use super::observe::ObservedCluster;
+use super::status::ClusterEvent;
+use crate::children::{ChildKind, ChildRef};
+use rollout::RolloutProgress;
 
-/// One thing to do.
+/// One step of a reconciliation plan.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Step {
-    /// Sets or removes the label that tells a pod's role.
-    Label { pod: String, role: Option<&'static str> },
-    /// Sets the label that tells a pod's zone.
-    Locate { pod: String, zone: String },
-    /// Server-side apply.
-    Apply(Object),
-    /// Server-side apply to what works as it is, for now.
-    Renew(Object),
-    /// Creates the object if there is none of its name.
-    Create(Object),
-    /// Deletes what is no longer asked for.
+pub(crate) enum PlanStep {
+    /// Sets or removes a pod's role label.
+    SetRoleLabel { pod: String, role: Option<&'static str> },
+    /// Sets a pod's zone label.
+    SetZoneLabel { pod: String, zone: String },
+    /// Applies the object with server-side apply.
+    Apply(DesiredObject),
+    /// Applies an object whose current version still works, so a failure does not stop the plan.
+    ApplyBestEffort(DesiredObject),
+    /// Creates the object unless one with its name exists.
+    Create(DesiredObject),
+    /// Deletes an object that is no longer desired.
     Delete(ChildRef),
-    /// Takes an annotation away that has been heeded. Whatever follows is left out if the resource has changed since it was seen.
-    Take(&'static str),
+    /// Removes a request annotation that has been handled. Later steps are skipped if the resource has
+    /// changed since it was observed.
+    RemoveAnnotation(&'static str),
     /// Records in the status which values of an annotation have been handled. Later steps are skipped if the resource has
     /// changed since it was observed.
-    Record { annotation: &'static str, values: Vec<String> },
-    /// Has the archive make a moment.
-    Prepare { archive: IpAddr, moment: u64 },
-    /// Has the archive keep a snapshot by name.
-    Snapshot { archive: IpAddr, name: String },
-    /// Has it keep one no longer, once its VolumeSnapshot is gone, if it has one.
-    Forget { archive: IpAddr, name: String, copy: Option<String> },
-    /// Has the volumes' storage keep what is on the archive's.
-    Copy(Object),
-    /// Asks the writer of that epoch to hand over, once the replicas know to whom.
-    Resign { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
-    /// Tells an instance what to go by from now on.
-    Configure { instance: IpAddr, settings: Settings },
-    /// Writes these fields into the specification. Whatever follows is left out if the resource has changed since it was
-    /// seen.
-    Specify(Value),
-    /// Deletes that very pod, so that Kubernetes makes it anew, unless that would exceed its disruption budget.
-    Replace { pod: String, uid: String },
-    /// Changes something about the pod that nobody reads, so that its kubelet looks at it.
-    Refresh { pod: String },
-    /// Has a storage node's claim ask for a larger volume.
-    Grow { claim: String, to: String },
-    /// Sets annotations of a claim; null removes one.
+    RecordHandled { annotation: &'static str, values: Vec<String> },
+    /// Asks the archive to build a restore point.
+    PrepareRestorePoint { archive: IpAddr, target_time: u64 },
+    /// Asks the archive to create a named snapshot.
+    CreateSnapshot { archive: IpAddr, name: String },
+    /// Deletes a snapshot's VolumeSnapshot, if it has one, and then the snapshot.
+    DeleteSnapshot { archive: IpAddr, name: String, volume_snapshot: Option<String> },
+    /// Creates a VolumeSnapshot of the archive's volume.
+    CreateVolumeSnapshot(DesiredObject),
+    /// Notifies the replicas of the successor, then asks the writer of this epoch to step down.
+    StepDown { writer: IpAddr, epoch: u64, others: Vec<IpAddr>, to: Option<String> },
+    /// Sends new settings to a running instance.
+    SendSettings { instance: IpAddr, settings: Settings },
+    /// Merges these fields into the spec. Later steps are skipped if the resource has changed since it was
+    /// observed.
+    PatchSpec(Value),
+    /// Evicts the pod with this UID so that it is recreated, unless its PodDisruptionBudget forbids that.
+    EvictPod { pod: String, uid: String },
+    /// Updates an annotation on the pod so that the kubelet resyncs its mounted Secrets.
+    RefreshPod { pod: String },
+    /// Raises the storage request of a storage node's PVC.
+    ExpandClaim { claim: String, to: String },
+    /// Sets annotations on a PVC. A null value removes an annotation.
     AnnotateClaim { claim: String, annotations: Value },
-    /// Deletes the object and leaves what belongs to it: the next pass makes it anew, and it takes that over.
-    Release(ChildRef),
-    /// Says so.
-    Tell(Note),
+    /// Deletes the object but orphans its dependents. The next reconciliation recreates it, and it adopts
+    /// them.
+    DeleteOrphaning(ChildRef),
+    /// Emits a Kubernetes event.
+    EmitEvent(ClusterEvent),
 }
 
-/// Everything to do, in order, and what becomes of a failover that was asked for.
+/// The ordered steps of one reconciliation, and the next state of the operations in progress.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Plan {
-    pub(crate) steps: Vec<Step>,
+pub(crate) struct ReconcilePlan {
+    pub(crate) steps: Vec<PlanStep>,
     pub(crate) requested_failover: Option<RequestedFailover>,
-    /// What becomes of a way back that was asked for.
+    /// The next state of the requested backtrack.
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
-    /// How far pods are being replaced, if they are.
-    pub(crate) rollout: Option<Rollout>,
+    /// The progress of the rolling update, if one is in progress.
+    pub(crate) rollout: Option<RolloutProgress>,
 }
 
-/// Decides.
-pub(crate) fn plan(want: &ValidatedCluster, seen: &Observed, objects: Vec<Object>) -> Plan {
-    let mut steps = endpoints::steps(want, seen);
-    steps.extend(image::steps(want, seen));
-    steps.extend(peers::steps(want, seen));
-    if let Some(credentials) = &seen.new_credentials {
-        steps.push(Step::Create(build::secret(want, &seen.owner, credentials)));
-        steps.push(Step::Tell(Note {
+/// Computes the complete plan for a cluster.
+pub(crate) fn plan(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    objects: Vec<DesiredObject>,
+) -> ReconcilePlan {
+    let mut steps = endpoints::steps(desired, observed);
+    steps.extend(image::steps(desired, observed));
+    steps.extend(node_tls::steps(desired, observed));
+    if let Some(credentials) = &observed.new_credentials {
+        steps.push(PlanStep::Create(build::credentials_secret(desired, &observed.owner, credentials)));
+        steps.push(PlanStep::EmitEvent(ClusterEvent {
             kind: EventType::Normal,
             reason: EventReason::CredentialsCreated,
-            text: format!("made the Secret {} with a random password", want.secret_name),
+            message: format!("created Secret {} with a random administrator password", desired.secret_name),
         }));
     }
-    if let Some((made, there)) = &seen.new_peer_certificates {
-        let secrets = build::peers::secrets(want, &seen.owner, made);
-        let there = [there.authorities, there.certificates];
-        steps.extend(secrets.into_iter().zip(there).map(|(secret, there)| match there {
-            true => Step::Renew(secret),
-            false => Step::Create(secret),
+    if let Some((certificates, existing)) = &observed.new_peer_certificates {
+        let secrets = build::node_tls::secrets(desired, &observed.owner, certificates);
+        let existing = [existing.authorities, existing.certificates];
+        steps.extend(secrets.into_iter().zip(existing).map(|(secret, existing)| match existing {
+            true => PlanStep::ApplyBestEffort(secret),
+            false => PlanStep::Create(secret),
         }));
     }
-    // First, so that the claims record a backtrack before any disk is replaced.
-    steps.extend(super::claims::steps(want, seen));
-    let orphans = orphans(seen, &objects, want);
-    steps.extend(objects.into_iter().filter(|object| is_stale(seen, object)).map(Step::Apply));
-    steps.extend(orphans.into_iter().map(Step::Delete));
-    steps.extend(volumes::steps(want, seen));
-    steps.extend(seen.zones.iter().cloned().map(|(pod, zone)| Step::Locate { pod, zone }));
-    steps.extend(secret::steps(seen));
-    steps.extend(settings::steps(want, seen));
-    let (back, requested_backtrack) = backtrack::steps(want, seen);
-    steps.extend(back);
-    let (failover, requested_failover) = failover::steps(want, seen);
+    // This comes first, so that the PVCs record a backtrack before any disk is replaced.
+    steps.extend(super::claims::steps(desired, observed));
+    let orphans = obsolete_children(observed, &objects, desired);
+    steps.extend(objects.into_iter().filter(|object| needs_apply(observed, object)).map(PlanStep::Apply));
+    steps.extend(orphans.into_iter().map(PlanStep::Delete));
+    steps.extend(volumes::steps(desired, observed));
+    steps.extend(
+        observed.missing_zone_labels.iter().cloned().map(|(pod, zone)| PlanStep::SetZoneLabel { pod, zone }),
+    );
+    steps.extend(secret::steps(observed));
+    steps.extend(settings::steps(desired, observed));
+    let (backtrack_steps, requested_backtrack) = backtrack::steps(desired, observed);
+    steps.extend(backtrack_steps);
+    let (failover, requested_failover) = failover::steps(desired, observed);
     steps.extend(failover);
-    let (replacements, requested_failover, rollout) = rollout::steps(want, seen, requested_failover);
+    let (replacements, requested_failover, rollout) = rollout::steps(desired, observed, requested_failover);
     steps.extend(replacements);
-    steps.extend(snapshots::steps(want, seen));
-    steps.extend(requests::steps(seen));
-    Plan { steps, requested_failover, requested_backtrack, rollout }
+    steps.extend(snapshots::steps(desired, observed));
+    steps.extend(requests::steps(observed));
+    ReconcilePlan { steps, requested_failover, requested_backtrack, rollout }
 }
 
-/// Only where the endpoints lead, and the pods' labels.
-pub(crate) fn endpoints(want: &ValidatedCluster, seen: &Observed) -> Plan {
-    let requested_failover = seen.status.requested_failover.clone();
-    let requested_backtrack = seen.status.requested_backtrack.clone();
-    Plan { steps: endpoints::steps(want, seen), requested_failover, requested_backtrack, rollout: None }
+/// Computes a plan that updates only the endpoints and the pods' role labels.
+pub(crate) fn endpoints(desired: &ValidatedCluster, observed: &ObservedCluster) -> ReconcilePlan {
+    let requested_failover = observed.status.requested_failover.clone();
+    let requested_backtrack = observed.status.requested_backtrack.clone();
+    ReconcilePlan {
+        steps: endpoints::steps(desired, observed),
+        requested_failover,
+        requested_backtrack,
+        rollout: None,
+    }
 }
 
-/// Whether an object must be applied: it is not there, was changed by somebody else, or something else is
-/// asked for than was applied last.
-fn is_stale(seen: &Observed, object: &Object) -> bool {
-    let there = seen.children.get(&object.child);
-    if there.is_some_and(|child| child.deleting) {
-        // Once it is gone it is made again.
+/// Returns whether an object must be applied: it is missing, it was modified externally, or its desired state
+/// has changed.
+fn needs_apply(observed: &ObservedCluster, object: &DesiredObject) -> bool {
+    let existing = observed.children.get(&object.child);
+    if existing.is_some_and(|child| child.deleting) {
+        // The object is recreated once its deletion has finished.
         return false;
     }
-    let there = there.map(|child| &child.version);
-    match seen.applied.get(&object.child) {
-        Some((hash, version)) => *hash != object.hash() || there != Some(version),
+    let existing = existing.map(|child| &child.version);
+    match observed.applied.get(&object.child) {
+        Some((hash, version)) => *hash != object.hash() || existing != Some(version),
         None => true,
     }
 }
 
-/// Owned objects that nothing asks for: the endpoints of instances that were scaled away.
-fn orphans(seen: &Observed, objects: &[Object], want: &ValidatedCluster) -> Vec<ChildRef> {
-    // Addresses of pods that are gone for long may soon be somebody else's.
-    let slices = if seen.sleeps(want) { vec![] } else { endpoints::slices(want) };
-    let wanted = |child: &ChildRef| match child.kind {
-        Kind::Secret | Kind::PersistentVolumeClaim | Kind::VolumeSnapshot => true,
-        Kind::EndpointSlice => slices.contains(&child.name),
-        Kind::StatefulSet | Kind::Service | Kind::PodDisruptionBudget => {
+/// Returns the owned objects that are no longer desired, such as the endpoints of instances removed by
+/// scaling down.
+fn obsolete_children(
+    observed: &ObservedCluster,
+    objects: &[DesiredObject],
+    desired: &ValidatedCluster,
+) -> Vec<ChildRef> {
+    // Delete a hibernated cluster's EndpointSlices, because its pod addresses may be reassigned to other
+    // pods.
+    let slices =
+        if observed.is_hibernated(desired) { vec![] } else { endpoints::managed_slice_names(desired) };
+    let is_desired = |child: &ChildRef| match child.kind {
+        ChildKind::Secret | ChildKind::PersistentVolumeClaim | ChildKind::VolumeSnapshot => true,
+        ChildKind::EndpointSlice => slices.contains(&child.name),
+        ChildKind::StatefulSet | ChildKind::Service | ChildKind::PodDisruptionBudget => {
             objects.iter().any(|object| object.child == *child)
         }
     };
-    seen.children.keys().filter(|child| seen.owns(child) && !wanted(child)).cloned().collect()
+    observed.children.keys().filter(|child| observed.owns(child) && !is_desired(child)).cloned().collect()
 }
 
 #[cfg(test)]

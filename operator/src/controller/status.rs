@@ -1,5 +1,5 @@
-//! The status after a pass: pure, from what was seen and done; and its writing, with the Events that the
-//! difference to the status before is worth.
+//! Computes a cluster's next status from the observed state and the outcome of the reconciliation, writes it,
+//! and emits events for the transitions.
 
 mod backtrack;
 mod backup;
@@ -30,123 +30,152 @@ use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tracing::warn;
 
-use super::apply::Done;
-use super::build::budget::write_quorum;
-use super::observe::{InstanceSeen, Observed, StorageSeen};
-use super::plan::backtrack::incomplete;
-use super::plan::rollout::Rollout;
-use super::plan::settings::refused;
-use super::plan::snapshots::made;
-use super::volumes::Volumes;
+use super::apply::ReconcileOutcome;
+use super::build::disruption_budget::write_quorum;
+use super::observe::{ObservedCluster, ObservedInstance, ObservedStorageNode};
+use super::plan::backtrack::incomplete_backtrack;
+use super::plan::rollout::RolloutProgress;
+use super::plan::settings::rejected_parameters;
+use super::plan::snapshots::created_snapshot;
+use super::volumes::ObservedVolumes;
 use crate::children::ClusterRef;
 use crate::context::{Context, FIELD_MANAGER};
-use crate::nodes::coarse_lag;
+use crate::node_status::round_up_lag;
 
-/// An Event to be.
+/// A Kubernetes event that has not been published yet.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Note {
+pub(crate) struct ClusterEvent {
     pub(crate) kind: EventType,
     pub(crate) reason: EventReason,
-    pub(crate) text: String,
+    pub(crate) message: String,
 }
 
-/// The next status. `own`: the image that this operator offers.
-pub(crate) fn next(want: &ValidatedCluster, seen: &Observed, done: &Done, own: &str) -> AuroraClusterStatus {
-    let old = &seen.status;
-    let wanted = || seen.instances.iter().filter(|instance| instance.ordinal < want.instances);
-    let ready = wanted().filter(|instance| instance.ready()).count();
-    let voting = seen.storage.iter().filter(|node| node.votes()).count();
-    let quorum = voting >= usize::from(write_quorum(want));
-    let writer = seen.writer(want);
-    let facts = Facts {
-        instances: usize::from(want.instances),
+/// Computes the cluster's next status.
+pub(crate) fn next_status(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
+    operator_image: &str,
+) -> AuroraClusterStatus {
+    let old = &observed.status;
+    let desired_instances =
+        || observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
+    let ready = desired_instances().filter(|instance| instance.is_ready()).count();
+    let voting = observed.storage.iter().filter(|node| node.is_voting()).count();
+    let quorum = voting >= usize::from(write_quorum(desired));
+    let writer = observed.writer(desired);
+    let health = ClusterHealth {
+        instances: usize::from(desired.instances),
         ready,
-        storage: usize::from(want.storage_nodes),
+        storage: usize::from(desired.storage_nodes),
         voting,
         quorum,
-        writes: match want.mode {
+        has_writer: match desired.mode {
             Mode::SingleMaster => writer.is_some(),
-            Mode::MultiMaster => seen.instances.iter().any(InstanceSeen::writes),
+            Mode::MultiMaster => observed.instances.iter().any(ObservedInstance::accepts_writes),
         },
     };
-    let was_ready = was_ready(old) || restarts_degraded(seen);
-    let mut conditions = facts.conditions(was_ready, seen);
-    if want.hibernated {
-        conditions = hibernation::conditions(&facts, seen);
+    let was_ready = was_ready(old) || restarts_degraded(observed);
+    let mut conditions = health.conditions(was_ready, observed);
+    if desired.hibernated {
+        conditions = hibernation::conditions(&health, observed);
     }
-    conflicts::report(&mut conditions, seen, &done.conflicts);
-    let updating = if seen.paused { paused() } else { updating(done.rollout.as_ref(), &refused(want, seen)) };
-    conditions.push(updating.finish(old, seen.generation, seen.now));
-    conditions.push(volumes::resizing(want, seen, done).finish(old, seen.generation, seen.now));
-    let protected = seen.protection.map(protection::protected);
-    conditions.extend(protected.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let backtrack = backtrack::condition(want, seen);
-    conditions.extend(backtrack.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let begun = bootstrap::begun(want, seen);
-    conditions.extend(begun.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let stored = backup::condition(want, seen);
-    conditions.extend(stored.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let kept = snapshots::condition(want, seen, done);
-    conditions.extend(kept.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let ineffective = parameters::warning(want, seen);
-    conditions.extend(ineffective.map(|draft| draft.finish(old, seen.generation, seen.now)));
-    let (earliest_restorable_time, latest_restorable_time) = backtrack::times(want, seen);
-    // Epochs of the moment to come have been used before.
-    let keeps_writer = want.mode == Mode::SingleMaster && seen.kept.backtracks.is_none();
+    conflicts::override_conditions(&mut conditions, observed, &outcome.conflicts);
+    let updating = if observed.paused {
+        paused_condition()
+    } else {
+        updating_condition(outcome.rollout.as_ref(), &rejected_parameters(desired, observed))
+    };
+    conditions.push(updating.into_condition(old, observed.generation, observed.now));
+    conditions.push(volumes::resizing_condition(desired, observed, outcome).into_condition(
+        old,
+        observed.generation,
+        observed.now,
+    ));
+    let protected = observed.protection.map(protection::protection_condition);
+    conditions.extend(protected.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let backtrack = backtrack::condition(desired, observed);
+    conditions.extend(backtrack.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let bootstrapped = bootstrap::bootstrapped_condition(desired, observed);
+    conditions.extend(bootstrapped.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let backup_condition = backup::condition(desired, observed);
+    conditions
+        .extend(backup_condition.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let snapshot_condition = snapshots::condition(desired, observed, outcome);
+    conditions
+        .extend(snapshot_condition.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let ineffective = parameters::warning_condition(desired, observed);
+    conditions.extend(ineffective.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
+    let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
+    // A backtrack reuses earlier epochs, so forget the writer and its epoch.
+    let keeps_writer = desired.mode == Mode::SingleMaster && observed.pinned.backtrack_stage.is_none();
     AuroraClusterStatus {
-        observed_generation: seen.generation,
-        phase: hibernation::phase(want, seen).unwrap_or_else(|| facts.phase(was_ready)).to_string(),
-        updating: done.rollout.as_ref().map(|rollout| format!("{}/{}", rollout.updated, rollout.pods)),
-        upgrade_available: want.image.as_ref().filter(|image| *image != own).map(|_| own.to_owned()),
-        ready: format!("{ready}/{}", want.instances),
-        // While there is none, the last one is remembered: the condition says that it is gone.
+        observed_generation: observed.generation,
+        phase: hibernation::phase(desired, observed).unwrap_or_else(|| health.phase(was_ready)).to_string(),
+        updating: outcome.rollout.as_ref().map(|rollout| format!("{}/{}", rollout.updated, rollout.pods)),
+        upgrade_available: desired
+            .image
+            .as_ref()
+            .filter(|image| *image != operator_image)
+            .map(|_| operator_image.to_owned()),
+        ready: format!("{ready}/{}", desired.instances),
+        // While there is no writer, keep the last one; the `WriterAvailable` condition reports the loss.
         writer: writer
             .map(|(writer, _)| writer.name.clone())
             .or_else(|| old.writer.clone())
             .filter(|_| keeps_writer),
-        epoch: writer.map(|(_, epoch)| signed(epoch)).or(old.epoch).filter(|_| keeps_writer),
-        endpoints: endpoints(want, &seen.owner.namespace),
-        instances: seen.instances.iter().map(|i| instance_summary(i, writer.map(|(w, _)| w))).collect(),
-        instance_count: i32::try_from(seen.instances.iter().filter(|i| i.pod.is_some()).count())
+        epoch: writer.map(|(_, epoch)| epoch_to_i64(epoch)).or(old.epoch).filter(|_| keeps_writer),
+        endpoints: endpoints(desired, &observed.owner.namespace),
+        instances: observed.instances.iter().map(|i| instance_summary(i, writer.map(|(w, _)| w))).collect(),
+        instance_count: i32::try_from(observed.instances.iter().filter(|i| i.pod.is_some()).count())
             .unwrap_or(i32::MAX),
-        selector: selector(want),
+        selector: selector(desired),
         storage: StorageSummary {
-            ready: format!("{voting}/{}", want.storage_nodes),
+            ready: format!("{voting}/{}", desired.storage_nodes),
             quorum,
-            size: seen.volumes.as_ref().and_then(Volumes::size).or_else(|| old.storage.size.clone()),
-            nodes: seen.storage.iter().map(storage_summary).collect(),
+            size: observed
+                .volumes
+                .as_ref()
+                .and_then(ObservedVolumes::largest_request)
+                .or_else(|| old.storage.size.clone()),
+            nodes: observed.storage.iter().map(storage_summary).collect(),
         },
-        last_failover: last_failover(old, writer, seen.now),
-        requested_failover: done.requested_failover.clone(),
-        requested_backtrack: done.requested_backtrack.clone(),
-        incomplete_backtrack: incomplete(seen, done.requested_backtrack.as_ref()),
+        last_failover: last_failover(old, writer, observed.now),
+        requested_failover: outcome.requested_failover.clone(),
+        requested_backtrack: outcome.requested_backtrack.clone(),
+        incomplete_backtrack: incomplete_backtrack(observed, outcome.requested_backtrack.as_ref()),
         handled_annotations: old.handled_annotations.clone(),
         earliest_restorable_time,
         latest_restorable_time,
-        backup: backup::summary(want, seen),
-        snapshots: snapshots::all(want, seen),
-        snapshot_made: made(seen).map(str::to_owned),
-        bootstrap_time: bootstrap::time(want, seen),
-        credentials_secret: want.secret_name.clone(),
+        backup: backup::summary(desired, observed),
+        snapshots: snapshots::snapshot_summaries(desired, observed),
+        snapshot_made: created_snapshot(observed).map(str::to_owned),
+        bootstrap_time: bootstrap::bootstrap_time(desired, observed),
+        credentials_secret: desired.secret_name.clone(),
         conditions,
     }
 }
 
-/// The status of a cluster whose specification is not allowed: what was known stays.
-pub(crate) fn invalid(cluster: &AuroraCluster, message: &str, now: Timestamp) -> AuroraClusterStatus {
+/// Returns the status for a cluster with an invalid spec. Fields that are not affected keep their previous
+/// values.
+pub(crate) fn invalid_spec_status(
+    cluster: &AuroraCluster,
+    message: &str,
+    now: Timestamp,
+) -> AuroraClusterStatus {
     let old = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation.unwrap_or_default();
-    let condition = |kind, state, reason| Draft { kind, state, reason, message: message.to_owned() };
+    let draft_for = |kind, state, reason| ConditionDraft { kind, state, reason, message: message.to_owned() };
     let drafts = [
-        condition(ConditionType::Ready, false, Reason::InvalidSpec),
-        condition(ConditionType::Degraded, true, Reason::InvalidSpec),
+        draft_for(ConditionType::Ready, false, Reason::InvalidSpec),
+        draft_for(ConditionType::Degraded, true, Reason::InvalidSpec),
     ];
     let mut conditions: Vec<Condition> =
-        drafts.into_iter().map(|draft| draft.finish(&old, generation, now)).collect();
-    let kept =
+        drafts.into_iter().map(|draft| draft.into_condition(&old, generation, now)).collect();
+    let retained =
         old.conditions.iter().filter(|o| conditions.iter().all(|c| c.condition_type != o.condition_type));
-    let kept: Vec<Condition> = kept.cloned().collect();
-    conditions.extend(kept);
+    let retained: Vec<Condition> = retained.cloned().collect();
+    conditions.extend(retained);
     AuroraClusterStatus {
         observed_generation: generation,
         phase: Phase::Invalid.to_string(),
@@ -155,160 +184,164 @@ pub(crate) fn invalid(cluster: &AuroraCluster, message: &str, now: Timestamp) ->
     }
 }
 
-/// Whether the cluster has been whole before.
+/// Returns whether the cluster has been fully available since it last started.
 fn was_ready(old: &AuroraClusterStatus) -> bool {
     !matches!(old.phase.as_str(), "" | "Creating" | "Invalid" | "Hibernating" | "Hibernated" | "Backtracking")
 }
 
-/// Whether a backtrack has just ended without some pod. The cluster may stay incomplete for long, which is not `Creating`.
-fn restarts_degraded(seen: &Observed) -> bool {
-    let mut pods = seen.instances.iter().filter_map(|instance| instance.pod.as_ref());
-    seen.status.phase == Phase::Backtracking.to_string()
-        && (!seen.storage.iter().all(StorageSeen::votes) || pods.any(|pod| pod.deleting))
+/// Returns whether a backtrack has just finished with a pod missing. The pod may stay missing for a long
+/// time, so the phase must not be `Creating`.
+fn restarts_degraded(observed: &ObservedCluster) -> bool {
+    let mut pods = observed.instances.iter().filter_map(|instance| instance.pod.as_ref());
+    observed.status.phase == Phase::Backtracking.to_string()
+        && (!observed.storage.iter().all(ObservedStorageNode::is_voting) || pods.any(|pod| pod.deleting))
 }
 
-/// What the phase and the conditions follow from.
+/// The counts and flags from which the phase and the main conditions are derived.
 #[derive(Clone, Copy, Debug)]
-struct Facts {
+struct ClusterHealth {
     instances: usize,
     ready: usize,
     storage: usize,
     voting: usize,
     quorum: bool,
-    writes: bool,
+    has_writer: bool,
 }
 
-impl Facts {
-    fn complete(&self) -> bool {
-        self.quorum && self.writes && self.ready >= self.instances && self.voting >= self.storage
+impl ClusterHealth {
+    fn is_complete(&self) -> bool {
+        self.quorum && self.has_writer && self.ready >= self.instances && self.voting >= self.storage
     }
 
     fn phase(&self, was_ready: bool) -> Phase {
-        if self.complete() {
+        if self.is_complete() {
             Phase::Available
         } else if !was_ready {
             Phase::Creating
         } else if !self.quorum {
             Phase::QuorumLost
-        } else if !self.writes {
+        } else if !self.has_writer {
             Phase::FailingOver
         } else {
             Phase::Degraded
         }
     }
 
-    /// What is missing, in one sentence each.
-    fn missing(&self, silent: &[&str]) -> Vec<(Reason, String)> {
-        let mut missing = Vec::new();
+    /// Returns a reason and a message for each way in which the cluster falls short of its spec.
+    fn describe_problems(&self, unhealthy: &[&str]) -> Vec<(Reason, String)> {
+        let mut problems = Vec::new();
         if self.voting < self.storage {
-            let mut text = format!("{} of {} storage nodes vote", self.voting, self.storage);
-            if !silent.is_empty() {
-                text = format!("{text} (missing: {})", silent.join(", "));
+            let mut text = format!("{} of {} storage nodes are healthy", self.voting, self.storage);
+            if !unhealthy.is_empty() {
+                text = format!("{text} (unavailable: {})", unhealthy.join(", "));
             }
-            missing.push((Reason::StorageUnavailable, text));
+            problems.push((Reason::StorageUnavailable, text));
         }
-        if !self.writes {
-            missing.push((Reason::NoWriter, "no instance accepts writes".to_owned()));
+        if !self.has_writer {
+            problems.push((Reason::NoWriter, "no instance accepts writes".to_owned()));
         }
         if self.ready < self.instances {
             let text = format!("{} of {} instances are ready", self.ready, self.instances);
-            missing.push((Reason::InstancesUnavailable, text));
+            problems.push((Reason::InstancesUnavailable, text));
         }
-        missing
+        problems
     }
 
-    fn conditions(&self, was_ready: bool, seen: &Observed) -> Vec<Condition> {
-        let (old, generation, now) = (&seen.status, seen.generation, seen.now);
-        let silent = seen.storage.iter().filter(|node| was_ready && !node.votes());
-        let missing = self.missing(&silent.map(|node| node.name.as_str()).collect::<Vec<_>>());
-        let text = missing.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("; ");
-        let whole = "everything is there as specified".to_owned();
-        let first_reason = missing.first().map_or(Reason::AsSpecified, |(reason, _)| *reason);
+    fn conditions(&self, was_ready: bool, observed: &ObservedCluster) -> Vec<Condition> {
+        let (old, generation, now) = (&observed.status, observed.generation, observed.now);
+        let unhealthy = observed.storage.iter().filter(|node| was_ready && !node.is_voting());
+        let problems = self.describe_problems(&unhealthy.map(|node| node.name.as_str()).collect::<Vec<_>>());
+        let text = problems.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join("; ");
+        let all_ready = "all instances are ready and all storage nodes are healthy".to_owned();
+        let first_reason = problems.first().map_or(Reason::AsSpecified, |(reason, _)| *reason);
         let starting = match first_reason {
             Reason::StorageUnavailable => Reason::StorageStarting,
             _ => Reason::InstancesStarting,
         };
-        let complete = self.complete();
+        let is_complete = self.is_complete();
         let reason_if_missing = if was_ready { first_reason } else { starting };
         let drafts = [
-            Draft {
+            ConditionDraft {
                 kind: ConditionType::Ready,
-                state: complete,
-                reason: if complete { Reason::AsSpecified } else { reason_if_missing },
-                message: if complete { whole.clone() } else { text.clone() },
+                state: is_complete,
+                reason: if is_complete { Reason::AsSpecified } else { reason_if_missing },
+                message: if is_complete { all_ready.clone() } else { text.clone() },
             },
-            Draft {
+            ConditionDraft {
                 kind: ConditionType::WriterAvailable,
-                state: self.writes,
-                reason: if self.writes { Reason::WriterServing } else { Reason::NoWriter },
-                message: if self.writes {
-                    "an instance accepts writes"
+                state: self.has_writer,
+                reason: if self.has_writer { Reason::WriterServing } else { Reason::NoWriter },
+                message: if self.has_writer {
+                    "a writer is accepting writes"
                 } else {
                     "no instance accepts writes"
                 }
                 .to_owned(),
             },
-            Draft {
+            ConditionDraft {
                 kind: ConditionType::StorageQuorum,
                 state: self.quorum,
                 reason: if self.quorum { Reason::QuorumReached } else { Reason::QuorumLost },
-                message: format!("{} of {} storage nodes vote", self.voting, self.storage),
+                message: format!("{} of {} storage nodes are healthy", self.voting, self.storage),
             },
-            Draft {
+            ConditionDraft {
                 kind: ConditionType::Progressing,
-                state: !complete,
-                reason: if complete { Reason::AsSpecified } else { starting },
-                message: if complete { whole.clone() } else { text.clone() },
+                state: !is_complete,
+                reason: if is_complete { Reason::AsSpecified } else { starting },
+                message: if is_complete { all_ready.clone() } else { text.clone() },
             },
-            Draft {
+            ConditionDraft {
                 kind: ConditionType::Degraded,
-                state: was_ready && !complete,
-                reason: if was_ready && !complete { first_reason } else { Reason::NothingMissing },
-                message: if was_ready && !complete {
+                state: was_ready && !is_complete,
+                reason: if was_ready && !is_complete { first_reason } else { Reason::NothingMissing },
+                message: if was_ready && !is_complete {
                     text
                 } else {
-                    "nothing that was there is missing".into()
+                    "no instance or storage node has failed".into()
                 },
             },
         ];
-        drafts.into_iter().map(|draft| draft.finish(old, generation, now)).collect()
+        drafts.into_iter().map(|draft| draft.into_condition(old, generation, now)).collect()
     }
 }
 
-fn updating(rollout: Option<&Rollout>, refused: &BTreeMap<String, String>) -> Draft {
+fn updating_condition(
+    rollout: Option<&RolloutProgress>,
+    refused: &BTreeMap<String, String>,
+) -> ConditionDraft {
     let (reason, message) = match rollout {
         None if !refused.is_empty() => {
-            let each = refused.iter().map(|(name, why)| format!("{name}: {why}"));
+            let each = refused.iter().map(|(name, cause)| format!("{name}: {cause}"));
             let each = each.collect::<Vec<_>>().join("; ");
-            (Reason::ParametersRefused, format!("parameters that no server takes are left out: {each}"))
+            (Reason::ParametersRefused, format!("these parameters were rejected and are not applied: {each}"))
         }
-        None => (Reason::UpToDate, "all pods are made as specified".to_owned()),
-        Some(Rollout { updated, pods, now, stalled }) => {
+        None => (Reason::UpToDate, "all pods are up to date".to_owned()),
+        Some(RolloutProgress { updated, pods, message: now, stalled }) => {
             let reason = if *stalled { Reason::Stalled } else { Reason::Replacing };
-            (reason, format!("{updated} of {pods} pods are made as specified; {now}"))
+            (reason, format!("{updated} of {pods} pods are up to date; {now}"))
         }
     };
-    Draft { kind: ConditionType::Updating, state: rollout.is_some(), reason, message }
+    ConditionDraft { kind: ConditionType::Updating, state: rollout.is_some(), reason, message }
 }
 
-fn paused() -> Draft {
+fn paused_condition() -> ConditionDraft {
     let message = format!(
-        "nothing but where the endpoints lead is changed until the annotation {ANNOTATION_PAUSED} is gone"
+        "reconciliation is paused by the annotation {ANNOTATION_PAUSED}; only endpoints are still updated"
     );
-    Draft { kind: ConditionType::Updating, state: false, reason: Reason::Paused, message }
+    ConditionDraft { kind: ConditionType::Updating, state: false, reason: Reason::Paused, message }
 }
 
-/// A condition without its times.
-struct Draft {
+/// A condition without its transition time and observed generation.
+struct ConditionDraft {
     kind: ConditionType,
     state: bool,
     reason: Reason,
     message: String,
 }
 
-impl Draft {
-    /// The time of the last transition stays while the status does.
-    fn finish(self, old: &AuroraClusterStatus, generation: i64, now: Timestamp) -> Condition {
+impl ConditionDraft {
+    /// Completes the condition, keeping the last transition time if the status has not changed.
+    fn into_condition(self, old: &AuroraClusterStatus, generation: i64, now: Timestamp) -> Condition {
         let condition_type = self.kind.to_string();
         let status = if self.state { "True" } else { "False" };
         let before = old.conditions.iter().find(|c| c.condition_type == condition_type && c.status == status);
@@ -318,46 +351,46 @@ impl Draft {
             status: status.to_owned(),
             reason: self.reason.to_string(),
             message: self.message,
-            last_transition_time: since.unwrap_or_else(|| whole_seconds(now)),
+            last_transition_time: since.unwrap_or_else(|| format_seconds(now)),
             observed_generation: generation,
         }
     }
 }
 
-fn whole_seconds(now: Timestamp) -> String {
+fn format_seconds(now: Timestamp) -> String {
     Timestamp::from_second(now.as_second()).unwrap_or(now).to_string()
 }
 
-fn signed(epoch: u64) -> i64 {
+fn epoch_to_i64(epoch: u64) -> i64 {
     i64::try_from(epoch).unwrap_or(i64::MAX)
 }
 
-fn endpoints(want: &ValidatedCluster, namespace: &str) -> EndpointsStatus {
+fn endpoints(desired: &ValidatedCluster, namespace: &str) -> EndpointsStatus {
     let address = |service: &str| format!("{}:{MYSQL_PORT}", ClusterName::host(service, namespace));
-    let single = want.mode == Mode::SingleMaster;
-    let names = (0..want.instances).map(|ordinal| want.name.instance(ordinal));
+    let single = desired.mode == Mode::SingleMaster;
+    let names = (0..desired.instances).map(|ordinal| desired.name.instance(ordinal));
     EndpointsStatus {
-        cluster: single.then(|| address(&want.name.cluster_endpoint())),
-        reader: single.then(|| address(&want.name.reader_endpoint())),
+        cluster: single.then(|| address(&desired.name.cluster_endpoint())),
+        reader: single.then(|| address(&desired.name.reader_endpoint())),
         instances: names.map(|name| (name.clone(), address(&name))).collect::<BTreeMap<_, _>>(),
     }
 }
 
-fn selector(want: &ValidatedCluster) -> String {
-    let labels = want.name.selector(Component::Instance);
+fn selector(desired: &ValidatedCluster) -> String {
+    let labels = desired.name.selector(Component::Instance);
     labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
-fn instance_summary(instance: &InstanceSeen, writer: Option<&InstanceSeen>) -> InstanceSummary {
-    let says = instance.says();
-    let role = match says.map(|status| status.role) {
-        // Of two that take themselves for the writer, the newer epoch is right.
+fn instance_summary(instance: &ObservedInstance, writer: Option<&ObservedInstance>) -> InstanceSummary {
+    let live_status = instance.live_status();
+    let role = match live_status.map(|status| status.role) {
+        // If two instances claim to be the writer, the one with the older epoch has been fenced.
         Some(Role::Writer) if writer.is_some_and(|writer| writer.name != instance.name) => "fenced",
         Some(Role::Writer) => "writer",
         Some(Role::Reader) => "reader",
         None => "unknown",
     };
-    let state = says.map_or("unreachable", |status| match status.state {
+    let state = live_status.map_or("unreachable", |status| match status.state {
         InstanceState::Starting => "starting",
         InstanceState::Recovering => "recovering",
         InstanceState::Available => "available",
@@ -368,38 +401,38 @@ fn instance_summary(instance: &InstanceSeen, writer: Option<&InstanceSeen>) -> I
         name: instance.name.clone(),
         role: role.to_owned(),
         state: state.to_owned(),
-        ready: instance.ready(),
-        lag_milliseconds_at_most: says.and_then(|status| status.lag_ms).map(coarse_lag),
+        ready: instance.is_ready(),
+        lag_milliseconds_at_most: live_status.and_then(|status| status.lag_ms).map(round_up_lag),
         zone: instance
             .pod
             .as_ref()
             .and_then(|pod| pod.zone.clone())
-            .or_else(|| says.and_then(|status| status.zone.clone())),
+            .or_else(|| live_status.and_then(|status| status.zone.clone())),
     }
 }
 
-fn storage_summary(node: &StorageSeen) -> StorageNodeSummary {
+fn storage_summary(node: &ObservedStorageNode) -> StorageNodeSummary {
     let zone = node.pod.as_ref().and_then(|pod| pod.zone.clone());
     StorageNodeSummary {
         name: node.name.clone(),
-        voting: node.votes(),
-        zone: zone.or_else(|| node.says().and_then(|status| status.zone.clone())),
+        voting: node.is_voting(),
+        zone: zone.or_else(|| node.live_status().and_then(|status| status.zone.clone())),
     }
 }
 
-/// A new epoch is a failover, unless it is the cluster's first writer.
+/// Returns the most recent failover. Every new epoch is one, except that of the cluster's first writer.
 fn last_failover(
     old: &AuroraClusterStatus,
-    writer: Option<(&InstanceSeen, u64)>,
+    writer: Option<(&ObservedInstance, u64)>,
     now: Timestamp,
 ) -> Option<FailoverSummary> {
     let before = || old.last_failover.clone();
     let Some((writer, epoch)) = writer else { return before() };
     let (Some(old_writer), Some(old_epoch)) = (&old.writer, old.epoch) else { return before() };
-    if signed(epoch) <= old_epoch {
+    if epoch_to_i64(epoch) <= old_epoch {
         return before();
     }
-    let takeover = writer.says().and_then(|status| status.takeover.clone());
+    let takeover = writer.live_status().and_then(|status| status.takeover.clone());
     let reason = takeover.as_ref().map_or("Unknown", |takeover| match takeover.reason {
         TakeoverReason::FirstStart => "FirstStart",
         TakeoverReason::Resigned => "Resigned",
@@ -410,131 +443,138 @@ fn last_failover(
         from: Some(old_writer.clone()),
         to: writer.name.clone(),
         reason: reason.to_owned(),
-        // A float from outside: `as` saturates, which is what is wanted.
+        // The float comes from a node, so the saturating `as` cast is intended.
         milliseconds: takeover.map(|takeover| takeover.milliseconds.max(0.0).round() as i64),
-        time: whole_seconds(now),
+        time: format_seconds(now),
     })
 }
 
-/// The Events that the change from one status to the next is worth.
-pub(crate) fn notes(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Vec<Note> {
+/// Returns the events for the transition from one status to the next.
+pub(crate) fn transition_events(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Vec<ClusterEvent> {
     let is = |status: &AuroraClusterStatus, kind: ConditionType| {
         let kind = kind.to_string();
         status.conditions.iter().find(|c| c.condition_type == kind).map(|c| c.status == "True")
     };
-    if let Some(note) = hibernation::note(old, new) {
-        return note;
+    if let Some(event) = hibernation::override_events(old, new) {
+        return event;
     }
-    let mut notes = Vec::new();
-    let mut tell = |kind, reason, text: String| notes.push(Note { kind, reason, text });
+    let mut events = Vec::new();
+    let mut emit = |kind, reason, text: String| events.push(ClusterEvent { kind, reason, message: text });
     let changed = |kind| (is(old, kind).unwrap_or(false), is(new, kind).unwrap_or(false));
     if let (true, false) = changed(ConditionType::StorageQuorum) {
-        let text = format!("writes wait: {} storage nodes vote", new.storage.ready);
-        tell(EventType::Warning, EventReason::StorageQuorumLost, text);
+        let text = format!("writes are blocked: only {} storage nodes are healthy", new.storage.ready);
+        emit(EventType::Warning, EventReason::StorageQuorumLost, text);
     }
     if let (true, (false, true)) = (was_ready(old), changed(ConditionType::StorageQuorum)) {
-        let text = format!("{} storage nodes vote", new.storage.ready);
-        tell(EventType::Normal, EventReason::StorageQuorumRestored, text);
+        let text = format!("write quorum restored: {} storage nodes are healthy", new.storage.ready);
+        emit(EventType::Normal, EventReason::StorageQuorumRestored, text);
     }
     if let (true, false) = changed(ConditionType::WriterAvailable) {
-        let who = old.writer.as_deref().unwrap_or("the writer");
-        let text = format!("{who} does not accept writes any more");
-        tell(EventType::Warning, EventReason::WriterLost, text);
+        let old_writer = old.writer.as_deref().unwrap_or("the writer");
+        let text = format!("{old_writer} no longer accepts writes");
+        emit(EventType::Warning, EventReason::WriterLost, text);
     }
     if let (Some(writer), Some(epoch)) = (&new.writer, new.epoch)
         && old.epoch != new.epoch
     {
-        let took =
+        let new_failover =
             new.last_failover.as_ref().filter(|failover| old.last_failover.as_ref() != Some(*failover));
-        let text = match took {
+        let text = match new_failover {
             Some(FailoverSummary { from: Some(from), reason, milliseconds: Some(ms), .. }) => {
                 format!("{writer} took over from {from} with epoch {epoch} in {ms} ms ({reason})")
             }
             Some(FailoverSummary { from: Some(from), .. }) => {
                 format!("{writer} took over from {from} with epoch {epoch}")
             }
-            Some(_) | None => format!("{writer} holds the volume with epoch {epoch}"),
+            Some(_) | None => format!("{writer} became the writer with epoch {epoch}"),
         };
-        tell(EventType::Normal, EventReason::WriterPromoted, text);
+        emit(EventType::Normal, EventReason::WriterPromoted, text);
     }
-    update_notes(old, new, &mut tell);
-    volumes::tell(old, new, &mut tell);
-    conflicts::tell(old, new, &mut tell);
-    parameters::tell(old, new, &mut tell);
-    protection::tell(old, new, &mut tell);
+    emit_rollout_events(old, new, &mut emit);
+    volumes::emit_events(old, new, &mut emit);
+    conflicts::emit_events(old, new, &mut emit);
+    parameters::emit_events(old, new, &mut emit);
+    protection::emit_events(old, new, &mut emit);
     if let (false, true) = changed(ConditionType::Ready) {
-        let text = format!("{} instances are ready, {} storage nodes vote", new.ready, new.storage.ready);
-        tell(EventType::Normal, EventReason::BecameReady, text);
+        let text = format!(
+            "the cluster is ready: {} instances are ready and {} storage nodes are healthy",
+            new.ready, new.storage.ready
+        );
+        emit(EventType::Normal, EventReason::BecameReady, text);
     }
-    notes
+    events
 }
 
-fn condition(status: &AuroraClusterStatus, kind: ConditionType) -> Condition {
+fn find_condition(status: &AuroraClusterStatus, kind: ConditionType) -> Condition {
     let kind = kind.to_string();
     status.conditions.iter().find(|one| one.condition_type == kind).cloned().unwrap_or_default()
 }
 
-/// What a rollout is worth: its beginning, its end, and what keeps it.
-fn update_notes(
+/// Emits events when a rolling update starts, stalls or finishes, and when parameters are rejected.
+fn emit_rollout_events(
     old: &AuroraClusterStatus,
     new: &AuroraClusterStatus,
-    tell: &mut impl FnMut(EventType, EventReason, String),
+    emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
-    let [before, now] = [old, new].map(|status| condition(status, ConditionType::Updating));
+    let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Updating));
     let [stalled, refused] = [Reason::Stalled, Reason::ParametersRefused].map(|reason| reason.to_string());
     if now.reason == refused && before.message != now.message {
-        tell(EventType::Warning, EventReason::ParametersRefused, now.message.clone());
+        emit(EventType::Warning, EventReason::ParametersRefused, now.message.clone());
     }
     match (before.status == "True", now.status == "True") {
-        (false, true) => tell(EventType::Normal, EventReason::UpdateStarted, now.message.clone()),
-        (true, false) => tell(EventType::Normal, EventReason::UpdateFinished, now.message.clone()),
+        (false, true) => emit(EventType::Normal, EventReason::UpdateStarted, now.message.clone()),
+        (true, false) => emit(EventType::Normal, EventReason::UpdateFinished, now.message.clone()),
         (true, true) | (false, false) => {}
     }
     if now.reason == stalled && before.reason != stalled {
-        tell(EventType::Warning, EventReason::UpdateStalled, now.message);
+        emit(EventType::Warning, EventReason::UpdateStalled, now.message);
     }
 }
 
-/// Writes the status, if it changed, and publishes the Events. An Event that is lost is not worth a pass.
+/// Writes the status if it has changed, and publishes the events. A lost event does not fail the
+/// reconciliation.
 ///
 /// # Errors
 ///
-/// If the API server refuses the status.
-pub(crate) async fn write(
+/// Fails if the API server rejects the status.
+pub(crate) async fn write_status(
     context: &Context,
     at: &ClusterRef,
     cluster: &AuroraCluster,
-    seen: &Observed,
-    done: &Done,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
     status: &AuroraClusterStatus,
 ) -> Result<(), kube::Error> {
-    debug_assert_eq!(cluster.name_any(), at.name, "the status is written to the cluster that was seen");
-    // A refusal comes before the status, because the plugin takes a request that ends without one for a success. The success
-    // comes after it, so that a pass with an outdated resource does not report it again.
+    debug_assert_eq!(cluster.name_any(), at.name, "the status must be written to the observed cluster");
+    // Publish a rejection before the status, because the kubectl plugin treats a request that ends without
+    // one as a success. Publish a success after it, so that a reconciliation of a stale resource does not
+    // report it again.
     let (after, before): (Vec<_>, Vec<_>) =
-        done.notes.iter().partition(|note| note.reason == EventReason::Backtracked);
-    for note in notes(&seen.status, status).iter().chain(before) {
-        publish(context, &cluster.object_ref(&()), note).await;
+        outcome.events.iter().partition(|event| event.reason == EventReason::Backtracked);
+    for event in transition_events(&observed.status, status).iter().chain(before) {
+        publish_event(context, &cluster.object_ref(&()), event).await;
     }
-    // Such a pass must not rewind a backtrack either: disks identify it by the time of its last stage.
+    // A reconciliation of a stale resource must not rewind a backtrack either: disks identify it by the start
+    // time of its last stage.
     let backtracks = |status: &AuroraClusterStatus| {
         status.requested_backtrack.is_some() || status.incomplete_backtrack.is_some()
     };
-    let version = done.version.as_deref().filter(|_| backtracks(&seen.status) || backtracks(status));
-    if cluster.status.as_ref() == Some(status) || patch(context, cluster, status, version).await? {
-        for note in after {
-            publish(context, &cluster.object_ref(&()), note).await;
+    let version = outcome.version.as_deref().filter(|_| backtracks(&observed.status) || backtracks(status));
+    if cluster.status.as_ref() == Some(status) || patch_status(context, cluster, status, version).await? {
+        for event in after {
+            publish_event(context, &cluster.object_ref(&()), event).await;
         }
     }
     Ok(())
 }
 
-/// Writes a whole status, only to that `version` of the resource if one is given. False: the resource has changed or is gone.
+/// Applies the complete status, with `version` as a precondition if it is given. Returns false if the
+/// resource has changed or was deleted.
 ///
 /// # Errors
 ///
-/// If the API server refuses it.
-pub(crate) async fn patch(
+/// Fails if the API server rejects the status.
+pub(crate) async fn patch_status(
     context: &Context,
     cluster: &AuroraCluster,
     status: &AuroraClusterStatus,
@@ -542,7 +582,7 @@ pub(crate) async fn patch(
 ) -> Result<bool, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
     let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &namespace);
-    // Only `Step::Record` writes this field.
+    // Only `PlanStep::RecordHandled` writes `handled_annotations`.
     let status = AuroraClusterStatus { handled_annotations: BTreeMap::new(), ..status.clone() };
     let mut body = json!({ "apiVersion": API_VERSION, "kind": KIND, "status": status });
     if let Some(version) = version {
@@ -556,20 +596,24 @@ pub(crate) async fn patch(
     }
 }
 
-/// Publishes one Event about a cluster.
-pub(crate) async fn publish(context: &Context, cluster: &ObjectReference, note: &Note) {
+/// Publishes one event about a cluster.
+pub(crate) async fn publish_event(
+    context: &Context,
+    cluster: &ObjectReference,
+    cluster_event: &ClusterEvent,
+) {
     let event = Event {
-        type_: note.kind,
-        reason: note.reason.to_string(),
-        note: Some(note.text.chars().take(1024).collect()),
-        action: note.reason.to_string(),
+        type_: cluster_event.kind,
+        reason: cluster_event.reason.to_string(),
+        note: Some(cluster_event.message.chars().take(1024).collect()),
+        action: cluster_event.reason.to_string(),
         secondary: None,
     };
-    // A recorder of its own: a shared one merges Events of one reason and keeps the first one's text, so that
-    // a second failover would seem to lead to the first one's writer.
+    // Use a new recorder for each event. A shared one merges events with the same reason and keeps the first
+    // message, so a second failover would name the wrong writer.
     let recorder = Recorder::new(context.client.clone(), context.reporter.clone());
     if let Err(error) = recorder.publish(&event, cluster).await {
-        warn!(%error, reason = %note.reason, "failed to publish an Event");
+        warn!(%error, reason = %cluster_event.reason, "failed to publish an event");
     }
 }
 

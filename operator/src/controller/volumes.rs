@@ -1,7 +1,7 @@
-//! The storage nodes' volumes: their claims, and the size that the StatefulSet's template names for new ones.
+//! Observes the sizes of the storage nodes' PVCs and of the StatefulSet's volume claim template.
 //!
-//! They are read only while they may be other than specified: after a change of the size, and once after this program has
-//! started.
+//! They are read only while they may differ from the spec: after the size changes, and once after the
+//! operator starts.
 
 use crds::names::Component;
 use crds::quantity::units;
@@ -17,132 +17,143 @@ use super::ownership::is_owned;
 use crate::children::ClusterRef;
 use crate::context::Context;
 
-/// The size that was specified when the volumes were last found to have it, and that of the template then.
+/// The spec's size and the claim template's size when the volumes were last found to match the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Settled {
+pub(crate) struct VerifiedSizes {
     specified: String,
-    pub(crate) template: String,
+    pub(crate) template_size: String,
 }
 
-impl Settled {
-    pub(crate) fn is_about(&self, want: &ValidatedCluster) -> bool {
-        self.specified == want.storage_size
+impl VerifiedSizes {
+    pub(crate) fn matches_spec(&self, desired: &ValidatedCluster) -> bool {
+        self.specified == desired.storage_size
     }
 }
 
-/// What there is, where it may be other than specified.
+/// The current sizes of the storage volumes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Volumes {
-    /// Size that the StatefulSet gives to new volumes.
-    pub(crate) template: String,
-    pub(crate) claims: Vec<Claim>,
-    /// Why the claims are not known.
-    pub(crate) hidden: Option<String>,
+pub(crate) struct ObservedVolumes {
+    /// Size in the StatefulSet's volume claim template.
+    pub(crate) template_size: String,
+    pub(crate) claims: Vec<ClaimSize>,
+    /// The error message if the PVCs could not be listed.
+    pub(crate) read_error: Option<String>,
 }
 
-/// A claim to a storage node's volume.
+/// The requested and actual size of a storage node's PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Claim {
+pub(crate) struct ClaimSize {
     pub(crate) name: String,
-    /// The size that it asks for.
-    pub(crate) asked: String,
-    /// The size that its volume has, once it has one.
-    pub(crate) has: Option<String>,
-    /// Since when its file system waits for a pod that begins to use it.
-    pub(crate) waits_since: Option<Timestamp>,
+    /// The size in the PVC's storage request.
+    pub(crate) requested: String,
+    /// The capacity of the bound volume, if there is one.
+    pub(crate) capacity: Option<String>,
+    /// When the PVC's `FileSystemResizePending` condition became true.
+    pub(crate) resize_pending_since: Option<Timestamp>,
 }
 
-/// Whether a size is less than another.
-pub(crate) fn less(size: &str, than: &str) -> bool {
+/// Returns whether the quantity `size` is less than `than`.
+pub(crate) fn is_smaller(size: &str, than: &str) -> bool {
     units(size) < units(than)
 }
 
-impl Claim {
-    /// Of a storage node's pod.
-    pub(crate) fn is_of(&self, pod: &str) -> bool {
+impl ClaimSize {
+    /// Returns whether the named storage pod mounts this PVC.
+    pub(crate) fn belongs_to_pod(&self, pod: &str) -> bool {
         self.name.strip_prefix("data-") == Some(pod)
     }
 
-    /// Whether its volume is as large as specified.
-    pub(crate) fn is_large_enough(&self, want: &ValidatedCluster) -> bool {
-        // One that has no volume yet gets one of the size that it asks for.
-        !less(self.has.as_ref().unwrap_or(&self.asked), &want.storage_size)
+    /// Returns whether the volume is at least as large as the spec requires.
+    pub(crate) fn is_large_enough(&self, desired: &ValidatedCluster) -> bool {
+        // An unbound PVC will get a volume of the size that it requests.
+        !is_smaller(self.capacity.as_ref().unwrap_or(&self.requested), &desired.storage_size)
     }
 
-    fn of(claim: &PersistentVolumeClaim) -> Claim {
+    fn from_pvc(claim: &PersistentVolumeClaim) -> ClaimSize {
         let size = |Quantity(text): &Quantity| text.clone();
         let spec =
             claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"));
         let status = claim.status.as_ref();
         let waits = status.and_then(|status| status.conditions.as_ref()).into_iter().flatten();
         let waits = waits.filter(|one| one.type_ == "FileSystemResizePending" && one.status == "True");
-        Claim {
+        ClaimSize {
             name: claim.name_any(),
-            asked: spec.map(size).unwrap_or_default(),
-            has: status.and_then(|status| status.capacity.as_ref()?.get("storage")).map(size),
-            waits_since: waits.filter_map(|one| Some(one.last_transition_time.as_ref()?.0)).next(),
+            requested: spec.map(size).unwrap_or_default(),
+            capacity: status.and_then(|status| status.capacity.as_ref()?.get("storage")).map(size),
+            resize_pending_since: waits.filter_map(|one| Some(one.last_transition_time.as_ref()?.0)).next(),
         }
     }
 }
 
-impl Volumes {
-    /// The largest size that any claim asks for: claims cannot ask for less again.
-    pub(crate) fn size(&self) -> Option<String> {
-        let asked = self.claims.iter().map(|claim| &claim.asked);
-        asked.max_by_key(|size| units(size)).cloned()
+impl ObservedVolumes {
+    /// Returns the largest size that any PVC requests. A request can never be lowered.
+    pub(crate) fn largest_request(&self) -> Option<String> {
+        let requested = self.claims.iter().map(|claim| &claim.requested);
+        requested.max_by_key(|size| units(size)).cloned()
     }
 
-    /// Claims to volumes that are too small, and that do not ask for more yet.
-    pub(crate) fn modest<'a>(&'a self, want: &'a ValidatedCluster) -> impl Iterator<Item = &'a Claim> {
-        self.claims
-            .iter()
-            .filter(|claim| !claim.is_large_enough(want) && less(&claim.asked, &want.storage_size))
+    /// Returns the PVCs that are too small and whose request has not been raised yet.
+    pub(crate) fn claims_to_expand<'a>(
+        &'a self,
+        desired: &'a ValidatedCluster,
+    ) -> impl Iterator<Item = &'a ClaimSize> {
+        self.claims.iter().filter(|claim| {
+            !claim.is_large_enough(desired) && is_smaller(&claim.requested, &desired.storage_size)
+        })
     }
 
-    /// Whether it is time for a StatefulSet that gives the specified size to new volumes.
-    pub(crate) fn needs_new_template(&self, want: &ValidatedCluster) -> bool {
-        self.hidden.is_none()
-            && self.modest(want).next().is_none()
-            && less(&self.template, &want.storage_size)
+    /// Returns whether all PVCs request the new size, so that the StatefulSet must be recreated with a larger
+    /// claim template.
+    pub(crate) fn needs_new_template(&self, desired: &ValidatedCluster) -> bool {
+        self.read_error.is_none()
+            && self.claims_to_expand(desired).next().is_none()
+            && is_smaller(&self.template_size, &desired.storage_size)
     }
 
-    /// What to remember, if nothing is left to do.
-    pub(crate) fn settled(&self, want: &ValidatedCluster) -> Option<Settled> {
-        let whole = !less(&self.template, &want.storage_size)
-            && self.claims.iter().all(|claim| claim.is_large_enough(want));
-        whole.then(|| Settled { specified: want.storage_size.clone(), template: self.template.clone() })
+    /// Returns the sizes to cache, if the template and all volumes match the spec.
+    pub(crate) fn verified_sizes(&self, desired: &ValidatedCluster) -> Option<VerifiedSizes> {
+        let complete = !is_smaller(&self.template_size, &desired.storage_size)
+            && self.claims.iter().all(|claim| claim.is_large_enough(desired));
+        complete.then(|| VerifiedSizes {
+            specified: desired.storage_size.clone(),
+            template_size: self.template_size.clone(),
+        })
     }
 }
 
-/// Reads them, unless they were as specified before. `None`: there is nothing to do about them.
+/// Reads the volume sizes. Returns `None` if they are known to match the spec, or if the cluster has no
+/// storage StatefulSet.
 ///
 /// # Errors
 ///
-/// If the API server does not show the StatefulSet.
-pub(crate) async fn look(
+/// Fails if the StatefulSet or the PVCs cannot be read.
+pub(crate) async fn observe_volumes(
     context: &Context,
     at: &ClusterRef,
-    want: &ValidatedCluster,
-    settled: Option<&Settled>,
-) -> Result<Option<Volumes>, kube::Error> {
-    if settled.is_some_and(|settled| settled.is_about(want)) {
+    desired: &ValidatedCluster,
+    settled: Option<&VerifiedSizes>,
+) -> Result<Option<ObservedVolumes>, kube::Error> {
+    if settled.is_some_and(|settled| settled.matches_spec(desired)) {
         return Ok(None);
     }
     let sets: Api<StatefulSet> = Api::namespaced(context.client.clone(), &at.namespace);
-    let set = sets.get_opt(&want.name.storage()).await?;
+    let set = sets.get_opt(&desired.name.storage()).await?;
     let Some(set) = set.filter(|set| is_owned(set, &at.name)) else { return Ok(None) };
     let templates = set.spec.volume_claim_templates.unwrap_or_default();
-    let template = templates.first().map(|claim| Claim::of(claim).asked).unwrap_or_default();
+    let template_size =
+        templates.first().map(|claim| ClaimSize::from_pvc(claim).requested).unwrap_or_default();
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &at.namespace);
-    let labels = want.name.selector(Component::Storage);
+    let labels = desired.name.selector(Component::Storage);
     let labels = labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",");
-    let (claims, hidden) = match claims.list(&ListParams::default().labels(&labels)).await {
+    let (claims, read_error) = match claims.list(&ListParams::default().labels(&labels)).await {
         Ok(claims) => (claims.items, None),
-        // Somebody else has written this operator's rights, for a former release.
+        // An RBAC role written for an earlier release does not allow listing PVCs.
         Err(kube::Error::Api(status)) if status.code == 403 => (vec![], Some(status.message.clone())),
         Err(error) => return Err(error),
     };
-    let of_nodes = |claim: &Claim| (0..want.storage_nodes).any(|id| claim.is_of(&want.name.storage_node(id)));
-    let claims = claims.iter().map(Claim::of).filter(of_nodes).collect();
-    Ok(Some(Volumes { template, claims, hidden }))
+    let of_nodes = |claim: &ClaimSize| {
+        (0..desired.storage_nodes).any(|id| claim.belongs_to_pod(&desired.name.storage_node(id)))
+    };
+    let claims = claims.iter().map(ClaimSize::from_pvc).filter(of_nodes).collect();
+    Ok(Some(ObservedVolumes { template_size, claims, read_error }))
 }

@@ -1,4 +1,4 @@
-//! Questions and orders for Kubernetes, through `kubectl`.
+//! Runs `kubectl` on behalf of the plugin.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
@@ -9,25 +9,25 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    #[error("failed to start {program}: is it installed?")]
-    Start {
+pub(crate) enum PluginError {
+    #[error("failed to run {program}: check that it is installed and on your PATH")]
+    Spawn {
         program: String,
         #[source]
         source: io::Error,
     },
-    #[error("{said}")]
-    Refused { said: String },
-    #[error("kubectl answered something else than was asked for")]
-    Answer(#[source] serde_json::Error),
-    #[error("there is no AuroraCluster in this namespace; name another with --namespace")]
+    #[error("{stderr}")]
+    KubectlFailed { stderr: String },
+    #[error("failed to parse the output of kubectl")]
+    InvalidOutput(#[source] serde_json::Error),
+    #[error("no AuroraCluster found in this namespace; use --namespace to select another")]
     NoCluster,
-    #[error("there are several clusters here: name one with --cluster, of {0}")]
-    Which(String),
-    #[error("{instance} is no instance of {cluster}, which has {there}")]
-    NoInstance { instance: String, cluster: String, there: String },
+    #[error("this namespace has several clusters; use --cluster to select one of: {0}")]
+    AmbiguousCluster(String),
+    #[error("cluster {cluster} has no instance {instance}; its instances are: {available}")]
+    NoInstance { instance: String, cluster: String, available: String },
     #[error("{0}")]
-    State(String),
+    Message(String),
     #[error("failed to write {path}")]
     Write {
         path: String,
@@ -36,141 +36,157 @@ pub(crate) enum Failure {
     },
 }
 
-/// Prints a line. Where nobody reads any more, nobody misses it.
-pub(crate) fn say(line: &str) {
+/// Prints a line to stdout, ignoring errors such as a closed pipe.
+pub(crate) fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-pub(crate) fn complain(line: &str) {
+pub(crate) fn print_error(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// `kubectl`, in one context and namespace.
+/// Runs `kubectl` with a fixed context and namespace.
 pub(crate) struct Kubectl {
-    place: Vec<String>,
+    global_args: Vec<String>,
 }
 
 impl Kubectl {
     pub(crate) fn new(namespace: Option<String>, context: Option<String>) -> Kubectl {
         let option = |name: &str, value: Option<String>| value.map(|value| format!("--{name}={value}"));
-        let place = option("namespace", namespace).into_iter().chain(option("context", context)).collect();
-        Kubectl { place }
+        let global_args =
+            option("namespace", namespace).into_iter().chain(option("context", context)).collect();
+        Kubectl { global_args }
     }
 
-    /// The same context, another namespace.
-    pub(crate) fn elsewhere(&self, namespace: &str) -> Kubectl {
-        let context = self.place.iter().filter(|option| option.starts_with("--context")).cloned();
-        Kubectl { place: context.chain([format!("--namespace={namespace}")]).collect() }
+    /// Returns a client for another namespace in the same context.
+    pub(crate) fn with_namespace(&self, namespace: &str) -> Kubectl {
+        let context = self.global_args.iter().filter(|option| option.starts_with("--context")).cloned();
+        Kubectl { global_args: context.chain([format!("--namespace={namespace}")]).collect() }
     }
 
-    pub(crate) fn command(&self, words: &[&str]) -> Command {
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        command.args(&self.place).args(words);
+        command.args(&self.global_args).args(args);
         command
     }
 
-    /// What it prints.
+    /// Runs `kubectl` and returns its stdout.
     ///
     /// # Errors
     ///
-    /// If it cannot be started, or fails: then with its own words.
-    pub(crate) fn ask(&self, words: &[&str]) -> Result<String, Failure> {
-        let output = self.command(words).stdin(Stdio::null()).output().map_err(start("kubectl"))?;
+    /// Fails if `kubectl` cannot be started, or with its stderr if it exits unsuccessfully.
+    pub(crate) fn run(&self, args: &[&str]) -> Result<String, PluginError> {
+        let output = self.command(args).stdin(Stdio::null()).output().map_err(spawn_error("kubectl"))?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        Err(Failure::Refused { said: said.trim_start_matches("error: ").to_owned() })
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(PluginError::KubectlFailed { stderr: stderr.trim_start_matches("error: ").to_owned() })
     }
 
-    pub(crate) fn read<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, Failure> {
-        serde_json::from_str(&self.ask(&[words, &["-o", "json"]].concat())?).map_err(Failure::Answer)
+    pub(crate) fn get_json<T: DeserializeOwned>(&self, args: &[&str]) -> Result<T, PluginError> {
+        serde_json::from_str(&self.run(&[args, &["-o", "json"]].concat())?)
+            .map_err(PluginError::InvalidOutput)
     }
 
-    /// The clusters of the namespace.
-    pub(crate) fn clusters(&self) -> Result<Vec<AuroraCluster>, Failure> {
+    /// Lists the clusters in the namespace.
+    pub(crate) fn list_clusters(&self) -> Result<Vec<AuroraCluster>, PluginError> {
         #[derive(serde::Deserialize)]
         struct List {
             items: Vec<AuroraCluster>,
         }
-        Ok(self.read::<List>(&["get", "auroraclusters.borealis.dev"])?.items)
+        Ok(self.get_json::<List>(&["get", "auroraclusters.borealis.dev"])?.items)
     }
 
-    /// The cluster that is meant: the named one, that of the named instance, or the only one.
-    pub(crate) fn cluster(&self, name: Option<&str>, member: Option<&str>) -> Result<AuroraCluster, Failure> {
+    /// Returns the named cluster, or else the cluster that `pod` belongs to, or else the only cluster in the
+    /// namespace.
+    pub(crate) fn resolve_cluster(
+        &self,
+        name: Option<&str>,
+        pod: Option<&str>,
+    ) -> Result<AuroraCluster, PluginError> {
         if let Some(name) = name {
-            return self.read(&["get", "auroraclusters.borealis.dev", name]);
+            return self.get_json(&["get", "auroraclusters.borealis.dev", name]);
         }
-        let mut clusters = self.clusters()?;
-        if let Some(member) = member {
-            clusters.retain(|cluster| owns(name_of(cluster), member));
+        let mut clusters = self.list_clusters()?;
+        if let Some(pod) = pod {
+            clusters.retain(|cluster| is_pod_of_cluster(cluster_name(cluster), pod));
         }
-        match (clusters.len(), member) {
+        match (clusters.len(), pod) {
             (1, _) => Ok(clusters.remove(0)),
-            (0, Some(member)) => Err(Failure::State(format!("no cluster here has a member {member}"))),
-            (0, None) => Err(Failure::NoCluster),
-            _ => Err(Failure::Which(clusters.iter().map(name_of).collect::<Vec<_>>().join(", "))),
+            (0, Some(pod)) => Err(PluginError::Message(format!(
+                "no cluster in this namespace has an instance or storage node named {pod}"
+            ))),
+            (0, None) => Err(PluginError::NoCluster),
+            _ => Err(PluginError::AmbiguousCluster(
+                clusters.iter().map(cluster_name).collect::<Vec<_>>().join(", "),
+            )),
         }
     }
 
-    /// Leads a free port of this machine, or the given one, to a port of an object.
-    pub(crate) fn forward(&self, to: &str, port: u16, remote: u16) -> Result<Forward, Failure> {
+    /// Forwards the local `port`, or a free port if it is 0, to port `remote` of the object `to`.
+    pub(crate) fn port_forward(&self, to: &str, port: u16, remote: u16) -> Result<PortForward, PluginError> {
         let local = if port == 0 { String::new() } else { port.to_string() };
         let mut command = self.command(&["port-forward", to, &format!("{local}:{remote}")]);
         let mut child =
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(start("kubectl"))?;
-        let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
-        let port = lines.find_map(|line| port_of(&line.ok()?));
-        // It says something of every connection, and must not be stopped by a full pipe.
+            command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(spawn_error("kubectl"))?;
+        let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
+        let port = lines.find_map(|line| parse_forwarded_port(&line.ok()?));
+        // Keep draining stdout: kubectl logs every connection and would block on a full pipe.
         std::thread::spawn(move || lines.for_each(drop));
-        let forward = Forward { child, port: port.unwrap_or_default() };
+        let forward = PortForward { child, port: port.unwrap_or_default() };
         if port.is_none() {
-            return Err(Failure::State(format!("kubectl did not forward a port to {to}: see above")));
+            return Err(PluginError::Message(format!(
+                "kubectl port-forward to {to} failed; see the error above"
+            )));
         }
         Ok(forward)
     }
 }
 
-/// A forwarded port, until it is dropped.
-pub(crate) struct Forward {
+/// A running `kubectl port-forward`, which is killed on drop.
+pub(crate) struct PortForward {
     child: Child,
     pub(crate) port: u16,
 }
 
-impl Forward {
-    /// Until kubectl ends, or the user ends both.
+impl PortForward {
+    /// Blocks until kubectl exits or the user interrupts it.
     pub(crate) fn wait(mut self) {
         let _ = self.child.wait();
     }
 }
 
-impl Drop for Forward {
+impl Drop for PortForward {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-pub(crate) fn start(program: &str) -> impl FnOnce(io::Error) -> Failure {
+pub(crate) fn spawn_error(program: &str) -> impl FnOnce(io::Error) -> PluginError {
     let program = program.to_owned();
-    move |source| Failure::Start { program, source }
+    move |source| PluginError::Spawn { program, source }
 }
 
-pub(crate) fn name_of(cluster: &AuroraCluster) -> &str {
+pub(crate) fn cluster_name(cluster: &AuroraCluster) -> &str {
     cluster.metadata.name.as_deref().unwrap_or_default()
 }
 
-/// Whether a pod of that name belongs to the cluster.
-pub(crate) fn owns(cluster: &str, pod: &str) -> bool {
+/// Returns whether `pod` is the name of one of the cluster's instances or storage nodes.
+pub(crate) fn is_pod_of_cluster(cluster: &str, pod: &str) -> bool {
     let Some(name) = ClusterName::new(cluster) else { return false };
     name.ordinal_of(pod).is_some() || (0..6).any(|id| name.storage_node(id) == pod)
 }
 
-/// The values of the cluster's Secret: user, password and database.
-pub(crate) fn credentials(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<[String; 3], Failure> {
+/// Returns the administrator's user name and password, and the database name.
+pub(crate) fn read_credentials(
+    kubectl: &Kubectl,
+    cluster: &AuroraCluster,
+) -> Result<[String; 3], PluginError> {
     let status = cluster.status.clone().unwrap_or_default();
     let secret: k8s_openapi::api::core::v1::Secret =
-        kubectl.read(&["get", "secret", &status.credentials_secret])?;
+        kubectl.get_json(&["get", "secret", &status.credentials_secret])?;
     let value = |key: &str| {
         let value = secret.data.as_ref().and_then(|data| data.get(key));
         value.and_then(|value| String::from_utf8(value.0.clone()).ok()).unwrap_or_default()
@@ -178,13 +194,13 @@ pub(crate) fn credentials(kubectl: &Kubectl, cluster: &AuroraCluster) -> Result<
     Ok([value("username"), value("password"), cluster.spec.database.clone()])
 }
 
-/// Of `Forwarding from 127.0.0.1:40123 -> 3306`.
-fn port_of(line: &str) -> Option<u16> {
+/// Parses the local port from a line such as `Forwarding from 127.0.0.1:40123 -> 3306`.
+fn parse_forwarded_port(line: &str) -> Option<u16> {
     line.strip_prefix("Forwarding from 127.0.0.1:")?.split(' ').next()?.parse().ok()
 }
 
-/// Items of a list.
-pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+/// Returns the items of a Kubernetes list object.
+pub(crate) fn list_items(list: &Value) -> impl Iterator<Item = &Value> {
     list["items"].as_array().into_iter().flatten()
 }
 
@@ -193,14 +209,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_forwarded_port_is_read() {
-        assert_eq!(port_of("Forwarding from 127.0.0.1:40123 -> 3306"), Some(40123));
-        assert_eq!(port_of("Forwarding from [::1]:40123 -> 3306"), None);
+    fn forwarded_port_is_parsed() {
+        assert_eq!(parse_forwarded_port("Forwarding from 127.0.0.1:40123 -> 3306"), Some(40123));
+        assert_eq!(parse_forwarded_port("Forwarding from [::1]:40123 -> 3306"), None);
     }
 
     #[test]
-    fn a_member_tells_its_cluster() {
-        assert!(owns("shop", "shop-0") && owns("shop", "shop-storage-5"));
-        assert!(!owns("shop", "shop-storage-6") && !owns("shop", "shop-other-0"));
+    fn pod_name_identifies_its_cluster() {
+        assert!(is_pod_of_cluster("shop", "shop-0") && is_pod_of_cluster("shop", "shop-storage-5"));
+        assert!(!is_pod_of_cluster("shop", "shop-storage-6") && !is_pod_of_cluster("shop", "shop-other-0"));
     }
 }

@@ -1,4 +1,5 @@
-//! `break`: what can be broken through Kubernetes. It mends most of it by itself.
+//! `kubectl aurora break`: injects faults through the Kubernetes API. Kubernetes recovers from most of them
+//! automatically.
 
 use std::io::Write;
 use std::process::{ExitCode, Stdio};
@@ -9,111 +10,125 @@ use crds::cluster::AuroraCluster;
 use crds::names::LABEL_INSTANCE;
 use serde_json::json;
 
-use super::client::{Failure, Kubectl, name_of, owns, say, start};
-use super::status::pause;
-use super::visit::writer;
+use super::client::{Kubectl, PluginError, cluster_name, is_pod_of_cluster, print_line, spawn_error};
+use super::port_forward::find_writer;
+use super::status::sleep;
 
-/// How long after a cut its pod may still be heard: the operator gives a silent node up after seven seconds.
-const CUT: Duration = Duration::from_secs(15);
-/// Label of the policies by which pods are cut off.
-const LABEL_CUT: &str = "borealis.dev/cut";
+/// How long to wait for a partitioned pod to be reported unreachable. The operator's status watch times out
+/// after seven seconds.
+const PARTITION_TIMEOUT: Duration = Duration::from_secs(15);
+/// Label of the NetworkPolicies that partition pods.
+const LABEL_PARTITION: &str = "borealis.dev/cut";
 
 #[derive(Subcommand)]
 #[command(
-    after_help = "A process cannot be frozen from within Kubernetes: on its machine `kill -STOP` does it."
+    after_help = "Kubernetes cannot freeze a process. To do that, run `kill -STOP` on the pod's Kubernetes node."
 )]
-pub(super) enum Fault {
-    /// Delete a pod: its process ends in order, and a writer hands over first.
+pub(super) enum FaultCommand {
+    /// Delete a pod gracefully. A writer fails over to a replica before it exits.
     Delete {
-        /// An instance or storage node, such as shop-0; the writer where absent.
+        /// Instance or storage node to delete, such as shop-0. Defaults to the writer.
         pod: Option<String>,
     },
-    /// Delete a pod by force: its process is killed.
+    /// Force-delete a pod, which kills its process.
     Kill {
-        /// An instance or storage node, such as shop-storage-3; the writer where absent.
+        /// Instance or storage node to kill, such as shop-storage-3. Defaults to the writer.
         pod: Option<String>,
     },
-    /// Kill everything of the cluster in one zone.
+    /// Kill all of the cluster's instances and storage nodes in one availability zone.
     Zone {
-        /// As `status` names it.
+        /// Name of the zone, as shown by `kubectl aurora status`.
         zone: String,
     },
-    /// Cut a pod off with a NetworkPolicy, until `break mend`; says so where this network ignores them.
+    /// Partition a pod from the network with a NetworkPolicy, until you run `break mend`. Fails if
+    /// NetworkPolicies are not enforced.
     Cut {
-        /// An instance or storage node; the writer where absent.
+        /// Instance or storage node to partition. Defaults to the writer.
         pod: Option<String>,
     },
-    /// End all cuts of the cluster.
+    /// Heal all network partitions that `break cut` created for the cluster.
     Mend,
-    /// Delete a storage node's volume: it comes back empty, and gets a copy from the others.
+    /// Delete a storage node's volume. The node restarts with an empty one and copies the data from its
+    /// peers.
     LoseDisk {
-        /// Such as shop-storage-3.
+        /// Storage node whose volume to delete, such as shop-storage-3.
         node: String,
     },
 }
 
-pub(super) fn cause(kubectl: &Kubectl, name: Option<&str>, fault: &Fault) -> Result<ExitCode, Failure> {
-    let member = match fault {
-        Fault::Delete { pod } | Fault::Kill { pod } | Fault::Cut { pod } => pod.as_deref(),
-        Fault::LoseDisk { node } => Some(node.as_str()),
-        Fault::Zone { .. } | Fault::Mend => None,
+pub(super) fn inject_fault(
+    kubectl: &Kubectl,
+    name: Option<&str>,
+    fault: &FaultCommand,
+) -> Result<ExitCode, PluginError> {
+    let target = match fault {
+        FaultCommand::Delete { pod } | FaultCommand::Kill { pod } | FaultCommand::Cut { pod } => {
+            pod.as_deref()
+        }
+        FaultCommand::LoseDisk { node } => Some(node.as_str()),
+        FaultCommand::Zone { .. } | FaultCommand::Mend => None,
     };
-    let cluster = kubectl.cluster(name, member)?;
-    if let Some(stranger) = member.filter(|member| !owns(name_of(&cluster), member)) {
-        return Err(Failure::State(format!("{stranger} is no member of {}", name_of(&cluster))));
+    let cluster = kubectl.resolve_cluster(name, target)?;
+    if let Some(unknown) = target.filter(|target| !is_pod_of_cluster(cluster_name(&cluster), target)) {
+        return Err(PluginError::Message(format!(
+            "{unknown} is not an instance or storage node of cluster {}",
+            cluster_name(&cluster)
+        )));
     }
-    let victim = || member.map_or_else(|| writer(&cluster), |member| Ok(member.to_owned()));
+    let victim = || target.map_or_else(|| find_writer(&cluster), |target| Ok(target.to_owned()));
     match fault {
-        Fault::Delete { .. } => delete(kubectl, &[victim()?], false)?,
-        Fault::Kill { .. } => delete(kubectl, &[victim()?], true)?,
-        Fault::Zone { zone } => {
-            let victims = in_zone(&cluster, zone);
+        FaultCommand::Delete { .. } => delete_pods(kubectl, &[victim()?], false)?,
+        FaultCommand::Kill { .. } => delete_pods(kubectl, &[victim()?], true)?,
+        FaultCommand::Zone { zone } => {
+            let victims = pods_in_zone(&cluster, zone);
             if victims.is_empty() {
-                return Err(Failure::State(format!(
-                    "nothing of {} is in the zone {zone}",
-                    name_of(&cluster)
+                return Err(PluginError::Message(format!(
+                    "cluster {} has no pods in zone {zone}",
+                    cluster_name(&cluster)
                 )));
             }
-            delete(kubectl, &victims, true)?;
+            delete_pods(kubectl, &victims, true)?;
         }
-        Fault::Cut { .. } => cut(kubectl, &cluster, &victim()?)?,
-        Fault::Mend => {
-            let label = format!("{LABEL_CUT}=true,{LABEL_INSTANCE}={}", name_of(&cluster));
-            let said = kubectl.ask(&["delete", "networkpolicies", "-l", &label])?;
-            say(said.trim());
+        FaultCommand::Cut { .. } => partition_pod(kubectl, &cluster, &victim()?)?,
+        FaultCommand::Mend => {
+            let label = format!("{LABEL_PARTITION}=true,{LABEL_INSTANCE}={}", cluster_name(&cluster));
+            let output = kubectl.run(&["delete", "networkpolicies", "-l", &label])?;
+            print_line(output.trim());
         }
-        Fault::LoseDisk { node } => {
+        FaultCommand::LoseDisk { node } => {
             if !node.contains("-storage-") {
-                return Err(Failure::State(format!("{node} has no disk: only storage nodes have")));
+                return Err(PluginError::Message(format!("{node} has no disk; name a storage node instead")));
             }
-            kubectl.ask(&["delete", "pvc", &format!("data-{node}"), "--wait=false"])?;
-            delete(kubectl, std::slice::from_ref(node), true)?;
-            say("Its volume is gone with it. `kubectl aurora status` says when it votes again.");
+            kubectl.run(&["delete", "pvc", &format!("data-{node}"), "--wait=false"])?;
+            delete_pods(kubectl, std::slice::from_ref(node), true)?;
+            print_line(
+                "Its volume was deleted too. Run `kubectl aurora status` to see when the node is healthy again.",
+            );
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn delete(kubectl: &Kubectl, pods: &[String], by_force: bool) -> Result<(), Failure> {
-    let how: &[&str] = if by_force { &["--grace-period=0", "--force"] } else { &[] };
+fn delete_pods(kubectl: &Kubectl, pods: &[String], force: bool) -> Result<(), PluginError> {
+    let flags: &[&str] = if force { &["--grace-period=0", "--force"] } else { &[] };
     let pods: Vec<&str> = pods.iter().map(String::as_str).collect();
-    kubectl.ask(&[&["delete", "pod", "--wait=false"][..], how, &pods].concat())?;
-    let verb = if by_force { "killed" } else { "deleted" };
-    say(&format!("{verb} {}; Kubernetes starts what is missing again", pods.join(", ")));
+    kubectl.run(&[&["delete", "pod", "--wait=false"][..], flags, &pods].concat())?;
+    let verb = if force { "killed" } else { "deleted" };
+    print_line(&format!("{verb} {}; Kubernetes will recreate the missing pods", pods.join(", ")));
     Ok(())
 }
 
-fn in_zone(cluster: &AuroraCluster, zone: &str) -> Vec<String> {
+fn pods_in_zone(cluster: &AuroraCluster, zone: &str) -> Vec<String> {
     let status = cluster.status.clone().unwrap_or_default();
     let instances = status.instances.into_iter().map(|one| (one.name, one.zone));
     let storage = status.storage.nodes.into_iter().map(|one| (one.name, one.zone));
-    let there = instances.chain(storage).filter(|(_, at)| at.as_deref() == Some(zone));
-    there.map(|(name, _)| name).collect()
+    let existing = instances.chain(storage).filter(|(_, at)| at.as_deref() == Some(zone));
+    existing.map(|(name, _)| name).collect()
 }
 
-fn cut(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Result<(), Failure> {
+fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Result<(), PluginError> {
     let policy = format!("aurora-cut-{pod}");
-    let labels = json!({ LABEL_CUT: "true", LABEL_INSTANCE: name_of(cluster) });
+    let labels = json!({ LABEL_PARTITION: "true", LABEL_INSTANCE: cluster_name(cluster) });
     let body = json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -124,27 +139,32 @@ fn cut(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Result<(), Fail
         },
     });
     let mut apply = kubectl.command(&["apply", "-f", "-"]);
-    let mut apply = apply.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().map_err(start("kubectl"))?;
+    let mut apply =
+        apply.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().map_err(spawn_error("kubectl"))?;
     let written = apply.stdin.take().map(|mut input| input.write_all(body.to_string().as_bytes()));
-    let applied = apply.wait().map_err(start("kubectl"))?;
+    let applied = apply.wait().map_err(spawn_error("kubectl"))?;
     if !applied.success() || !matches!(written, Some(Ok(()))) {
-        return Err(Failure::State("the NetworkPolicy was refused: see above".to_owned()));
+        return Err(PluginError::Message(
+            "failed to create the NetworkPolicy; see the error above".to_owned(),
+        ));
     }
-    let begun = Instant::now();
-    while begun.elapsed() < CUT {
-        if !is_heard(&kubectl.cluster(Some(name_of(cluster)), None)?, pod) {
-            say(&format!("{pod} is cut off, until `kubectl aurora break mend`"));
+    let started_at = Instant::now();
+    while started_at.elapsed() < PARTITION_TIMEOUT {
+        if !is_reachable(&kubectl.resolve_cluster(Some(cluster_name(cluster)), None)?, pod) {
+            print_line(&format!(
+                "{pod} is partitioned from the network; run `kubectl aurora break mend` to heal the partition"
+            ));
             return Ok(());
         }
-        pause(Duration::from_millis(500));
+        sleep(Duration::from_millis(500));
     }
-    kubectl.ask(&["delete", "networkpolicy", &policy])?;
-    Err(Failure::State(format!(
-        "{pod} is heard all the same: the network of this Kubernetes does not enforce NetworkPolicies"
+    kubectl.run(&["delete", "networkpolicy", &policy])?;
+    Err(PluginError::Message(format!(
+        "{pod} is still reachable: this Kubernetes cluster's network plugin does not enforce NetworkPolicies"
     )))
 }
 
-fn is_heard(cluster: &AuroraCluster, pod: &str) -> bool {
+fn is_reachable(cluster: &AuroraCluster, pod: &str) -> bool {
     let status = cluster.status.clone().unwrap_or_default();
     let instance = status.instances.iter().any(|one| one.name == pod && one.state != "unreachable");
     instance || status.storage.nodes.iter().any(|one| one.name == pod && one.voting)

@@ -1,21 +1,25 @@
-//! `realism`: has a cluster behave less well than it can, as Aurora does.
+//! The `realism` command, which shows or changes `spec.realism`.
 
 use std::process::ExitCode;
 
 use crds::realism::RealismSpec;
 
-use super::client::{Failure, Kubectl, name_of, say};
+use super::client::{Kubectl, PluginError, cluster_name, print_line};
 
-/// Without words: says what there is.
-pub(super) fn realism(kubectl: &Kubectl, name: Option<&str>, words: &[String]) -> Result<ExitCode, Failure> {
-    let cluster = kubectl.cluster(name, None)?;
-    let name = name_of(&cluster);
-    let mut wanted = cluster.spec.realism.clone();
-    if !words.is_empty() {
-        wanted = RealismSpec::of_words(words.iter().map(String::as_str)).map_err(Failure::State)?;
-        let patch = RealismSpec::patch(wanted.as_ref()).to_string();
-        kubectl.ask(&["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch])?;
+/// Updates the realism settings if there are arguments, and prints the resulting settings.
+pub(super) fn realism(
+    kubectl: &Kubectl,
+    name: Option<&str>,
+    args: &[String],
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(name, None)?;
+    let name = cluster_name(&cluster);
+    let mut settings = cluster.spec.realism.clone();
+    if !args.is_empty() {
+        settings = RealismSpec::of_words(args.iter().map(String::as_str)).map_err(PluginError::Message)?;
+        let patch = RealismSpec::patch(settings.as_ref()).to_string();
+        kubectl.run(&["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch])?;
     }
-    say(&format!("{name}: {}", RealismSpec::describe(wanted.as_ref())));
+    print_line(&format!("{name}: {}", RealismSpec::describe(settings.as_ref())));
     Ok(ExitCode::SUCCESS)
 }

@@ -1,5 +1,5 @@
-//! `replace`: a storage node whose machine or disk is lost gets a new volume elsewhere, once it is sure that the others
-//! can do without what it had.
+//! The `replace` command: gives a storage node a new volume after its host or disk was lost. It first checks
+//! that the other nodes have all of its data.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -8,145 +8,166 @@ use crds::cluster::AuroraCluster;
 use crds::node_api::{NodeStatus, SeatPosition, StorageStatus};
 use crds::status::StorageNodeSummary;
 
-use super::client::{Failure, Kubectl, name_of, say};
-use super::status::pause;
+use super::client::{Kubectl, PluginError, cluster_name, print_line};
+use super::status::sleep;
 
-/// How long the others may take to know everything that one of them knows.
-const CATCH_UP: Duration = Duration::from_secs(30);
-/// How long Kubernetes may take to give the node another volume and a place to run.
-const PATIENCE: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(500);
+/// How long to wait for the other storage nodes to catch up with the most advanced one.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for Kubernetes to provision a new volume and schedule the pod.
+const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) fn replace(kubectl: &Kubectl, name: Option<&str>, node: &str) -> Result<ExitCode, Failure> {
-    let cluster = kubectl.cluster(name, Some(node))?;
-    let votes = others_suffice(&cluster, node).map_err(Failure::State)?;
-    know_all(kubectl, &cluster, node)?;
+pub(super) fn replace_storage_node(
+    kubectl: &Kubectl,
+    name: Option<&str>,
+    node: &str,
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(name, Some(node))?;
+    let votes = check_quorum_without(&cluster, node).map_err(PluginError::Message)?;
+    wait_for_peers_to_catch_up(kubectl, &cluster, node)?;
     let claim = format!("data-{node}");
-    let old = uid(kubectl, "pvc", &claim)?;
-    kubectl.ask(&["delete", "pvc", &claim, "--wait=false", "--ignore-not-found"])?;
-    // Nobody on a lost machine answers that its pod has ended.
-    let how: &[&str] = if votes { &[] } else { &["--grace-period=0", "--force"] };
-    kubectl.ask(&[&["delete", "pod", node, "--wait=false", "--ignore-not-found"][..], how].concat())?;
-    say(&format!(
-        "{node}: its volume is given up, and it gets another. It goes on if this program is ended."
+    let old = object_uid(kubectl, "pvc", &claim)?;
+    kubectl.run(&["delete", "pvc", &claim, "--wait=false", "--ignore-not-found"])?;
+    // Force the deletion of an unhealthy pod, because the kubelet of a lost host never confirms termination.
+    let flags: &[&str] = if votes { &[] } else { &["--grace-period=0", "--force"] };
+    kubectl.run(&[&["delete", "pod", node, "--wait=false", "--ignore-not-found"][..], flags].concat())?;
+    print_line(&format!(
+        "Deleted the volume of {node}; waiting for a new one. The replacement continues if you interrupt this command."
     ));
-    follow(kubectl, name_of(&cluster), node, old.as_deref())
+    wait_for_replacement(kubectl, cluster_name(&cluster), node, old.as_deref())
 }
 
-/// Whether enough others vote; then whether the node itself does.
-fn others_suffice(cluster: &AuroraCluster, node: &str) -> Result<bool, String> {
+/// Checks that the other storage nodes form a quorum. Returns whether `node` itself is voting.
+fn check_quorum_without(cluster: &AuroraCluster, node: &str) -> Result<bool, String> {
     let status = cluster.status.clone().unwrap_or_default();
     let nodes = &status.storage.nodes;
     let Some(this) = nodes.iter().find(|one| one.name == node) else {
-        return Err(format!("{node} is no storage node of {}", name_of(cluster)));
+        return Err(format!("{node} is not a storage node of cluster {}", cluster_name(cluster)));
     };
     let names = |chosen: &[&StorageNodeSummary]| {
         chosen.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ")
     };
     let others = nodes.iter().filter(|one| one.name != node);
-    let (voting, silent): (Vec<_>, Vec<_>) = others.partition(|one| one.voting);
+    let (voting, unhealthy): (Vec<_>, Vec<_>) = others.partition(|one| one.voting);
     let needed = nodes.len() / 2 + 1;
     if voting.len() < needed {
-        let missing = names(&silent);
+        let missing = names(&unhealthy);
         return Err(format!(
-            "{} other storage nodes vote, and {needed} are needed to give {node} a copy: bring {missing} back first",
+            "only {} other storage nodes are healthy, but {needed} are needed to rebuild {node}: restore {missing} first",
             voting.len()
         ));
     }
-    if this.voting && !silent.is_empty() {
-        return Err(format!("{node} votes, and {} does not: is that the one?", names(&silent)));
+    if this.voting && !unhealthy.is_empty() {
+        return Err(format!(
+            "refusing to replace healthy node {node} while {} is unhealthy: check that you named the right node",
+            names(&unhealthy)
+        ));
     }
     Ok(this.voting)
 }
 
-/// Waits until each of the others that vote knows what any node knows now.
-fn know_all(kubectl: &Kubectl, cluster: &AuroraCluster, node: &str) -> Result<(), Failure> {
+/// Waits until every other voting node has reached the newest position that any voting node has now.
+fn wait_for_peers_to_catch_up(
+    kubectl: &Kubectl,
+    cluster: &AuroraCluster,
+    node: &str,
+) -> Result<(), PluginError> {
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
     let nodes = cluster.status.clone().unwrap_or_default().storage.nodes;
-    let ask = |name: &str| {
+    let fetch_status = |name: &str| {
         let path = format!("/api/v1/namespaces/{namespace}/pods/{name}:8080/proxy/v1/status");
-        let said = kubectl.ask(&["get", "--raw", &path, "--request-timeout=5s"])?;
-        match serde_json::from_str(&said).map_err(Failure::Answer)? {
+        let output = kubectl.run(&["get", "--raw", &path, "--request-timeout=5s"])?;
+        match serde_json::from_str(&output).map_err(PluginError::InvalidOutput)? {
             NodeStatus::Storage(status) => Ok(status),
             NodeStatus::Instance(_) | NodeStatus::Archive(_) => {
-                Err(Failure::State(format!("{name} says that it is no storage node")))
+                Err(PluginError::Message(format!("pod {name} did not report the status of a storage node")))
             }
         }
     };
     let voting = || nodes.iter().filter(|one| one.voting);
     let mut newest = Vec::new();
     for one in voting() {
-        include(&mut newest, &ask(&one.name)?);
+        merge_positions(&mut newest, &fetch_status(&one.name)?);
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     for other in voting().filter(|one| one.name != node) {
-        while !knows(&ask(&other.name)?, &newest) {
-            if begun.elapsed() > CATCH_UP {
+        while !has_caught_up(&fetch_status(&other.name)?, &newest) {
+            if started_at.elapsed() > CATCH_UP_TIMEOUT {
                 let text =
-                    format!("{} does not know everything that others know: try again later", other.name);
-                return Err(Failure::State(text));
+                    format!("{} has not caught up with the other storage nodes: try again later", other.name);
+                return Err(PluginError::Message(text));
             }
-            pause(PAUSE);
+            sleep(POLL_INTERVAL);
         }
     }
     Ok(())
 }
 
-fn place(at: &SeatPosition) -> (u64, u64) {
+fn position_key(at: &SeatPosition) -> (u64, u64) {
     (at.epoch, at.seq)
 }
 
-/// Adds what a node knows to what is known of each seat.
-fn include(newest: &mut Vec<SeatPosition>, node: &StorageStatus) {
+/// Raises each writer slot's position in `newest` to that of `node`.
+fn merge_positions(newest: &mut Vec<SeatPosition>, node: &StorageStatus) {
     for at in node.ordered.iter().flatten() {
         match newest.iter_mut().find(|known| known.seat == at.seat) {
-            Some(known) if place(known) < place(at) => *known = at.clone(),
+            Some(known) if position_key(known) < position_key(at) => *known = at.clone(),
             Some(_) => {}
             None => newest.push(at.clone()),
         }
     }
 }
 
-/// Whether a node that votes is so far. One of an older release does not say: then its vote has to do.
-fn knows(node: &StorageStatus, newest: &[SeatPosition]) -> bool {
-    let Some(has) = &node.ordered else { return node.voting };
+/// Returns whether a node is voting and has reached `newest`. Older releases report no positions, so voting
+/// must suffice.
+fn has_caught_up(node: &StorageStatus, newest: &[SeatPosition]) -> bool {
+    let Some(positions) = &node.ordered else { return node.voting };
     node.voting
-        && newest.iter().all(|at| has.iter().any(|one| one.seat == at.seat && place(one) >= place(at)))
+        && newest.iter().all(|at| {
+            positions.iter().any(|one| one.seat == at.seat && position_key(one) >= position_key(at))
+        })
 }
 
-fn uid(kubectl: &Kubectl, kind: &str, name: &str) -> Result<Option<String>, Failure> {
-    let uid = kubectl.ask(&["get", kind, name, "--ignore-not-found", "-o", "jsonpath={.metadata.uid}"])?;
+fn object_uid(kubectl: &Kubectl, kind: &str, name: &str) -> Result<Option<String>, PluginError> {
+    let uid = kubectl.run(&["get", kind, name, "--ignore-not-found", "-o", "jsonpath={.metadata.uid}"])?;
     Ok(Some(uid).filter(|uid| !uid.is_empty()))
 }
 
-/// Tells each step until the node votes again, on another volume.
-fn follow(kubectl: &Kubectl, cluster: &str, node: &str, old: Option<&str>) -> Result<ExitCode, Failure> {
-    let (begun, mut moved) = (Instant::now(), false);
+/// Prints the progress until the node is voting again on a new volume.
+fn wait_for_replacement(
+    kubectl: &Kubectl,
+    cluster: &str,
+    node: &str,
+    old: Option<&str>,
+) -> Result<ExitCode, PluginError> {
+    let (started_at, mut moved) = (Instant::now(), false);
     loop {
         if !moved {
-            let claim = uid(kubectl, "pvc", &format!("data-{node}"))?;
+            let claim = object_uid(kubectl, "pvc", &format!("data-{node}"))?;
             let running =
                 ["get", "pod", node, "--ignore-not-found", "-o", "jsonpath={.status.phase} {.spec.nodeName}"];
-            let pod = kubectl.ask(&running)?;
-            if let (Some(machine), true) =
+            let pod = kubectl.run(&running)?;
+            if let (Some(node_name), true) =
                 (pod.strip_prefix("Running "), claim.is_some() && claim.as_deref() != old)
             {
-                say(&format!("  it has a new volume on {machine}, and copies what the others have"));
+                print_line(&format!(
+                    "  the pod is running on {node_name} with a new volume, and is copying data from its peers"
+                ));
                 moved = true;
-            } else if begun.elapsed() > PATIENCE {
-                return Err(Failure::State(format!(
-                    "{node} has no new volume or no place to run yet: `kubectl describe pod {node}` says why"
+            } else if started_at.elapsed() > RESCHEDULE_TIMEOUT {
+                return Err(PluginError::Message(format!(
+                    "{node} is not running on a new volume yet: run `kubectl describe pod {node}` to see why"
                 )));
             }
-        } else if let Some(one) = voter(&kubectl.cluster(Some(cluster), None)?, node) {
-            say(&format!("{} votes again, after {} s", one.name, begun.elapsed().as_secs()));
+        } else if let Some(one) = find_voting_node(&kubectl.resolve_cluster(Some(cluster), None)?, node) {
+            print_line(&format!("{} is healthy again after {} s", one.name, started_at.elapsed().as_secs()));
             return Ok(ExitCode::SUCCESS);
         }
-        pause(PAUSE);
+        sleep(POLL_INTERVAL);
     }
 }
 
-fn voter(cluster: &AuroraCluster, node: &str) -> Option<StorageNodeSummary> {
+fn find_voting_node(cluster: &AuroraCluster, node: &str) -> Option<StorageNodeSummary> {
     let nodes = cluster.status.clone().unwrap_or_default().storage.nodes;
     nodes.into_iter().find(|one| one.name == node && one.voting)
 }
@@ -169,31 +190,36 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_replaced_only_while_enough_others_vote() {
-        let said = |votes, node| others_suffice(&cluster(votes), node);
-        assert_eq!(said("+++-++", "shop-storage-3"), Ok(false));
-        assert_eq!(said("++++++", "shop-storage-3"), Ok(true));
-        assert_eq!(said("+-+-++", "shop-storage-3"), Ok(false));
+    fn replacement_requires_quorum_of_other_nodes() {
+        let output = |votes, node| check_quorum_without(&cluster(votes), node);
+        assert_eq!(output("+++-++", "shop-storage-3"), Ok(false));
+        assert_eq!(output("++++++", "shop-storage-3"), Ok(true));
+        assert_eq!(output("+-+-++", "shop-storage-3"), Ok(false));
         assert!(
-            said("--+-++", "shop-storage-3").is_err_and(|why| why.contains("shop-storage-0, shop-storage-1"))
+            output("--+-++", "shop-storage-3")
+                .is_err_and(|cause| cause.contains("shop-storage-0, shop-storage-1"))
         );
-        assert!(said("+++-++", "shop-storage-2").is_err_and(|why| why.contains("is that the one?")));
-        assert!(said("++-", "shop-3").is_err_and(|why| why.contains("no storage node")));
+        assert!(
+            output("+++-++", "shop-storage-2").is_err_and(|cause| cause.contains("named the right node"))
+        );
+        assert!(output("++-", "shop-3").is_err_and(|cause| cause.contains("not a storage node")));
     }
 
     #[test]
-    fn what_any_node_knows_the_others_must_know() {
+    fn peers_must_reach_newest_known_position() {
         let node = |seqs: &[u64]| {
-            let at = |(seat, seq): (u16, &u64)| SeatPosition { seat, epoch: 1, seq: *seq };
+            let at =
+                |(writer_slot, seq): (u16, &u64)| SeatPosition { seat: writer_slot, epoch: 1, seq: *seq };
             let ordered = Some((0..).zip(seqs).map(at).collect());
             StorageStatus { voting: true, ordered, ..StorageStatus::default() }
         };
         let mut newest = Vec::new();
-        include(&mut newest, &node(&[5, 2]));
-        include(&mut newest, &node(&[4, 3]));
+        merge_positions(&mut newest, &node(&[5, 2]));
+        merge_positions(&mut newest, &node(&[4, 3]));
         assert!(
-            knows(&node(&[5, 3]), &newest) && knows(&StorageStatus { ordered: None, ..node(&[]) }, &newest)
+            has_caught_up(&node(&[5, 3]), &newest)
+                && has_caught_up(&StorageStatus { ordered: None, ..node(&[]) }, &newest)
         );
-        assert!(!knows(&node(&[5, 2]), &newest) && !knows(&node(&[9]), &newest));
+        assert!(!has_caught_up(&node(&[5, 2]), &newest) && !has_caught_up(&node(&[9]), &newest));
     }
 }

@@ -1,5 +1,5 @@
-//! `report`: what a bug report needs, as files in an archive. Secrets are not read; parameters, logs and names of objects
-//! are as they are.
+//! The `report` command: collects diagnostics for a bug report into a tar archive. Secrets are not read, but
+//! parameters, logs and object names are not redacted.
 
 use std::fs;
 use std::path::Path;
@@ -8,81 +8,89 @@ use std::process::{Command, ExitCode};
 use crds::names::LABEL_INSTANCE;
 use serde_json::Value;
 
-use super::client::{Failure, Kubectl, items, name_of, say, start};
-use crate::children::selector_of;
+use super::client::{Kubectl, PluginError, cluster_name, list_items, print_line, spawn_error};
+use crate::children::cluster_selector;
 
 pub(super) fn report(
     kubectl: &Kubectl,
     name: Option<&str>,
     output: Option<&str>,
     operator: &str,
-) -> Result<ExitCode, Failure> {
-    let cluster = kubectl.cluster(name, None)?;
-    let name = name_of(&cluster);
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(name, None)?;
+    let name = cluster_name(&cluster);
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
     let title = format!("borealis-{name}");
     let output = output.map_or_else(|| format!("{title}.tar.gz"), str::to_owned);
     let directory = std::env::temp_dir().join(format!("{title}.{}", std::process::id()));
-    let files = Files { root: directory.join(&title) };
+    let files = ReportFiles { root: directory.join(&title) };
 
     // The instance label alone also matches other applications of a Helm release with this name.
-    let own = selector_of(name);
+    let selector = cluster_selector(name);
     let kinds = "statefulsets,services,endpointslices,poddisruptionbudgets,persistentvolumeclaims,pods";
-    files.keep("versions.txt", kubectl, &["version"])?;
-    files.keep("machines.txt", kubectl, &["get", "nodes", "-o", "wide", "--show-labels"])?;
-    files.keep("cluster.yaml", kubectl, &["get", "auroraclusters.borealis.dev", name, "-o", "yaml"])?;
-    files.keep("objects.yaml", kubectl, &["get", kinds, "-l", &own, "-o", "yaml"])?;
+    files.save_output("versions.txt", kubectl, &["version"])?;
+    files.save_output("machines.txt", kubectl, &["get", "nodes", "-o", "wide", "--show-labels"])?;
+    files.save_output(
+        "cluster.yaml",
+        kubectl,
+        &["get", "auroraclusters.borealis.dev", name, "-o", "yaml"],
+    )?;
+    files.save_output("objects.yaml", kubectl, &["get", kinds, "-l", &selector, "-o", "yaml"])?;
     let policies = format!("{LABEL_INSTANCE}={name}");
-    files.keep("policies.yaml", kubectl, &["get", "networkpolicies", "-l", &policies, "-o", "yaml"])?;
-    files.keep("events.txt", kubectl, &["get", "events", "--sort-by=.lastTimestamp"])?;
-    for pod in pods(kubectl, &own)? {
+    files.save_output(
+        "policies.yaml",
+        kubectl,
+        &["get", "networkpolicies", "-l", &policies, "-o", "yaml"],
+    )?;
+    files.save_output("events.txt", kubectl, &["get", "events", "--sort-by=.lastTimestamp"])?;
+    for pod in list_pod_names(kubectl, &selector)? {
         for page in ["v1/status", "metrics"] {
             let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}:8080/proxy/{page}");
             let file = format!("nodes/{pod}.{}", page.trim_start_matches("v1/"));
-            files.keep(&file, kubectl, &["get", "--raw", &path])?;
+            files.save_output(&file, kubectl, &["get", "--raw", &path])?;
         }
-        files.logs(kubectl, &pod)?;
+        files.save_logs(kubectl, &pod)?;
     }
-    let system = kubectl.elsewhere(operator);
-    for pod in pods(&system, "app.kubernetes.io/name=borealis-operator")? {
-        files.logs(&system, &pod)?;
+    let system = kubectl.with_namespace(operator);
+    for pod in list_pod_names(&system, "app.kubernetes.io/name=borealis-operator")? {
+        files.save_logs(&system, &pod)?;
     }
 
     let packed = Command::new("tar").arg("-czf").arg(&output).arg("-C").arg(&directory).arg(&title).status();
-    let packed = packed.map_err(start("tar"))?;
-    // What is left of it is in the temporary directory.
+    let packed = packed.map_err(spawn_error("tar"))?;
+    // A failed cleanup only leaves files in the temporary directory.
     let _ = fs::remove_dir_all(&directory);
     if !packed.success() {
-        return Err(Failure::State(format!("{output} could not be written: see above")));
+        return Err(PluginError::Message(format!("failed to write {output}; see the error above")));
     }
-    say(&format!(
-        "{output}: objects, events, logs and what the nodes say. No Secret was read; look through it before you pass it on."
+    print_line(&format!(
+        "Wrote {output} with objects, events, logs, node status and metrics. No Secrets were read, but review the file before you share it."
     ));
     Ok(ExitCode::SUCCESS)
 }
 
-fn pods(kubectl: &Kubectl, label: &str) -> Result<Vec<String>, Failure> {
-    let pods: Value = kubectl.read(&["get", "pods", "-l", label])?;
-    Ok(items(&pods).filter_map(|pod| Some(pod["metadata"]["name"].as_str()?.to_owned())).collect())
+fn list_pod_names(kubectl: &Kubectl, label: &str) -> Result<Vec<String>, PluginError> {
+    let pods: Value = kubectl.get_json(&["get", "pods", "-l", label])?;
+    Ok(list_items(&pods).filter_map(|pod| Some(pod["metadata"]["name"].as_str()?.to_owned())).collect())
 }
 
-struct Files {
+struct ReportFiles {
     root: std::path::PathBuf,
 }
 
-impl Files {
-    /// What kubectl answers, or why it does not: that may be what the report is about.
-    fn keep(&self, name: &str, kubectl: &Kubectl, words: &[&str]) -> Result<(), Failure> {
-        let text = kubectl.ask(words).unwrap_or_else(|error| format!("{error}\n"));
+impl ReportFiles {
+    /// Saves the output of a kubectl command, or its error, which may be just as relevant to the report.
+    fn save_output(&self, name: &str, kubectl: &Kubectl, args: &[&str]) -> Result<(), PluginError> {
+        let text = kubectl.run(args).unwrap_or_else(|error| format!("{error}\n"));
         let path = self.root.join(name);
-        let failed = |source| Failure::Write { path: path.display().to_string(), source };
+        let failed = |source| PluginError::Write { path: path.display().to_string(), source };
         fs::create_dir_all(path.parent().unwrap_or(Path::new("."))).map_err(failed)?;
         fs::write(&path, text).map_err(failed)
     }
 
-    fn logs(&self, kubectl: &Kubectl, pod: &str) -> Result<(), Failure> {
-        let words = ["logs", pod, "--all-containers", "--timestamps"];
-        self.keep(&format!("logs/{pod}.log"), kubectl, &words)?;
-        self.keep(&format!("logs/{pod}.previous.log"), kubectl, &[&words[..], &["--previous"]].concat())
+    fn save_logs(&self, kubectl: &Kubectl, pod: &str) -> Result<(), PluginError> {
+        let args = ["logs", pod, "--all-containers", "--timestamps"];
+        self.save_output(&format!("logs/{pod}.log"), kubectl, &args)?;
+        self.save_output(&format!("logs/{pod}.previous.log"), kubectl, &[&args[..], &["--previous"]].concat())
     }
 }

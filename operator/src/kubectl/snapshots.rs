@@ -1,4 +1,4 @@
-//! `snapshot` and `snapshots`: a cluster as it was, kept by name.
+//! The `snapshot` and `snapshots` commands, which create, list and delete named snapshots.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -7,95 +7,105 @@ use crds::cluster::AuroraCluster;
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::status::{AuroraClusterStatus, SnapshotSummary};
 
-use super::client::{Failure, Kubectl, say};
-use super::status::{pause, table};
-use crate::requests::fresh_value;
+use super::client::{Kubectl, PluginError, print_line};
+use super::status::{format_table, sleep};
+use crate::requests::unused_request_value;
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How long the operator may take to begin, and to be in trouble that may pass.
-const PATIENCE: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to wait for the operator to start, or to recover from a transient error.
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 
-fn read(kubectl: &Kubectl, cluster: &str) -> Result<AuroraCluster, Failure> {
-    kubectl.read(&["get", "auroraclusters.borealis.dev", cluster])
+fn get_cluster(kubectl: &Kubectl, cluster: &str) -> Result<AuroraCluster, PluginError> {
+    kubectl.get_json(&["get", "auroraclusters.borealis.dev", cluster])
 }
 
-fn status(kubectl: &Kubectl, cluster: &str) -> Result<AuroraClusterStatus, Failure> {
-    Ok(read(kubectl, cluster)?.status.unwrap_or_default())
+fn status(kubectl: &Kubectl, cluster: &str) -> Result<AuroraClusterStatus, PluginError> {
+    Ok(get_cluster(kubectl, cluster)?.status.unwrap_or_default())
 }
 
-fn find<'a>(status: &'a AuroraClusterStatus, name: &str) -> Option<&'a SnapshotSummary> {
+fn find_snapshot<'a>(status: &'a AuroraClusterStatus, name: &str) -> Option<&'a SnapshotSummary> {
     status.snapshots.iter().find(|snapshot| snapshot.name == name)
 }
 
-fn annotate(kubectl: &Kubectl, cluster: &str, annotation: &str) -> Result<(), Failure> {
-    kubectl.ask(&["annotate", "--overwrite", "auroraclusters.borealis.dev", cluster, annotation]).map(drop)
+fn annotate(kubectl: &Kubectl, cluster: &str, annotation: &str) -> Result<(), PluginError> {
+    kubectl.run(&["annotate", "--overwrite", "auroraclusters.borealis.dev", cluster, annotation]).map(drop)
 }
 
-/// Looks until something is there. If it does not come the condition says why.
-fn wait<T>(
+/// Polls the status until `check` returns a value. On timeout, the error is the message of the `Snapshots`
+/// condition.
+fn wait_for_status<T>(
     kubectl: &Kubectl,
     cluster: &str,
-    look: impl Fn(&AuroraClusterStatus) -> Option<T>,
-) -> Result<T, Failure> {
+    check: impl Fn(&AuroraClusterStatus) -> Option<T>,
+) -> Result<T, PluginError> {
     let mut since = Instant::now();
     loop {
         let status = status(kubectl, cluster)?;
-        if let Some(found) = look(&status) {
+        if let Some(found) = check(&status) {
             return Ok(found);
         }
-        let told = status.conditions.into_iter().find(|one| one.condition_type == "Snapshots");
-        // A large one takes its time.
-        if told.as_ref().is_some_and(|told| told.reason == "SnapshotInTheMaking") {
+        let condition = status.conditions.into_iter().find(|one| one.condition_type == "Snapshots");
+        // A large snapshot takes long, so do not time out while one is being created.
+        if condition.as_ref().is_some_and(|condition| condition.reason == "SnapshotInTheMaking") {
             since = Instant::now();
         }
-        if since.elapsed() > PATIENCE {
-            let silent = || {
-                "the operator says nothing: does it run, and is it of a release that keeps snapshots?"
+        if since.elapsed() > OPERATOR_TIMEOUT {
+            let no_response = || {
+                "the operator has not responded: check that it is running and that its version supports snapshots"
                     .to_owned()
             };
-            return Err(Failure::State(told.map_or_else(silent, |told| told.message)));
+            return Err(PluginError::Message(
+                condition.map_or_else(no_response, |condition| condition.message),
+            ));
         }
-        pause(PAUSE);
+        sleep(POLL_INTERVAL);
     }
 }
 
-pub(super) fn make(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, Failure> {
-    let there = read(kubectl, cluster)?;
-    if there.status.as_ref().is_some_and(|status| find(status, name).is_some()) {
-        return Err(Failure::State(format!("{cluster} has a snapshot {name} already: choose another name")));
+pub(super) fn create(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
+    let existing = get_cluster(kubectl, cluster)?;
+    if existing.status.as_ref().is_some_and(|status| find_snapshot(status, name).is_some()) {
+        return Err(PluginError::Message(format!(
+            "cluster {cluster} already has a snapshot named {name}: choose another name"
+        )));
     }
-    let asked = there.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_SNAPSHOT));
-    if asked.is_some_and(|asked| asked == name) {
-        // One of that name was made and deleted, and would not be made again.
+    let requested = existing.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_SNAPSHOT));
+    if requested.is_some_and(|requested| requested == name) {
+        // The operator creates each requested name only once, so clear the old request before reusing the
+        // name of a deleted snapshot.
         annotate(kubectl, cluster, &format!("{ANNOTATION_SNAPSHOT}-"))?;
-        wait(kubectl, cluster, |status| status.snapshot_made.is_none().then_some(()))?;
+        wait_for_status(kubectl, cluster, |status| status.snapshot_made.is_none().then_some(()))?;
     }
     annotate(kubectl, cluster, &format!("{ANNOTATION_SNAPSHOT}={name}"))?;
-    let made = wait(kubectl, cluster, |status| find(status, name).cloned())?;
-    say(&format!("{name} is a snapshot of {cluster}, {}, with everything up to {}", made.size, made.time));
+    let created = wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).cloned())?;
+    print_line(&format!(
+        "Created snapshot {name} of {cluster} ({}), with all data up to {}",
+        created.size, created.time
+    ));
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn list(kubectl: &Kubectl, cluster: &str) -> Result<ExitCode, Failure> {
+pub(super) fn list(kubectl: &Kubectl, cluster: &str) -> Result<ExitCode, PluginError> {
     let snapshots = status(kubectl, cluster)?.snapshots;
     if snapshots.is_empty() {
-        say(&format!("{cluster} has no snapshots: `kubectl aurora snapshot {cluster} NAME` makes one"));
+        print_line(&format!(
+            "{cluster} has no snapshots. Create one with `kubectl aurora snapshot {cluster} NAME`"
+        ));
         return Ok(ExitCode::SUCCESS);
     }
     let mut rows = vec![["snapshot", "time", "size"].map(str::to_owned)];
     rows.extend(snapshots.into_iter().map(|one| [one.name, one.time, one.size]));
-    say(&table(&rows).join("\n"));
+    print_line(&format_table(&rows).join("\n"));
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn delete(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, Failure> {
-    if find(&status(kubectl, cluster)?, name).is_none() {
-        return Err(Failure::State(format!("{cluster} has no snapshot {name}")));
+pub(super) fn delete(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
+    if find_snapshot(&status(kubectl, cluster)?, name).is_none() {
+        return Err(PluginError::Message(format!("cluster {cluster} has no snapshot named {name}")));
     }
-    let value = fresh_value(&read(kubectl, cluster)?, ANNOTATION_DELETE_SNAPSHOT, name);
+    let value = unused_request_value(&get_cluster(kubectl, cluster)?, ANNOTATION_DELETE_SNAPSHOT, name);
     annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;
-    wait(kubectl, cluster, |status| find(status, name).is_none().then_some(()))?;
-    say(&format!("{name} is deleted"));
+    wait_for_status(kubectl, cluster, |status| find_snapshot(status, name).is_none().then_some(()))?;
+    print_line(&format!("Deleted snapshot {name}"));
     Ok(ExitCode::SUCCESS)
 }

@@ -1,4 +1,4 @@
-//! `upgrade`: names another image, and tells how the cluster gets there.
+//! The `upgrade` command, which sets `spec.image` and prints the progress of the rolling update.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -8,70 +8,72 @@ use crds::conditions::{ConditionType, Reason};
 use crds::status::{AuroraClusterStatus, Condition};
 use serde_json::json;
 
-use super::client::{Failure, Kubectl, name_of, say};
-use super::status::pause;
+use super::client::{Kubectl, PluginError, cluster_name, print_line};
+use super::status::sleep;
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How long the operator may take to begin.
-const PATIENCE: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to wait for the operator to start the upgrade.
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) fn upgrade(
     kubectl: &Kubectl,
     name: Option<&str>,
     image: Option<&str>,
-) -> Result<ExitCode, Failure> {
-    let cluster = kubectl.cluster(name, None)?;
-    let name = name_of(&cluster);
-    let now = cluster.spec.image.as_deref().unwrap_or("the image that it was made with");
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(name, None)?;
+    let name = cluster_name(&cluster);
+    let current = cluster.spec.image.as_deref().unwrap_or("its original image");
     let offered = cluster.status.as_ref().and_then(|status| status.upgrade_available.as_deref());
     let Some(image) = image.or(offered) else {
-        say(&format!("{name} runs {now}, which is what the operator offers"));
+        print_line(&format!(
+            "{name} is up to date: it runs {current}, and the operator offers no other image"
+        ));
         return Ok(ExitCode::SUCCESS);
     };
     let patch = json!({ "spec": { "image": image } }).to_string();
     let patch = ["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch];
-    kubectl.ask(&patch)?;
-    say(&format!("{name}: from {now} to {image}. It goes on if this program is ended."));
-    follow(kubectl, name)
+    kubectl.run(&patch)?;
+    print_line(&format!(
+        "Upgrading {name} from {current} to {image}. The upgrade continues if you interrupt this command."
+    ));
+    watch_rollout(kubectl, name)
 }
 
-/// Tells each step until the pods are as specified, or do not come up.
-fn follow(kubectl: &Kubectl, name: &str) -> Result<ExitCode, Failure> {
-    let (begun, mut told) = (Instant::now(), String::new());
+/// Prints the progress until all pods are up to date or the rollout stalls.
+fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError> {
+    let (started_at, mut last_message) = (Instant::now(), String::new());
     loop {
-        let cluster: AuroraCluster = kubectl.read(&["get", "auroraclusters.borealis.dev", name])?;
+        let cluster: AuroraCluster = kubectl.get_json(&["get", "auroraclusters.borealis.dev", name])?;
         let status = cluster.status.clone().unwrap_or_default();
-        let seen = Some(status.observed_generation) == cluster.metadata.generation;
-        match updating(&status).filter(|_| seen) {
+        let is_current = Some(status.observed_generation) == cluster.metadata.generation;
+        match updating_condition(&status).filter(|_| is_current) {
             Some(condition) if condition.status == "True" => {
-                if told != condition.message {
-                    say(&format!("  {}", condition.message));
-                    told = condition.message.clone();
+                if last_message != condition.message {
+                    print_line(&format!("  {}", condition.message));
+                    last_message = condition.message.clone();
                 }
                 if condition.reason == Reason::Stalled.to_string() {
-                    return Err(Failure::State(format!(
-                        "{}. The other pods stay as they are; name another image to go on, or the old one to go back",
+                    return Err(PluginError::Message(format!(
+                        "{}. The upgrade is stalled and the other pods are unchanged; upgrade to a working image to continue, or to the previous image to roll back",
                         condition.message
                     )));
                 }
             }
             Some(condition) => {
-                say(&format!("{name}: {}", condition.message));
+                print_line(&format!("{name}: {}", condition.message));
                 return Ok(ExitCode::SUCCESS);
             }
-            None if begun.elapsed() > PATIENCE => {
-                let text =
-                    "the operator has not begun: does it run, and is it of a release that upgrades clusters?";
-                return Err(Failure::State(text.to_owned()));
+            None if started_at.elapsed() > OPERATOR_TIMEOUT => {
+                let text = "the operator has not started the upgrade: check that it is running and that its version supports upgrades";
+                return Err(PluginError::Message(text.to_owned()));
             }
             None => {}
         }
-        pause(PAUSE);
+        sleep(POLL_INTERVAL);
     }
 }
 
-fn updating(status: &AuroraClusterStatus) -> Option<&Condition> {
+fn updating_condition(status: &AuroraClusterStatus) -> Option<&Condition> {
     let kind = ConditionType::Updating.to_string();
     status.conditions.iter().find(|one| one.condition_type == kind)
 }

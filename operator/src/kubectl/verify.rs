@@ -1,5 +1,5 @@
-//! `verify`: proves that a cluster's backups can be restored. The check runs in the archive's pod, which has the snapshots, the
-//! history and the store's keys.
+//! The `verify` command: checks that a cluster's backups can be restored. The check runs in the archive pod,
+//! which has the snapshots, the change log and the object storage credentials.
 
 use std::process::{ExitCode, Stdio};
 
@@ -8,9 +8,9 @@ use crds::backup::BackupPart;
 use crds::names::{ARCHIVE, ClusterName};
 use serde_json::Value;
 
-use super::client::{Failure, Kubectl, name_of, start};
+use super::client::{Kubectl, PluginError, cluster_name, spawn_error};
 
-/// The options of the archive that `borealis-node verify` takes as well.
+/// The archive's options that `borealis-node verify` also accepts.
 const SHARED_OPTIONS: [&str; 7] = [
     "--cluster",
     "--dir",
@@ -23,15 +23,16 @@ const SHARED_OPTIONS: [&str; 7] = [
 
 #[derive(Args)]
 pub(super) struct VerifyArgs {
-    /// Name of the cluster.
+    /// Name of the cluster. Optional if the namespace has only one cluster.
     name: Option<String>,
-    /// Verify only this snapshot.
+    /// Verify only the snapshot with this name.
     #[arg(long, value_name = "NAME", conflicts_with = "only")]
     snapshot: Option<String>,
-    /// Verify only this: snapshots, archive or store.
+    /// Verify only one backup location: snapshots, archive or store (object storage). Defaults to all.
     #[arg(long, value_name = "PART")]
     only: Option<BackupPart>,
-    /// Which volume, where two clusters of one name have used the store.
+    /// ID of the cluster volume to verify. Needed only if several clusters with the same name have written to
+    /// the object storage location.
     #[arg(long, value_name = "ID")]
     volume: Option<String>,
 }
@@ -40,40 +41,41 @@ pub(super) fn verify(
     kubectl: &Kubectl,
     cluster: Option<&str>,
     args: &VerifyArgs,
-) -> Result<ExitCode, Failure> {
-    let cluster = kubectl.cluster(args.name.as_deref().or(cluster), None)?;
-    let name = name_of(&cluster);
-    let absent = || {
-        Failure::State(format!(
-            "{name} has no archive pod, and so no backups: set spec.backtrackWindow or spec.backup"
+) -> Result<ExitCode, PluginError> {
+    let cluster = kubectl.resolve_cluster(args.name.as_deref().or(cluster), None)?;
+    let name = cluster_name(&cluster);
+    let no_archive = || {
+        PluginError::Message(format!(
+            "{name} has no archive pod and therefore no backups: set spec.backtrackWindow or spec.backup"
         ))
     };
-    let pod = format!("{}-0", ClusterName::new(name).ok_or_else(absent)?.archive_set());
-    let found = kubectl.ask(&["get", "pod", &pod, "--ignore-not-found", "-o", "json"])?;
-    let command = serde_json::from_str(&found).ok().and_then(|pod| command(&pod, args)).ok_or_else(absent)?;
+    let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_set());
+    let found = kubectl.run(&["get", "pod", &pod, "--ignore-not-found", "-o", "json"])?;
+    let command =
+        serde_json::from_str(&found).ok().and_then(|pod| command(&pod, args)).ok_or_else(no_archive)?;
     let mut exec = kubectl.command(&["exec", &pod, "--container", ARCHIVE, "--"]);
-    let ended = exec.args(command).stdin(Stdio::null()).status().map_err(start("kubectl"))?;
-    match ended.code() {
+    let exit_status = exec.args(command).stdin(Stdio::null()).status().map_err(spawn_error("kubectl"))?;
+    match exit_status.code() {
         Some(0) => Ok(ExitCode::SUCCESS),
-        // The status of a command line that the program does not understand.
-        Some(2) => Err(Failure::State(format!(
+        // Exit code 2 means that the binary did not recognize the command line.
+        Some(2) => Err(PluginError::Message(format!(
             "the image of {pod} may be too old for `verify`: run `kubectl aurora upgrade --cluster {name}`"
         ))),
         _ => Ok(ExitCode::FAILURE),
     }
 }
 
-/// The command to run in the pod, with the directory and the store that its archive really uses.
+/// Builds the command to run in the pod, using the directory and the bucket that the running archive uses.
 fn command(pod: &Value, args: &VerifyArgs) -> Option<Vec<String>> {
     let container =
         pod["spec"]["containers"].as_array()?.iter().find(|container| container["name"] == ARCHIVE)?;
     let archive: Vec<&str> = container["command"].as_array()?.iter().filter_map(Value::as_str).collect();
-    let mut words = vec![*archive.first()?, "--log", "warn", "verify"];
-    words.extend(archive.windows(2).filter(|pair| SHARED_OPTIONS.contains(&pair[0])).flatten());
-    words.extend(args.snapshot.iter().flat_map(|snapshot| ["--snapshot", snapshot]));
-    words.extend(args.only.iter().flat_map(|only| ["--only", only.word()]));
-    words.extend(args.volume.iter().flat_map(|volume| ["--volume", volume]));
-    Some(words.into_iter().map(str::to_owned).collect())
+    let mut argv = vec![*archive.first()?, "--log", "warn", "verify"];
+    argv.extend(archive.windows(2).filter(|pair| SHARED_OPTIONS.contains(&pair[0])).flatten());
+    argv.extend(args.snapshot.iter().flat_map(|snapshot| ["--snapshot", snapshot]));
+    argv.extend(args.only.iter().flat_map(|only| ["--only", only.word()]));
+    argv.extend(args.volume.iter().flat_map(|volume| ["--volume", volume]));
+    Some(argv.into_iter().map(str::to_owned).collect())
 }
 
 #[cfg(test)]
@@ -83,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_check_uses_the_directory_and_the_store_of_the_archive() {
+    fn verify_command_uses_archive_directory_and_bucket() {
         let archive = "borealis-node archive --cluster shop --mode single-master --dir /data/archive --window-seconds 60 \
                        --store-bucket own --store-keys /etc/borealis/store --store-retention-seconds 9";
         let containers = json!([{ "name": "sidecar" }, { "name": ARCHIVE, "command": archive.split(' ').collect::<Vec<_>>() }]);

@@ -1,25 +1,25 @@
 use super::*;
 use crate::controller::build::tests::shop;
-use crate::controller::plan::tests::{seen, set_epoch};
+use crate::controller::plan::tests::{observed_cluster, set_epoch};
 
-fn at() -> ClusterRef {
+fn cluster_ref() -> ClusterRef {
     ClusterRef { namespace: "prod".to_owned(), name: "shop".to_owned() }
 }
 
-/// What there is of a cluster: its endpoint's Service and its instances' StatefulSet.
-fn children() -> BTreeMap<ChildRef, ChildSeen> {
+/// Returns a cluster's child objects: the cluster endpoint's Service and the instance StatefulSet.
+fn children() -> BTreeMap<ChildRef, ObservedChild> {
     let child = |kind, name: &str| ChildRef { kind, name: name.to_owned() };
-    let service = ChildSeen { owner: Some("uid".to_owned()), ..ChildSeen::default() };
+    let service = ObservedChild { owner: Some("uid".to_owned()), ..ObservedChild::default() };
     [
-        (child(Kind::Service, "shop-cluster"), service),
-        (child(Kind::StatefulSet, "shop"), ChildSeen::default()),
+        (child(ChildKind::Service, "shop-cluster"), service),
+        (child(ChildKind::StatefulSet, "shop"), ObservedChild::default()),
     ]
     .into()
 }
 
-/// Instances as in the tests of the plan, in pods of the StatefulSet `owner`.
-fn instances(roles: &str, owner: &str) -> Vec<InstanceSeen> {
-    let mut instances = seen(roles).instances;
+/// Returns instances as in the plan tests, in pods of the StatefulSet with UID `owner`.
+fn instances(roles: &str, owner: &str) -> Vec<ObservedInstance> {
+    let mut instances = observed_cluster(roles).instances;
     for pod in instances.iter_mut().filter_map(|instance| instance.pod.as_mut()) {
         pod.owner = Some(owner.to_owned());
         pod.labels.insert(LABEL_COMPONENT.to_owned(), "instance".to_owned());
@@ -27,75 +27,79 @@ fn instances(roles: &str, owner: &str) -> Vec<InstanceSeen> {
     instances
 }
 
-fn published(wanted: &Wanted) -> EndpointSlice {
-    serde_json::from_value(wanted.slice().body).expect("it is an EndpointSlice")
+fn published(desired: &DesiredEndpoint) -> EndpointSlice {
+    serde_json::from_value(desired.to_slice().body).expect("it is an EndpointSlice")
 }
 
-fn of(writer: &str, epoch: u64) -> Wanted {
-    let mut seen = seen(writer);
-    let ordinal = writer.find('W').expect("somebody writes");
-    set_epoch(&mut seen, ordinal, epoch);
-    let pod = seen.instances[ordinal].pod.as_ref().expect("it has a pod");
-    let writer = Backend::of(pod).expect("it has an address");
-    let owner = Owner { namespace: "prod".into(), name: "shop".into(), uid: "uid".into() };
-    Wanted { cluster: shop(|_| {}).name, owner, writer, epoch }
+fn endpoint_for(writer: &str, epoch: u64) -> DesiredEndpoint {
+    let mut observed = observed_cluster(writer);
+    let ordinal = writer.find('W').expect("there is a writer");
+    set_epoch(&mut observed, ordinal, epoch);
+    let pod = observed.instances[ordinal].pod.as_ref().expect("it has a pod");
+    let writer = EndpointBackend::from_pod(pod).expect("it has an address");
+    let owner = OwnerCluster { namespace: "prod".into(), name: "shop".into(), uid: "uid".into() };
+    DesiredEndpoint { cluster: shop(|_| {}).name, owner, writer, epoch }
 }
 
 #[test]
-fn of_two_writers_the_newer_epoch_is_wanted() {
+fn writer_with_newer_epoch_is_chosen() {
     let mut instances = instances("WWr", "");
     let newer = &mut instances[1].node.status;
     let Some(crds::node_api::NodeStatus::Instance(status)) = newer else { panic!("it is an instance") };
     status.epoch = 7;
-    let wanted = newest(&at(), &children(), &instances).expect("there is a writer");
-    assert_eq!((wanted.writer.pod.name.as_str(), wanted.epoch), ("shop-1", 7));
+    let desired =
+        compute_desired_endpoint(&cluster_ref(), &children(), &instances).expect("there is a writer");
+    assert_eq!((desired.writer.pod.name.as_str(), desired.epoch), ("shop-1", 7));
 }
 
 #[test]
-fn nothing_is_wanted_without_a_writer_or_an_endpoint() {
-    assert_eq!(newest(&at(), &children(), &instances("xrr", "")), None);
-    assert_eq!(newest(&at(), &BTreeMap::new(), &instances("Wrr", "")), None);
+fn nothing_is_published_without_writer_or_service() {
+    assert_eq!(compute_desired_endpoint(&cluster_ref(), &children(), &instances("xrr", "")), None);
+    assert_eq!(compute_desired_endpoint(&cluster_ref(), &BTreeMap::new(), &instances("Wrr", "")), None);
 }
 
-/// `spec.realism`: the endpoint is as slow as a name that has been looked up.
+/// `spec.realism` simulates a cached DNS record.
 #[test]
-fn a_writer_that_the_endpoint_waits_for_is_not_wanted_yet() {
+fn writer_is_not_published_during_simulated_dns_delay() {
     let mut instances = instances("rWr", "");
     let Some(crds::node_api::NodeStatus::Instance(status)) = &mut instances[1].node.status else {
         panic!("it is an instance")
     };
     status.endpoint_waits = true;
-    assert_eq!(newest(&at(), &children(), &instances), None);
+    assert_eq!(compute_desired_endpoint(&cluster_ref(), &children(), &instances), None);
 }
 
 #[test]
-fn a_writer_of_a_former_cluster_of_the_same_name_is_not_wanted() {
-    assert_eq!(newest(&at(), &children(), &instances("Wrr", "another StatefulSet")), None);
+fn writer_of_deleted_cluster_is_ignored() {
+    assert_eq!(
+        compute_desired_endpoint(&cluster_ref(), &children(), &instances("Wrr", "another StatefulSet")),
+        None
+    );
 }
 
 #[test]
-fn an_endpoint_moves_to_a_newer_epoch_only() {
-    let (old, new) = (of("Wrr", 4), of("rWr", 5));
-    assert!(is_behind(None, &old));
-    assert!(is_behind(Some(&published(&old)), &new));
-    assert!(!is_behind(Some(&published(&new)), &new));
-    assert!(!is_behind(Some(&published(&new)), &old), "a replica that knows less");
+fn endpoint_moves_only_to_newer_epoch() {
+    let (old, new) = (endpoint_for("Wrr", 4), endpoint_for("rWr", 5));
+    assert!(is_outdated(None, &old));
+    assert!(is_outdated(Some(&published(&old)), &new));
+    assert!(!is_outdated(Some(&published(&new)), &new));
+    assert!(!is_outdated(Some(&published(&new)), &old), "a replica that knows less");
 }
 
 #[test]
-fn an_endpoint_that_somebody_bent_is_led_back() {
-    let wanted = of("Wrr", 4);
-    let mut bent = published(&wanted);
+fn externally_modified_endpoint_is_corrected() {
+    let desired = endpoint_for("Wrr", 4);
+    let mut bent = published(&desired);
     let endpoints = bent.endpoints.as_mut().expect("there is one");
     endpoints[0].addresses = vec!["10.0.0.99".to_owned()];
-    assert!(is_behind(Some(&bent), &wanted));
+    assert!(is_outdated(Some(&bent), &desired));
     bent.endpoints = None;
-    assert!(is_behind(Some(&bent), &wanted));
+    assert!(is_outdated(Some(&bent), &desired));
 }
 
 #[test]
-fn an_endpoint_of_a_former_cluster_is_left_to_kubernetes() {
-    let mut former = of("Wrr", 1);
+fn endpoint_of_deleted_cluster_is_left_for_garbage_collection() {
+    let mut former = endpoint_for("Wrr", 1);
     former.owner.uid = "another".to_owned();
-    assert!(!is_behind(Some(&published(&former)), &of("rWr", 2)));
+    assert!(!is_outdated(Some(&published(&former)), &endpoint_for("rWr", 2)));
 }

@@ -1,85 +1,95 @@
-//! Clients that transfer money between accounts and look whether the total is right.
+//! Bank workload: clients transfer money between accounts and read all balances.
 
 use std::time::Duration;
 
-use consistency_checker::Outcome;
-use consistency_checker::bank::{Total, Transfer};
-use consistency_checker::ledger::Entry;
+use consistency_checker::ClientOutcome;
+use consistency_checker::bank::{BalanceRead, Transfer};
+use consistency_checker::ledger::LedgerEntry;
 
-use super::super::connect::{Failed, Link, Way};
+use super::super::connect::{ClientConnection, Connector, StatementError};
+use super::super::context::RunContext;
 use super::super::random::Random;
-use super::super::shared::Shared;
 
-/// Accounts of the bank.
+/// Number of accounts.
 pub(crate) const ACCOUNTS: usize = 8;
-/// What each has at first.
-pub(crate) const INITIAL: i64 = 100;
+pub(crate) const INITIAL_BALANCE: i64 = 100;
 const TRANSFERS_PER_CLIENT: u64 = 1_000_000_000;
 const AMOUNT_MAX: u64 = 20;
 
-/// What a client did and saw.
+/// The transfers and balance reads of one client.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct BankHistory {
     pub(crate) transfers: Vec<Transfer>,
-    pub(crate) totals: Vec<Total>,
+    pub(crate) totals: Vec<BalanceRead>,
 }
 
-/// Transfers and looks until the run is over; one that only reads looks only.
+/// Transfers money and reads balances until the run ends. A read-only client only reads balances.
 pub(crate) fn run(
     client: u32,
-    mut way: Way<'_>,
-    shared: &Shared,
+    mut connector: Connector<'_>,
+    context: &RunContext,
     pace: Duration,
     names: &[String],
     only_reads: bool,
-) -> Seen {
-    let mut random = Random::new(shared.seed, client.into());
-    let mut seen = Seen::default();
+) -> BankHistory {
+    let mut random = Random::new(context.seed, client.into());
+    let mut history = BankHistory::default();
     let mut next = u64::from(client) * TRANSFERS_PER_CLIENT;
-    while !shared.wait(pace) {
+    while !context.wait(pace) {
         if random.percent(1) {
-            way.move_on();
+            connector.switch_endpoint();
         }
-        let Some(link) = way.link() else { continue };
+        let Some(link) = connector.connection() else { continue };
         if only_reads || random.percent(40) {
-            let began = shared.now();
-            let (how, read) = total(link, &mut random, only_reads);
-            let outcome = if read.is_ok() { Outcome::Committed } else { Outcome::Refused };
+            let began = context.now();
+            let (method, read) = read_balances(link, &mut random, only_reads);
+            let outcome = if read.is_ok() { ClientOutcome::Committed } else { ClientOutcome::Refused };
             if let Ok(rows) = read {
                 let balances = rows.into_iter().map(|(_, balance)| balance).collect();
-                let (place, ended) = (names[link.place].clone(), shared.now());
-                seen.totals.push(Total { client, place, how: how.into(), began, ended, balances });
+                let (place, ended) = (names[link.instance].clone(), context.now());
+                history.totals.push(BalanceRead {
+                    client,
+                    instance: place,
+                    method: method.into(),
+                    began,
+                    ended,
+                    balances,
+                });
             } else {
                 link.roll_back();
             }
-            shared.count(client, outcome);
+            context.record_outcome(client, outcome);
             continue;
         }
         next += 1;
         let outcome = transfer(link, &mut random, next);
-        if outcome == Outcome::Refused {
+        if outcome == ClientOutcome::Refused {
             link.roll_back();
         }
-        shared.count(client, outcome);
-        let entry = Entry { id: next, client, ended: shared.now(), outcome };
-        seen.transfers.push(Transfer { entry });
+        context.record_outcome(client, outcome);
+        let entry = LedgerEntry { id: next, client, ended: context.now(), outcome };
+        history.transfers.push(Transfer { entry });
     }
-    seen
+    history
 }
 
-type Rows = Vec<(usize, i64)>;
+type BalanceRows = Vec<(usize, i64)>;
 
-/// Reads all balances in one of several ways.
-fn total(link: &mut Link<'_>, random: &mut Random, only_reads: bool) -> (&'static str, Result<Rows, Failed>) {
+/// Reads all balances with a randomly chosen method.
+fn read_balances(
+    link: &mut ClientConnection<'_>,
+    random: &mut Random,
+    only_reads: bool,
+) -> (&'static str, Result<BalanceRows, StatementError>) {
     const ALL: &str = "SELECT id, balance FROM check_accounts ORDER BY id";
     let half = ACCOUNTS / 2;
     let halves = [
         format!("SELECT id, balance FROM check_accounts WHERE id < {half} ORDER BY id"),
         format!("SELECT id, balance FROM check_accounts WHERE id >= {half} ORDER BY id"),
     ];
-    let twice = |link: &mut Link<'_>, lock: &str| -> Result<Rows, Failed> {
+    let twice = |link: &mut ClientConnection<'_>, lock: &str| -> Result<BalanceRows, StatementError> {
         link.run("BEGIN")?;
-        let mut rows: Rows = link.query(&format!("{}{lock}", halves[0]))?;
+        let mut rows: BalanceRows = link.query(&format!("{}{lock}", halves[0]))?;
         rows.extend(link.query::<(usize, i64)>(&format!("{}{lock}", halves[1]))?);
         link.run("COMMIT")?;
         Ok(rows)
@@ -92,38 +102,43 @@ fn total(link: &mut Link<'_>, random: &mut Random, only_reads: bool) -> (&'stati
     }
 }
 
-/// Moves an amount from one account to another in one of several ways.
-fn transfer(link: &mut Link<'_>, random: &mut Random, id: u64) -> Outcome {
+/// Transfers a random amount between two accounts with a randomly chosen method.
+fn transfer(link: &mut ClientConnection<'_>, random: &mut Random, id: u64) -> ClientOutcome {
     let from = random.index(ACCOUNTS);
     let to = (from + 1 + random.index(ACCOUNTS - 1)) % ACCOUNTS;
     let amount = i64::try_from(random.between(1, AMOUNT_MAX)).expect("small");
     let atomic = random.percent(30);
-    let moved =
-        link.set_atomic(atomic).and_then(|()| move_money(link, random, (from, to, amount, id), atomic));
+    let moved = link
+        .set_snapshot_isolation(atomic)
+        .and_then(|()| move_money(link, random, (from, to, amount, id), atomic));
     match moved {
-        Ok(true) => link.run("COMMIT").map_or_else(|failed| failed.at_commit(), |_| Outcome::Committed),
-        Ok(false) | Err(_) => Outcome::Refused,
+        Ok(true) => {
+            link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
+        }
+        Ok(false) | Err(_) => ClientOutcome::Refused,
     }
 }
 
-/// Everything but the COMMIT; false if there is not enough to move.
+/// Runs a transfer up to but not including the COMMIT. Returns false if the transaction should be rolled
+/// back.
 fn move_money(
-    link: &mut Link<'_>,
+    link: &mut ClientConnection<'_>,
     random: &mut Random,
     (from, to, amount, id): (usize, usize, i64, u64),
     atomic: bool,
-) -> Result<bool, Failed> {
+) -> Result<bool, StatementError> {
     link.run("BEGIN")?;
     if random.percent(50) {
-        // With snapshot isolation what was read without a lock may be relied on as well.
+        // With snapshot isolation, a value that was read without a lock is also safe to write back.
         let lock = if atomic { "" } else { " FOR UPDATE" };
         let query = format!("SELECT id, balance FROM check_accounts WHERE id IN ({from}, {to}){lock}");
-        let rows: Rows = link.query(&query)?;
-        let of = |account| rows.iter().find(|(id, _)| *id == account).map_or(0, |(_, balance)| *balance);
-        if of(from) < amount {
+        let rows: BalanceRows = link.query(&query)?;
+        let balance_of =
+            |account| rows.iter().find(|(id, _)| *id == account).map_or(0, |(_, balance)| *balance);
+        if balance_of(from) < amount {
             return Ok(false);
         }
-        let (less, more) = (of(from) - amount, of(to) + amount);
+        let (less, more) = (balance_of(from) - amount, balance_of(to) + amount);
         link.run(&format!("UPDATE check_accounts SET balance = {less} WHERE id = {from}"))?;
         link.run(&format!("UPDATE check_accounts SET balance = {more} WHERE id = {to}"))?;
     } else {
@@ -136,6 +151,6 @@ fn move_money(
         link.run(&format!("UPDATE check_accounts SET balance = balance + {amount} WHERE id = {to}"))?;
     }
     link.run(&format!("INSERT INTO check_transfers VALUES ({id}, {from}, {to}, {amount})"))?;
-    // Some transactions are given up: nothing of them may stay.
+    // Roll back some transactions, to check that they leave no trace.
     Ok(!random.percent(5))
 }

@@ -1,32 +1,38 @@
-//! Clients that insert rows, and remember which were acknowledged.
+//! Ledger workload: clients insert rows and record which inserts were acknowledged.
 
 use std::time::Duration;
 
-use consistency_checker::Outcome;
-use consistency_checker::ledger::Entry;
+use consistency_checker::ClientOutcome;
+use consistency_checker::ledger::LedgerEntry;
 
-use super::super::connect::{Failed, Way};
+use super::super::connect::{Connector, StatementError};
+use super::super::context::RunContext;
 use super::super::random::Random;
-use super::super::shared::Shared;
 
-/// Numbers of one client's rows start at a multiple of this.
+/// Each client's row IDs start at a multiple of this value.
 const ROWS_PER_CLIENT: u64 = 1_000_000_000;
 
-/// Inserts until the run is over.
-pub(crate) fn run(client: u32, mut way: Way<'_>, shared: &Shared, pace: Duration) -> Vec<Entry> {
-    let mut random = Random::new(shared.seed, client.into());
+/// Inserts rows until the run ends.
+pub(crate) fn run(
+    client: u32,
+    mut connector: Connector<'_>,
+    context: &RunContext,
+    pace: Duration,
+) -> Vec<LedgerEntry> {
+    let mut random = Random::new(context.seed, client.into());
     let mut entries = Vec::new();
     let mut next = u64::from(client) * ROWS_PER_CLIENT;
     let mut acknowledged = None;
-    while !shared.wait(pace) {
+    while !context.wait(pace) {
         if random.percent(1) {
-            way.move_on();
+            connector.switch_endpoint();
         }
-        let Some(link) = way.link() else { continue };
-        if let Some(known) = acknowledged.filter(|_| random.percent(5)) {
-            // A row that is there cannot be inserted again.
-            if link.run(&format!("INSERT INTO check_ledger VALUES ({known}, {client})")).is_ok() {
-                shared.surprise(format!("row {known}, acknowledged before, was inserted a second time"));
+        let Some(link) = connector.connection() else { continue };
+        if let Some(existing_id) = acknowledged.filter(|_| random.percent(5)) {
+            // Inserting an existing row again must fail.
+            if link.run(&format!("INSERT INTO check_ledger VALUES ({existing_id}, {client})")).is_ok() {
+                context
+                    .record_violation(format!("acknowledged row {existing_id} was inserted a second time"));
             }
             continue;
         }
@@ -37,28 +43,34 @@ pub(crate) fn run(client: u32, mut way: Way<'_>, shared: &Shared, pace: Duration
         let insert = format!("INSERT INTO check_ledger VALUES {}", values.join(", "));
         let outcome = match (count > 1 && random.percent(50), random.percent(10)) {
             (true, roll_back) => {
-                let outcome = in_transaction(link, &insert, roll_back);
-                if outcome == Outcome::Refused {
+                let outcome = insert_in_transaction(link, &insert, roll_back);
+                if outcome == ClientOutcome::Refused {
                     link.roll_back();
                 }
                 outcome
             }
-            (false, _) => link.run(&insert).map_or_else(|failed| failed.at_commit(), |_| Outcome::Committed),
+            (false, _) => {
+                link.run(&insert).map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
+            }
         };
-        shared.count(client, outcome);
-        if outcome == Outcome::Committed {
+        context.record_outcome(client, outcome);
+        if outcome == ClientOutcome::Committed {
             acknowledged = ids.first().copied();
         }
-        let ended = shared.now();
-        entries.extend(ids.into_iter().map(|id| Entry { id, client, ended, outcome }));
+        let ended = context.now();
+        entries.extend(ids.into_iter().map(|id| LedgerEntry { id, client, ended, outcome }));
     }
     entries
 }
 
-fn in_transaction(link: &mut super::super::connect::Link<'_>, insert: &str, roll_back: bool) -> Outcome {
-    let done: Result<u64, Failed> = link.run("BEGIN").and_then(|_| link.run(insert));
+fn insert_in_transaction(
+    link: &mut super::super::connect::ClientConnection<'_>,
+    insert: &str,
+    roll_back: bool,
+) -> ClientOutcome {
+    let done: Result<u64, StatementError> = link.run("BEGIN").and_then(|_| link.run(insert));
     if done.is_err() || roll_back {
-        return Outcome::Refused;
+        return ClientOutcome::Refused;
     }
-    link.run("COMMIT").map_or_else(|failed| failed.at_commit(), |_| Outcome::Committed)
+    link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
 }

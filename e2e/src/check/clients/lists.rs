@@ -1,45 +1,46 @@
-//! Clients that append to lists and read them, in transactions of one to four operations.
+//! List-append workload: clients append to lists and read them, in transactions of one to four operations.
 //!
-//! A list is one row whose text is the list of its elements, or, every fourth list, one row per element. Lists that
-//! have grown are given up for new ones, so that reads stay short.
+//! A list is normally one row whose value contains all elements. Every fourth list is stored as one row per
+//! element. Long lists are replaced by new ones to keep reads short.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use consistency_checker::Outcome;
-use consistency_checker::lists::{Action, Isolation, Operation, Transaction};
+use consistency_checker::ClientOutcome;
+use consistency_checker::lists::{Isolation, ListAction, Operation, Transaction};
 
-use super::super::connect::{Failed, Link, Way};
+use super::super::connect::{ClientConnection, Connector, StatementError};
+use super::super::context::RunContext;
 use super::super::random::Random;
-use super::super::shared::Shared;
 
-/// Lists that are used at a time.
-const ACTIVE: u32 = 6;
-/// A list is given up after about so many appends were tried.
+/// Number of lists in use at a time.
+const ACTIVE_LISTS: u32 = 6;
+/// A list is retired after about this many append attempts.
 const APPENDS_MAX: u32 = 60;
-/// Operations of a transaction.
+/// Maximum number of operations per transaction.
 const OPERATIONS_MAX: u64 = 4;
 
-/// The lists in use, and the next element.
+/// The lists in use, and the counters for new elements and lists.
 #[derive(Debug)]
-pub(crate) struct Lists {
+pub(crate) struct ListPool {
     element: AtomicU32,
     slots: Mutex<Vec<(u32, u32)>>,
     next: AtomicU32,
 }
 
-impl Lists {
-    /// The first lists, whose rows are there.
-    pub(crate) fn new() -> Lists {
-        let slots = (0..ACTIVE).map(|list| (list, 0)).collect();
-        Lists { element: AtomicU32::new(1), slots: Mutex::new(slots), next: AtomicU32::new(ACTIVE) }
+impl ListPool {
+    /// Creates the pool with the initial lists, whose rows already exist.
+    pub(crate) fn new() -> ListPool {
+        let slots = (0..ACTIVE_LISTS).map(|list| (list, 0)).collect();
+        ListPool { element: AtomicU32::new(1), slots: Mutex::new(slots), next: AtomicU32::new(ACTIVE_LISTS) }
     }
 
-    /// The statements that make the tables and the first lists.
+    /// Returns the statements that create the tables and the initial lists.
     pub(crate) fn setup() -> Vec<String> {
-        let rows = (0..ACTIVE).filter(|list| !by_rows(*list)).map(|list| format!("({list}, '')"));
+        let rows =
+            (0..ACTIVE_LISTS).filter(|list| !is_row_per_element(*list)).map(|list| format!("({list}, '')"));
         vec![
             "CREATE TABLE check_lists (id INT PRIMARY KEY, elements TEXT NOT NULL)".into(),
             "CREATE TABLE check_elements (list INT, place INT, element INT NOT NULL, PRIMARY KEY (list, place))"
@@ -53,60 +54,61 @@ impl Lists {
     }
 
     fn pick(&self, random: &mut Random) -> u32 {
-        random.pick(&self.slots.lock().expect("nobody panics while holding it")).0
+        random.pick(&self.slots.lock().expect("the mutex is not poisoned")).0
     }
 
-    /// Counts an append; true if the list should be replaced.
-    fn appended(&self, list: u32) -> bool {
-        let mut slots = self.slots.lock().expect("nobody panics while holding it");
+    /// Counts an append. Returns true if the list should be replaced.
+    fn count_append(&self, list: u32) -> bool {
+        let mut slots = self.slots.lock().expect("the mutex is not poisoned");
         let Some(slot) = slots.iter_mut().find(|slot| slot.0 == list) else { return false };
         slot.1 += 1;
         slot.1 >= APPENDS_MAX
     }
 
-    /// Puts a new list, whose row has been made, in the place of one.
+    /// Replaces a list with a new one whose row has already been inserted.
     fn replace(&self, old: u32, new: u32) {
-        let mut slots = self.slots.lock().expect("nobody panics while holding it");
+        let mut slots = self.slots.lock().expect("the mutex is not poisoned");
         slots.iter_mut().filter(|slot| slot.0 == old).for_each(|slot| *slot = (new, 0));
     }
 }
 
-/// Whether a list is kept as one row per element.
-fn by_rows(list: u32) -> bool {
+/// Returns whether a list is stored as one row per element.
+fn is_row_per_element(list: u32) -> bool {
     list % 4 == 3
 }
 
-/// How a client works.
+/// Whether a client writes, and which consistency its reads must have.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Style {
-    /// It only reads.
+pub(crate) struct ReadOptions {
+    /// The client never writes.
     pub(crate) only_reads: bool,
-    /// What it reads must be the present.
+    /// The client's reads must be linearizable.
     pub(crate) fresh: bool,
 }
 
-/// Appends and reads until the run is over.
+/// Appends to lists and reads them until the run ends.
 pub(crate) fn run(
     client: u32,
-    mut way: Way<'_>,
-    shared: &Shared,
+    mut connector: Connector<'_>,
+    context: &RunContext,
     pace: Duration,
-    lists: &Lists,
-    style: Style,
+    lists: &ListPool,
+    options: ReadOptions,
 ) -> Vec<Transaction> {
-    let mut worker = Worker { random: Random::new(shared.seed, client.into()), shared, lists, client, style };
+    let mut worker =
+        ListClient { random: Random::new(context.seed, client.into()), context, lists, client, options };
     let mut done = Vec::new();
-    while !shared.wait(pace) {
+    while !context.wait(pace) {
         if worker.random.percent(1) {
-            way.move_on();
+            connector.switch_endpoint();
         }
-        let Some(link) = way.link() else { continue };
-        let transaction = worker.transaction(link);
-        shared.count(client, transaction.outcome);
-        let grown: Vec<u32> = appended(&transaction).filter(|list| lists.appended(*list)).collect();
+        let Some(link) = connector.connection() else { continue };
+        let transaction = worker.run_transaction(link);
+        context.record_outcome(client, transaction.outcome);
+        let grown: Vec<u32> = appended(&transaction).filter(|list| lists.count_append(*list)).collect();
         done.push(transaction);
         for list in grown {
-            worker.give_up(link, list);
+            worker.retire_list(link, list);
         }
     }
     done
@@ -114,139 +116,151 @@ pub(crate) fn run(
 
 fn appended(transaction: &Transaction) -> impl Iterator<Item = u32> {
     transaction.operations.iter().filter_map(|operation| match operation.action {
-        Action::Append { list, .. } => Some(list),
-        Action::Read { .. } => None,
+        ListAction::Append { list, .. } => Some(list),
+        ListAction::Read { .. } => None,
     })
 }
 
-/// What a transaction is going to do.
+/// One planned step of a transaction.
 #[derive(Clone, Debug)]
-enum Step {
+enum ListStep {
     Read(Vec<u32>),
     Lock(u32),
     Append(u32),
-    /// Reads with FOR UPDATE, then writes what it makes of it.
+    /// Reads the list with FOR UPDATE, then writes back the extended list.
     LockAndWrite(u32),
-    /// Reads the snapshot, then writes what it makes of it: for atomic transactions.
+    /// Reads the list from the snapshot, then writes back the extended list. Only used with snapshot
+    /// isolation.
     ReadAndWrite(u32),
 }
 
-struct Worker<'a> {
+struct ListClient<'a> {
     random: Random,
-    shared: &'a Shared,
-    lists: &'a Lists,
+    context: &'a RunContext,
+    lists: &'a ListPool,
     client: u32,
-    style: Style,
+    options: ReadOptions,
 }
 
-impl Worker<'_> {
-    fn transaction(&mut self, link: &mut Link<'_>) -> Transaction {
-        let atomic = !self.style.only_reads && self.random.percent(40);
-        let alone = self.random.percent(35);
-        let mut made = Transaction {
+impl ListClient<'_> {
+    fn run_transaction(&mut self, link: &mut ClientConnection<'_>) -> Transaction {
+        let snapshot_isolation = !self.options.only_reads && self.random.percent(40);
+        let autocommit = self.random.percent(35);
+        let mut record = Transaction {
             client: self.client,
             connection: link.number,
-            place: link.place,
-            began: self.shared.now(),
+            instance: link.instance,
+            began: self.context.now(),
             ended: 0,
-            outcome: Outcome::Refused,
-            fresh: self.style.fresh,
-            isolation: if atomic { Isolation::Snapshot } else { Isolation::RepeatableRead },
+            outcome: ClientOutcome::Refused,
+            fresh: self.options.fresh,
+            isolation: if snapshot_isolation { Isolation::Snapshot } else { Isolation::RepeatableRead },
             operations: Vec::new(),
         };
-        if link.set_atomic(atomic).is_ok() {
-            made.began = self.shared.now();
-            made.outcome = match alone {
-                true => self.alone(link, &mut made.operations),
-                false => self.together(link, atomic, &mut made.operations),
+        if link.set_snapshot_isolation(snapshot_isolation).is_ok() {
+            record.began = self.context.now();
+            record.outcome = match autocommit {
+                true => self.run_autocommit(link, &mut record.operations),
+                false => self.run_explicit_transaction(link, snapshot_isolation, &mut record.operations),
             };
-            if made.outcome == Outcome::Refused {
+            if record.outcome == ClientOutcome::Refused {
                 link.roll_back();
             }
         }
-        made.ended = self.shared.now();
-        made
+        record.ended = self.context.now();
+        record
     }
 
-    /// One statement with autocommit.
-    fn alone(&mut self, link: &mut Link<'_>, done: &mut Vec<Operation>) -> Outcome {
+    /// Runs one statement in autocommit mode.
+    fn run_autocommit(
+        &mut self,
+        link: &mut ClientConnection<'_>,
+        done: &mut Vec<Operation>,
+    ) -> ClientOutcome {
         let list = self.lists.pick(&mut self.random);
-        let step = match self.style.only_reads || self.random.percent(50) {
-            true => self.read(),
-            false => Step::Append(list),
+        let step = match self.options.only_reads || self.random.percent(50) {
+            true => self.choose_read(),
+            false => ListStep::Append(list),
         };
-        match self.step(link, &step, done, true) {
-            Ok(()) => Outcome::Committed,
-            // A read that failed has done nothing, whatever became of it.
-            Err(_) if matches!(step, Step::Read(_)) => Outcome::Refused,
-            Err(failed) => failed.at_commit(),
+        match self.run_step(link, &step, done, true) {
+            Ok(()) => ClientOutcome::Committed,
+            // A failed read has no effect, regardless of the error.
+            Err(_) if matches!(step, ListStep::Read(_)) => ClientOutcome::Refused,
+            Err(failed) => failed.commit_outcome(),
         }
     }
 
-    /// Several operations between BEGIN and COMMIT.
-    fn together(&mut self, link: &mut Link<'_>, atomic: bool, done: &mut Vec<Operation>) -> Outcome {
+    /// Runs several operations between BEGIN and COMMIT.
+    fn run_explicit_transaction(
+        &mut self,
+        link: &mut ClientConnection<'_>,
+        snapshot_isolation: bool,
+        done: &mut Vec<Operation>,
+    ) -> ClientOutcome {
         if link.run("BEGIN").is_err() {
-            return Outcome::Refused;
+            return ClientOutcome::Refused;
         }
         for _ in 0..self.random.between(1, OPERATIONS_MAX) {
-            let step = self.choose(atomic);
-            if self.step(link, &step, done, false).is_err() {
-                return Outcome::Refused;
+            let step = self.choose_step(snapshot_isolation);
+            if self.run_step(link, &step, done, false).is_err() {
+                return ClientOutcome::Refused;
             }
         }
         if self.random.percent(8) {
-            return Outcome::Refused;
+            return ClientOutcome::Refused;
         }
-        link.run("COMMIT").map_or_else(|failed| failed.at_commit(), |_| Outcome::Committed)
+        link.run("COMMIT").map_or_else(|failed| failed.commit_outcome(), |_| ClientOutcome::Committed)
     }
 
-    fn choose(&mut self, atomic: bool) -> Step {
-        if self.style.only_reads || self.random.percent(45) {
-            return self.read();
+    fn choose_step(&mut self, snapshot_isolation: bool) -> ListStep {
+        if self.options.only_reads || self.random.percent(45) {
+            return self.choose_read();
         }
         let list = self.lists.pick(&mut self.random);
-        if by_rows(list) {
-            return Step::Append(list);
+        if is_row_per_element(list) {
+            return ListStep::Append(list);
         }
         match self.random.below(4) {
-            0 => Step::Lock(list),
-            1 => Step::LockAndWrite(list),
-            2 if atomic => Step::ReadAndWrite(list),
-            _ => Step::Append(list),
+            0 => ListStep::Lock(list),
+            1 => ListStep::LockAndWrite(list),
+            2 if snapshot_isolation => ListStep::ReadAndWrite(list),
+            _ => ListStep::Append(list),
         }
     }
 
-    fn read(&mut self) -> Step {
+    fn choose_read(&mut self) -> ListStep {
         let first = self.lists.pick(&mut self.random);
-        if by_rows(first) {
-            return Step::Read(vec![first]);
+        if is_row_per_element(first) {
+            return ListStep::Read(vec![first]);
         }
         let mut lists = vec![first];
         for _ in 0..self.random.below(3) {
             let more = self.lists.pick(&mut self.random);
-            if !by_rows(more) && !lists.contains(&more) {
+            if !is_row_per_element(more) && !lists.contains(&more) {
                 lists.push(more);
             }
         }
-        Step::Read(lists)
+        ListStep::Read(lists)
     }
 
-    fn step(
+    fn run_step(
         &mut self,
-        link: &mut Link<'_>,
-        step: &Step,
+        link: &mut ClientConnection<'_>,
+        step: &ListStep,
         done: &mut Vec<Operation>,
-        alone: bool,
-    ) -> Result<(), Failed> {
+        autocommit: bool,
+    ) -> Result<(), StatementError> {
         match step {
-            Step::Read(lists) => self.read_lists(link, lists, false, done).map(drop),
-            Step::Lock(list) => self.read_lists(link, &[*list], true, done).map(drop),
-            Step::Append(list) if by_rows(*list) => self.append_row(link, *list, done, alone),
-            Step::Append(list) => {
+            ListStep::Read(lists) => self.read_lists(link, lists, false, done).map(drop),
+            ListStep::Lock(list) => self.read_lists(link, &[*list], true, done).map(drop),
+            ListStep::Append(list) if is_row_per_element(*list) => {
+                self.append_row(link, *list, done, autocommit)
+            }
+            ListStep::Append(list) => {
                 self.append(link, *list, done, |element| format!("CONCAT(elements, ',{element}')"))
             }
-            Step::LockAndWrite(list) | Step::ReadAndWrite(list) => {
-                let locking = matches!(step, Step::LockAndWrite(_));
+            ListStep::LockAndWrite(list) | ListStep::ReadAndWrite(list) => {
+                let locking = matches!(step, ListStep::LockAndWrite(_));
                 let read = self.read_lists(link, &[*list], locking, done)?;
                 let text: String = read[list].iter().map(|element| format!(",{element}")).collect();
                 self.append(link, *list, done, |element| format!("'{text},{element}'"))
@@ -256,14 +270,14 @@ impl Worker<'_> {
 
     fn read_lists(
         &mut self,
-        link: &mut Link<'_>,
+        link: &mut ClientConnection<'_>,
         lists: &[u32],
         locking: bool,
         done: &mut Vec<Operation>,
-    ) -> Result<BTreeMap<u32, Vec<u32>>, Failed> {
-        let began = self.shared.now();
+    ) -> Result<BTreeMap<u32, Vec<u32>>, StatementError> {
+        let began = self.context.now();
         let mut found: BTreeMap<u32, Vec<u32>> = lists.iter().map(|list| (*list, Vec::new())).collect();
-        if by_rows(lists[0]) {
+        if is_row_per_element(lists[0]) {
             let list = lists[0];
             let query = format!("SELECT element FROM check_elements WHERE list = {list} ORDER BY place");
             found.insert(list, link.query(&query)?);
@@ -273,51 +287,53 @@ impl Worker<'_> {
             let query =
                 format!("SELECT id, elements FROM check_lists WHERE id IN ({}){lock}", names.join(", "));
             for (list, text) in link.query::<(u32, String)>(&query)? {
-                found.insert(list, parse(&text));
+                found.insert(list, parse_elements(&text));
             }
         }
-        let ended = self.shared.now();
+        let ended = self.context.now();
         for (list, elements) in &found {
-            let action = Action::Read { list: *list, elements: elements.clone(), locking };
+            let action = ListAction::Read { list: *list, elements: elements.clone(), locking };
             done.push(Operation { began, ended, action });
         }
         Ok(found)
     }
 
-    /// Appends to a list that is one row.
+    /// Appends to a list that is stored in one row.
     fn append(
         &mut self,
-        link: &mut Link<'_>,
+        link: &mut ClientConnection<'_>,
         list: u32,
         done: &mut Vec<Operation>,
         value: impl Fn(u32) -> String,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), StatementError> {
         let element = self.lists.element();
         let update = format!("UPDATE check_lists SET elements = {} WHERE id = {list}", value(element));
-        // Noted before it is tried: a failed append must not show either.
-        self.note(list, element, done);
+        // Record the append before running it, so that the checker also verifies that a failed append is
+        // invisible.
+        self.record_append_start(list, element, done);
         let changed = link.run(&update)?;
         if changed != 1 {
-            let place = link.place;
-            self.shared.surprise(format!(
-                "the row of list {list}, acknowledged before, was not found by an UPDATE on instance {place}"
+            let place = link.instance;
+            self.context.record_violation(format!(
+                "an UPDATE on instance {place} did not find the acknowledged row of list {list}"
             ));
-            return Err(Failed::Refused(0));
+            return Err(StatementError::Refused(0));
         }
-        self.noted(done);
+        self.record_append_end(done);
         Ok(())
     }
 
-    /// Appends to a list that is one row per element: after the last one, which must be known first.
+    /// Appends to a list that is stored as one row per element. The position of the last element is read
+    /// first.
     fn append_row(
         &mut self,
-        link: &mut Link<'_>,
+        link: &mut ClientConnection<'_>,
         list: u32,
         done: &mut Vec<Operation>,
-        alone: bool,
-    ) -> Result<(), Failed> {
+        autocommit: bool,
+    ) -> Result<(), StatementError> {
         let element = self.lists.element();
-        let insert = if alone {
+        let insert = if autocommit {
             format!(
                 "INSERT INTO check_elements SELECT {list}, COALESCE(MAX(place), 0) + 1, {element} \
                  FROM check_elements WHERE list = {list}"
@@ -326,34 +342,35 @@ impl Worker<'_> {
             let last = self.read_lists(link, &[list], false, done)?[&list].len();
             format!("INSERT INTO check_elements VALUES ({list}, {}, {element})", last + 1)
         };
-        self.note(list, element, done);
+        self.record_append_start(list, element, done);
         link.run(&insert)?;
-        self.noted(done);
+        self.record_append_end(done);
         Ok(())
     }
 
-    fn note(&self, list: u32, element: u32, done: &mut Vec<Operation>) {
-        let now = self.shared.now();
-        done.push(Operation { began: now, ended: now, action: Action::Append { list, element } });
+    fn record_append_start(&self, list: u32, element: u32, done: &mut Vec<Operation>) {
+        let now = self.context.now();
+        done.push(Operation { began: now, ended: now, action: ListAction::Append { list, element } });
     }
 
-    fn noted(&self, done: &mut [Operation]) {
-        done.last_mut().expect("it was just put there").ended = self.shared.now();
+    fn record_append_end(&self, done: &mut [Operation]) {
+        done.last_mut().expect("the append was recorded when it started").ended = self.context.now();
     }
 
-    /// Puts a new list in the place of one that has grown.
-    fn give_up(&mut self, link: &mut Link<'_>, old: u32) {
+    /// Replaces a list that has grown long with a new one.
+    fn retire_list(&mut self, link: &mut ClientConnection<'_>, old: u32) {
         let new = self.lists.next.fetch_add(1, Ordering::Relaxed);
-        let made = by_rows(new) || link.run(&format!("INSERT INTO check_lists VALUES ({new}, '')")).is_ok();
-        // Otherwise the old one is used a little longer.
+        let made = is_row_per_element(new)
+            || link.run(&format!("INSERT INTO check_lists VALUES ({new}, '')")).is_ok();
+        // If the insert failed, the old list stays in use a little longer.
         if made {
             self.lists.replace(old, new);
         }
     }
 }
 
-/// The elements of a list's text, each after a comma.
-pub(crate) fn parse(text: &str) -> Vec<u32> {
-    // A text that is none shows as a list with an element of nobody's.
+/// Parses a list value in which each element is preceded by a comma.
+pub(crate) fn parse_elements(text: &str) -> Vec<u32> {
+    // An unparsable element becomes a value that no client appended, which the checker reports as garbage.
     text.split(',').filter(|part| !part.is_empty()).map(|part| part.parse().unwrap_or(u32::MAX)).collect()
 }

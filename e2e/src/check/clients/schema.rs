@@ -1,18 +1,19 @@
-//! A client that changes the definitions of the tables that the others write, and checks the tables afterwards.
+//! Schema change workload: one client alters a table that the others write, and checks the tables afterwards.
 
 use std::time::Duration;
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
 
-use super::super::connect::Way;
+use super::super::connect::Connector;
+use super::super::context::RunContext;
 use super::super::random::Random;
-use super::super::shared::Shared;
 
-/// A table is read-only while it changes, and the other clients have to get on.
-const PAUSE: Duration = Duration::from_millis(1_000);
+/// A table is read-only during a schema change, so pause between changes to let the other clients make
+/// progress.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(1_000);
 
-/// Each of these is valid whatever has been done before. They build indexes, copy rows, or change only the definition.
+/// These statements are valid in any order. They build indexes, copy rows, or change only metadata.
 const CHANGES: [&str; 6] = [
     "ALTER TABLE check_ledger DROP KEY by_client, ADD KEY by_client (client)",
     "ALTER TABLE check_ledger DROP KEY by_client, ADD UNIQUE KEY by_client (client, id)",
@@ -21,34 +22,35 @@ const CHANGES: [&str; 6] = [
     "ALTER TABLE check_ledger FORCE",
     "ALTER TABLE check_ledger COMMENT 'changed'",
 ];
-const CHECK: &str = "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger";
+const CHECK_TABLES_SQL: &str =
+    "CHECK TABLE check_lists, check_elements, check_accounts, check_transfers, check_ledger";
 
-/// A row of CHECK TABLE: table, operation, kind of message, message.
+/// A result row of CHECK TABLE: table, operation, message type and message text.
 type CheckRow = (String, String, String, String);
 
-/// Changes definitions until the run is over. Returns how many changes have succeeded.
-pub(crate) fn run(client: u32, mut way: Way<'_>, shared: &Shared) -> u64 {
-    let mut random = Random::new(shared.seed, client.into());
+/// Runs schema changes until the run ends. Returns how many succeeded.
+pub(crate) fn run(client: u32, mut connector: Connector<'_>, context: &RunContext) -> u64 {
+    let mut random = Random::new(context.seed, client.into());
     let mut changes = 0;
-    while !shared.wait(PAUSE) {
-        way.move_on();
-        let Some(link) = way.link() else { continue };
+    while !context.wait(CHANGE_INTERVAL) {
+        connector.switch_endpoint();
+        let Some(link) = connector.connection() else { continue };
         if link.run(CHANGES[random.between(0, CHANGES.len() as u64 - 1) as usize]).is_ok() {
             changes += 1;
-            // The next change may rebuild what this one has left wrong.
-            faults(link.query("CHECK TABLE check_ledger").unwrap_or_default())
-                .for_each(|fault| shared.surprise(fault));
+            // Check now, because the next change might rebuild whatever this one corrupted.
+            check_table_errors(link.query("CHECK TABLE check_ledger").unwrap_or_default())
+                .for_each(|error| context.record_violation(error));
         }
     }
     changes
 }
 
-/// What CHECK TABLE finds wrong with the clients' tables.
+/// Returns the errors that CHECK TABLE reports for the workload tables.
 pub(crate) fn check_all(conn: &mut Conn) -> mysql::Result<Vec<String>> {
-    Ok(faults(conn.query(CHECK)?).collect())
+    Ok(check_table_errors(conn.query(CHECK_TABLES_SQL)?).collect())
 }
 
-fn faults(rows: Vec<CheckRow>) -> impl Iterator<Item = String> {
+fn check_table_errors(rows: Vec<CheckRow>) -> impl Iterator<Item = String> {
     rows.into_iter()
         .filter(|row| row.3 != "OK")
         .map(|(table, _, _, message)| format!("CHECK TABLE {table}: {message}"))

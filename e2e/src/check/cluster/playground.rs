@@ -1,6 +1,6 @@
-//! A playground, through its own commands.
+//! Controls a playground cluster through the playground's CLI.
 
-mod past;
+mod restore;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,46 +8,46 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::super::faults::{Deed, Members, Strike, Victims};
-use super::{Cluster, ClusterError, Door, Doors, persist, run, run_all};
+use super::super::faults::{ClusterTopology, FaultAction, FaultTargets, InjectedFault};
+use super::{ClusterEndpoints, ClusterError, Endpoint, TestCluster, retry_until_timeout, run, run_all};
 
-/// How long a process that is ending may keep its start from being accepted.
-const START_PATIENCE: Duration = Duration::from_secs(30);
+/// How long to retry `start`, which is rejected while the previous process is still exiting.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How to start one.
+/// Options for starting a playground.
 #[derive(Clone, Debug)]
-pub(crate) struct Form {
-    /// The program `borealis-node`.
+pub(crate) struct PlaygroundOptions {
+    /// Path of the `borealis-node` binary.
     pub(crate) node: PathBuf,
     pub(crate) single_master: bool,
     pub(crate) instances: u16,
     pub(crate) storage_nodes: u8,
-    /// Its network can be cut.
+    /// Whether to enable network partitions (`--cuttable`).
     pub(crate) cuttable: bool,
     pub(crate) cache_bytes: Option<u64>,
-    /// Its history is kept.
-    pub(crate) goes_back: bool,
+    /// Whether to set a backtrack window, which enables the archive.
+    pub(crate) keeps_archive: bool,
 }
 
-/// A playground that this process has started, or found.
-pub(crate) struct Playground {
+/// A playground that this process has started or attached to.
+pub(crate) struct PlaygroundCluster {
     node: PathBuf,
     data: PathBuf,
-    members: Members,
+    members: ClusterTopology,
     cuttable: bool,
     started: bool,
-    /// Removed when it is dropped; none if the user named the directory.
+    /// The temporary directory, which is removed on drop. `None` if the user chose the directory.
     _dir: Option<tempfile::TempDir>,
 }
 
-impl Playground {
+impl PlaygroundCluster {
     /// Starts a playground in a temporary directory.
-    pub(crate) fn start(form: &Form) -> Result<Playground, ClusterError> {
-        let dir = temporary()?;
+    pub(crate) fn start(options: &PlaygroundOptions) -> Result<PlaygroundCluster, ClusterError> {
+        let dir = create_temp_dir()?;
         let file = dir.path().join("cluster.yaml");
-        let mode = if form.single_master { "SingleMaster" } else { "MultiMaster" };
-        let (instances, nodes) = (form.instances, form.storage_nodes);
-        let window = if form.goes_back { "  backtrackWindow: 24h\n" } else { "" };
+        let mode = if options.single_master { "SingleMaster" } else { "MultiMaster" };
+        let (instances, nodes) = (options.instances, options.storage_nodes);
+        let window = if options.keeps_archive { "  backtrackWindow: 24h\n" } else { "" };
         let manifest = format!(
             "apiVersion: borealis.dev/v1alpha1\nkind: AuroraCluster\nmetadata: {{name: check}}\nspec:\n  \
              mode: {mode}\n  instances: {instances}\n  storage: {{nodes: {nodes}, size: 1Gi}}\n  database: app\n{window}"
@@ -55,46 +55,46 @@ impl Playground {
         std::fs::write(&file, manifest)
             .map_err(|source| ClusterError::Write { path: file.clone(), source })?;
         let data = dir.path().join("data");
-        let mut up = Command::new(&form.node);
+        let mut up = Command::new(&options.node);
         up.args(["playground", "up", "--port", "0", "--detach", "-f"]).arg(&file);
         up.arg("--data-dir").arg(&data);
-        if form.cuttable {
+        if options.cuttable {
             up.arg("--cuttable");
         }
-        if let Some(bytes) = form.cache_bytes {
+        if let Some(bytes) = options.cache_bytes {
             up.arg("--cache-bytes").arg(bytes.to_string());
         }
         run(&mut up)?;
-        Playground::at(&form.node, &data, true, Some(dir))
+        PlaygroundCluster::from_data_dir(&options.node, &data, true, Some(dir))
     }
 
-    /// A playground that runs already, in a directory.
-    pub(crate) fn attach(node: &Path, data: &Path) -> Result<Playground, ClusterError> {
-        Playground::at(node, data, false, None)
+    /// Attaches to a playground that is already running in a directory.
+    pub(crate) fn attach(node: &Path, data: &Path) -> Result<PlaygroundCluster, ClusterError> {
+        PlaygroundCluster::from_data_dir(node, data, false, None)
     }
 
-    fn at(
+    fn from_data_dir(
         node: &Path,
         data: &Path,
         started: bool,
         dir: Option<tempfile::TempDir>,
-    ) -> Result<Playground, ClusterError> {
+    ) -> Result<PlaygroundCluster, ClusterError> {
         let (node, data) = (node.to_path_buf(), data.to_path_buf());
-        let members = Members::default();
-        let mut playground = Playground { node, data, members, cuttable: false, started, _dir: dir };
+        let members = ClusterTopology::default();
+        let mut playground = PlaygroundCluster { node, data, members, cuttable: false, started, _dir: dir };
         let state = playground.state()?;
-        playground.members = members_of(&state)?;
+        playground.members = parse_topology(&state)?;
         playground.cuttable = state["cuts"].is_array();
         Ok(playground)
     }
 
-    /// Whether its network can be cut.
-    pub(crate) fn is_cuttable(&self) -> bool {
+    /// Returns whether network partitions can be injected.
+    pub(crate) fn supports_partitions(&self) -> bool {
         self.cuttable
     }
 
-    /// Keeps it running, and its directory.
-    pub(crate) fn keep(mut self) -> PathBuf {
+    /// Leaves the playground running and keeps its directory, whose path is returned.
+    pub(crate) fn keep_running(mut self) -> PathBuf {
         self.started = false;
         if let Some(dir) = self._dir.take() {
             let _kept = dir.keep();
@@ -102,7 +102,7 @@ impl Playground {
         self.data.clone()
     }
 
-    /// Where the processes' logs are.
+    /// Returns the directory of the processes' log files.
     pub(crate) fn logs(&self) -> PathBuf {
         self.data.join("logs")
     }
@@ -115,18 +115,18 @@ impl Playground {
 
     fn state(&self) -> Result<Value, ClusterError> {
         let text = run(&mut self.command(&["status", "-o", "json"]))?;
-        serde_json::from_str(&text).map_err(|_| lacks("JSON"))
+        serde_json::from_str(&text).map_err(|_| unexpected_state("JSON"))
     }
 
-    fn each(&self, verb: &str, names: &[String]) -> Result<(), ClusterError> {
+    fn run_on_each(&self, verb: &str, names: &[String]) -> Result<(), ClusterError> {
         run_all(names.iter().map(|name| self.command(&[verb, name])).collect())
     }
 
-    /// Kills storage nodes and removes what they have stored, if all the others have all of it.
+    /// Kills storage nodes and deletes their data. The data is only deleted if all storage nodes were ready.
     fn lose_disks(&self, names: &[String]) -> Result<(), ClusterError> {
-        let whole = all(&self.state()?, "storage").all(|one| one["state"] == "ready");
-        self.each("kill", names)?;
-        for path in names.iter().filter(|_| whole).map(|name| self.data.join("storage").join(name)) {
+        let all_ready = processes(&self.state()?, "storage").all(|one| one["state"] == "ready");
+        self.run_on_each("kill", names)?;
+        for path in names.iter().filter(|_| all_ready).map(|name| self.data.join("storage").join(name)) {
             std::fs::remove_dir_all(&path).map_err(|source| ClusterError::Write { path, source })?;
         }
         Ok(())
@@ -134,18 +134,18 @@ impl Playground {
 
     fn writer(&self) -> Result<String, ClusterError> {
         let state = self.state()?;
-        let found = all(&state, "instances").find(|one| one["role"] == "writer").and_then(name);
-        // Between two writers somebody else is as good a victim.
-        found.or_else(|| self.members.instances.first().cloned()).ok_or_else(|| lacks("instances"))
+        let found = processes(&state, "instances").find(|one| one["role"] == "writer").and_then(name);
+        // During a failover there is no writer, and any instance will do as the target.
+        found.or_else(|| self.members.instances.first().cloned()).ok_or_else(|| unexpected_state("instances"))
     }
 
-    fn mend_once(&self) -> Result<(), ClusterError> {
+    fn try_recover(&self) -> Result<(), ClusterError> {
         if self.cuttable {
             run(&mut self.command(&["heal"]))?;
         }
         let state = self.state()?;
-        for one in all(&state, "instances").chain(all(&state, "storage")) {
-            let name = name(one).ok_or_else(|| lacks("names"))?;
+        for one in processes(&state, "instances").chain(processes(&state, "storage")) {
+            let name = name(one).ok_or_else(|| unexpected_state("names"))?;
             match one["state"].as_str() {
                 Some("paused") => drop(run(&mut self.command(&["resume", &name]))?),
                 Some("stopped" | "dead") => drop(run(&mut self.command(&["start", &name]))?),
@@ -154,107 +154,115 @@ impl Playground {
         }
         let state = self.state()?;
         let writes =
-            state["cluster"].is_null() || all(&state, "instances").any(|one| one["role"] == "writer");
-        let idle: Vec<String> = all(&state, "instances")
-            .chain(all(&state, "storage"))
+            state["cluster"].is_null() || processes(&state, "instances").any(|one| one["role"] == "writer");
+        let idle: Vec<String> = processes(&state, "instances")
+            .chain(processes(&state, "storage"))
             .filter(|one| one["state"] != "ready")
             .map(|one| format!("{} is {}", one["name"], one["state"]))
             .collect();
         if idle.is_empty() && writes {
             return Ok(());
         }
-        Err(ClusterError::State { what: format!("what serves: {}; a writer: {writes}", idle.join(", ")) })
+        Err(ClusterError::UnexpectedState {
+            what: format!("all processes to be ready, but: {}; writer available: {writes}", idle.join(", ")),
+        })
     }
 }
 
-impl Cluster for Playground {
-    fn members(&self) -> &Members {
+impl TestCluster for PlaygroundCluster {
+    fn topology(&self) -> &ClusterTopology {
         &self.members
     }
 
-    fn doors(&self) -> Result<Doors, ClusterError> {
+    fn endpoints(&self) -> Result<ClusterEndpoints, ClusterError> {
         let state = self.state()?;
         let text = |key: &str| {
             let found = state["credentials"][key].as_str().map(str::to_owned);
-            found.ok_or_else(|| lacks(key))
+            found.ok_or_else(|| unexpected_state(key))
         };
-        let instances =
-            all(&state, "instances").map(|one| Ok((name(one).ok_or_else(|| lacks("names"))?, door(one)?)));
+        let instances = processes(&state, "instances")
+            .map(|one| Ok((name(one).ok_or_else(|| unexpected_state("names"))?, parse_endpoint(one)?)));
         let instances = instances.collect::<Result<Vec<_>, ClusterError>>()?;
         let (writers, readers) = match (&state["cluster"], &state["reader"]) {
             (Value::Null, _) => (instances.iter().map(|(_, door)| door.clone()).collect(), Vec::new()),
-            (cluster, reader) => (vec![door(cluster)?], vec![door(reader)?]),
+            (cluster, reader) => (vec![parse_endpoint(cluster)?], vec![parse_endpoint(reader)?]),
         };
         let (user, password, database) = (text("user")?, text("password")?, text("database")?);
-        Ok(Doors { user, password, database, writers, readers, instances })
+        Ok(ClusterEndpoints { user, password, database, writers, readers, instances })
     }
 
-    fn begin(&self, strike: &Strike) -> Result<Vec<String>, ClusterError> {
-        let met = match &strike.victims {
-            Victims::Named(names) => names.clone(),
-            Victims::Writer | Victims::Partly(None, _) => vec![self.writer()?],
-            Victims::Partly(Some(name), _) => vec![name.clone()],
+    fn inject_fault(&self, strike: &InjectedFault) -> Result<Vec<String>, ClusterError> {
+        let affected = match &strike.targets {
+            FaultTargets::Named(names) => names.clone(),
+            FaultTargets::Writer | FaultTargets::PartialPartition(None, _) => vec![self.writer()?],
+            FaultTargets::PartialPartition(Some(name), _) => vec![name.clone()],
         };
-        let cut: &[&str] = match strike.deed {
-            Deed::Kill => return self.each("kill", &met).map(|()| met),
-            Deed::Stop => return self.each("stop", &met).map(|()| met),
-            Deed::LoseDisk => return self.lose_disks(&met).map(|()| met),
-            Deed::Pause => return self.each("pause", &met).map(|()| met),
-            Deed::Cut => &[],
-            Deed::CutRefusing => &["--refuse"],
-            Deed::CutOneWay => &["--one-way"],
+        let cut: &[&str] = match strike.action {
+            FaultAction::Kill => return self.run_on_each("kill", &affected).map(|()| affected),
+            FaultAction::Stop => return self.run_on_each("stop", &affected).map(|()| affected),
+            FaultAction::LoseDisk => return self.lose_disks(&affected).map(|()| affected),
+            FaultAction::Pause => return self.run_on_each("pause", &affected).map(|()| affected),
+            FaultAction::Partition => &[],
+            FaultAction::PartitionRefusing => &["--refuse"],
+            FaultAction::PartitionOneWay => &["--one-way"],
         };
-        let pairs: Vec<Vec<&str>> = match &strike.victims {
-            Victims::Partly(_, others) => {
-                others.iter().map(|other| vec![met[0].as_str(), other.as_str()]).collect()
+        let pairs: Vec<Vec<&str>> = match &strike.targets {
+            FaultTargets::PartialPartition(_, others) => {
+                others.iter().map(|other| vec![affected[0].as_str(), other.as_str()]).collect()
             }
-            Victims::Named(_) | Victims::Writer => met.iter().map(|name| vec![name.as_str()]).collect(),
+            FaultTargets::Named(_) | FaultTargets::Writer => {
+                affected.iter().map(|name| vec![name.as_str()]).collect()
+            }
         };
         let commands = pairs.iter().map(|pair| self.command(&[&["cut"][..], &pair[..], cut].concat()));
         run_all(commands.collect())?;
-        Ok(met)
+        Ok(affected)
     }
 
-    fn end(&self, strike: &Strike, met: &[String]) -> Result<(), ClusterError> {
-        match strike.deed {
-            Deed::Kill | Deed::Stop | Deed::LoseDisk => persist(START_PATIENCE, || self.each("start", met)),
-            Deed::Pause => self.each("resume", met),
-            Deed::Cut | Deed::CutRefusing | Deed::CutOneWay => self.each("heal", met),
+    fn revert_fault(&self, strike: &InjectedFault, affected: &[String]) -> Result<(), ClusterError> {
+        match strike.action {
+            FaultAction::Kill | FaultAction::Stop | FaultAction::LoseDisk => {
+                retry_until_timeout(START_TIMEOUT, || self.run_on_each("start", affected))
+            }
+            FaultAction::Pause => self.run_on_each("resume", affected),
+            FaultAction::Partition | FaultAction::PartitionRefusing | FaultAction::PartitionOneWay => {
+                self.run_on_each("heal", affected)
+            }
         }
     }
 
-    fn mend(&self, patience: Duration) -> Result<(), ClusterError> {
-        persist(patience, || self.mend_once()).map_err(|error| ClusterError::NotMended {
-            seconds: patience.as_secs(),
+    fn recover(&self, timeout: Duration) -> Result<(), ClusterError> {
+        retry_until_timeout(timeout, || self.try_recover()).map_err(|error| ClusterError::NotRecovered {
+            seconds: timeout.as_secs(),
             state: error.to_string(),
         })
     }
 }
 
-impl Drop for Playground {
+impl Drop for PlaygroundCluster {
     fn drop(&mut self) {
         if self.started {
-            // What does not end now is killed by the kernel when its supervisor ends.
+            // Processes that survive this are killed by the kernel when their supervisor exits.
             let _ = run(&mut self.command(&["down"]));
         }
     }
 }
 
-fn temporary() -> Result<tempfile::TempDir, ClusterError> {
+fn create_temp_dir() -> Result<tempfile::TempDir, ClusterError> {
     tempfile::tempdir().map_err(|source| ClusterError::Write { path: std::env::temp_dir(), source })
 }
 
-fn members_of(state: &Value) -> Result<Members, ClusterError> {
-    let instances = all(state, "instances").filter_map(name).collect();
-    let storage = all(state, "storage").map(|one| {
+fn parse_topology(state: &Value) -> Result<ClusterTopology, ClusterError> {
+    let instances = processes(state, "instances").filter_map(name).collect();
+    let storage = processes(state, "storage").map(|one| {
         let zone = one["zone"].as_str().map(str::to_owned);
-        name(one).zip(zone).ok_or_else(|| lacks("zones"))
+        name(one).zip(zone).ok_or_else(|| unexpected_state("zones"))
     });
     let storage = storage.collect::<Result<_, _>>()?;
-    Ok(Members { instances, storage, single_master: !state["cluster"].is_null() })
+    Ok(ClusterTopology { instances, storage, single_master: !state["cluster"].is_null() })
 }
 
-fn all<'a>(state: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
+fn processes<'a>(state: &'a Value, kind: &str) -> impl Iterator<Item = &'a Value> {
     state[kind].as_array().into_iter().flatten()
 }
 
@@ -262,13 +270,15 @@ fn name(one: &Value) -> Option<String> {
     one["name"].as_str().map(str::to_owned)
 }
 
-fn door(one: &Value) -> Result<Door, ClusterError> {
-    let host = one["host"].as_str().ok_or_else(|| lacks("hosts"))?.to_owned();
-    let port =
-        one["port"].as_u64().and_then(|port| u16::try_from(port).ok()).ok_or_else(|| lacks("ports"))?;
-    Ok(Door { host, port })
+fn parse_endpoint(one: &Value) -> Result<Endpoint, ClusterError> {
+    let host = one["host"].as_str().ok_or_else(|| unexpected_state("hosts"))?.to_owned();
+    let port = one["port"]
+        .as_u64()
+        .and_then(|port| u16::try_from(port).ok())
+        .ok_or_else(|| unexpected_state("ports"))?;
+    Ok(Endpoint { host, port })
 }
 
-fn lacks(what: &str) -> ClusterError {
-    ClusterError::State { what: what.to_owned() }
+fn unexpected_state(what: &str) -> ClusterError {
+    ClusterError::UnexpectedState { what: what.to_owned() }
 }

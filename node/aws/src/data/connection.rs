@@ -1,4 +1,4 @@
-//! Connections to a cluster's writer, and how long they may take.
+//! Data API connections to a cluster's writer, and their timeouts.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -8,16 +8,16 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, DriverError, Error, OptsBuilder};
 use serde_json::Value;
 
-use crate::fault::Fault;
+use crate::error::ApiError;
 
-/// How long the writer may take to accept a connection.
-const CONNECT: Duration = Duration::from_secs(10);
-/// How long a call may take.
-const CALL: Duration = Duration::from_secs(45);
+/// Timeout for connecting to the writer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for one Data API call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// Who logs in, and where.
+/// The credentials and address used to connect to a cluster's writer.
 #[derive(Clone)]
-pub(super) struct Login {
+pub(super) struct WriterLogin {
     pub(super) cluster: String,
     pub(super) host: String,
     pub(super) port: u16,
@@ -25,8 +25,8 @@ pub(super) struct Login {
     pub(super) password: String,
 }
 
-impl Login {
-    pub(super) fn connect(&self, database: Option<&str>) -> Result<Conn, Fault> {
+impl WriterLogin {
+    pub(super) fn connect(&self, database: Option<&str>) -> Result<Conn, ApiError> {
         let options = OptsBuilder::new()
             .ip_or_hostname(Some(&self.host))
             .tcp_port(self.port)
@@ -34,93 +34,97 @@ impl Login {
             .pass(Some(&self.password))
             .db_name(database)
             .prefer_socket(false)
-            // Rows that an UPDATE finds count, as with the drivers of Java.
+            // Report matched rather than changed rows for UPDATE, as JDBC drivers do.
             .additional_capabilities(CapabilityFlags::CLIENT_FOUND_ROWS)
-            .tcp_connect_timeout(Some(CONNECT));
-        Conn::new(options).map_err(|error| refused(&error))
+            .tcp_connect_timeout(Some(CONNECT_TIMEOUT));
+        Conn::new(options).map_err(|error| to_api_error(&error))
     }
 
-    /// Ends what a connection is doing.
-    pub(super) fn interrupt(&self, connection: u32) {
-        let told =
-            self.connect(None).and_then(|mut own| order(&mut own, &format!("KILL QUERY {connection}")));
-        if let Err(fault) = told {
-            tracing::warn!(cluster = self.cluster, %fault, "a statement cannot be ended");
+    /// Aborts the statement that runs on a connection, using `KILL QUERY`.
+    pub(super) fn kill_query(&self, connection: u32) {
+        let result = self.connect(None).and_then(|mut control_connection| {
+            execute(&mut control_connection, &format!("KILL QUERY {connection}"))
+        });
+        if let Err(fault) = result {
+            tracing::warn!(cluster = self.cluster, %fault, "failed to kill a Data API statement");
         }
     }
 }
 
-pub(super) fn order(connection: &mut Conn, sql: &str) -> Result<(), Fault> {
-    connection.query_drop(sql).map_err(|error| refused(&error))
+pub(super) fn execute(connection: &mut Conn, sql: &str) -> Result<(), ApiError> {
+    connection.query_drop(sql).map_err(|error| to_api_error(&error))
 }
 
-/// Begins a transaction. A deadlock or DDL ends it, and with autocommit each later statement would then commit by itself.
-pub(super) fn begin(connection: &mut Conn) -> Result<(), Fault> {
-    order(connection, "SET autocommit = 0")?;
-    order(connection, "START TRANSACTION")
+/// Starts a transaction with autocommit off. A deadlock or DDL ends the transaction, and autocommit would
+/// then commit each later statement separately.
+pub(super) fn begin_transaction(connection: &mut Conn) -> Result<(), ApiError> {
+    execute(connection, "SET autocommit = 0")?;
+    execute(connection, "START TRANSACTION")
 }
 
-/// What the server or the way to it says, in the words of the API.
-pub(super) fn refused(error: &Error) -> Fault {
+/// Converts a server or driver error to a Data API error.
+pub(super) fn to_api_error(error: &Error) -> ApiError {
     match error {
         Error::MySqlError(error) => {
             let text = format!("{}; Error code: {}; SQLState: {}", error.message, error.code, error.state);
-            Fault::new("DatabaseErrorException", text)
+            ApiError::new("DatabaseErrorException", text)
         }
-        Error::DriverError(DriverError::CouldNotConnect(_) | DriverError::ConnectTimeout) => no_writer(),
-        Error::DriverError(error) => Fault::new("DatabaseErrorException", error.to_string()),
-        _ => no_writer(),
+        Error::DriverError(DriverError::CouldNotConnect(_) | DriverError::ConnectTimeout) => {
+            writer_unavailable_error()
+        }
+        Error::DriverError(error) => ApiError::new("DatabaseErrorException", error.to_string()),
+        _ => writer_unavailable_error(),
     }
 }
 
-pub(super) fn no_writer() -> Fault {
-    Fault::new("DatabaseUnavailableException", "The writer instance in the DB cluster isn't available")
+pub(super) fn writer_unavailable_error() -> ApiError {
+    ApiError::new("DatabaseUnavailableException", "The writer instance in the DB cluster isn't available")
 }
 
-/// After such an error a connection is of no use.
-pub(super) fn is_over(fault: &Fault) -> bool {
+/// Returns whether the connection must be discarded after this error.
+pub(super) fn is_connection_unusable(fault: &ApiError) -> bool {
     matches!(fault.code, "DatabaseUnavailableException" | "UnsupportedResultException")
 }
 
-/// How long a call may take.
-pub(super) struct Patience(pub(super) Duration);
+/// The time limit of one Data API call.
+pub(super) struct CallTimeout(pub(super) Duration);
 
-impl Default for Patience {
-    fn default() -> Patience {
-        Patience(CALL)
+impl Default for CallTimeout {
+    fn default() -> CallTimeout {
+        CallTimeout(CALL_TIMEOUT)
     }
 }
 
-impl Patience {
-    /// Gives the connection back with what came of the work. What takes too long is ended, unless it `goes_on`.
-    pub(super) fn wait(
+impl CallTimeout {
+    /// Runs `work` on another thread and returns the connection with the result. On timeout the statement is
+    /// killed, unless `continue_after_timeout` is set.
+    pub(super) fn run(
         &self,
         mut connection: Conn,
-        login: Login,
-        goes_on: bool,
-        work: impl FnOnce(&mut Conn, &Login) -> Result<Value, Fault> + Send + 'static,
-    ) -> Result<(Conn, Result<Value, Fault>), Fault> {
-        let (id, of_work) = (connection.connection_id(), login.clone());
+        login: WriterLogin,
+        continue_after_timeout: bool,
+        work: impl FnOnce(&mut Conn, &WriterLogin) -> Result<Value, ApiError> + Send + 'static,
+    ) -> Result<(Conn, Result<Value, ApiError>), ApiError> {
+        let (id, worker_login) = (connection.connection_id(), login.clone());
         let (sender, done) = mpsc::channel();
         let thread = std::thread::Builder::new().name("aws-data".into()).spawn(move || {
-            let came = work(&mut connection, &of_work);
-            // If nobody waits any more, the connection ends here.
-            let _ = sender.send((connection, came));
+            let result = work(&mut connection, &worker_login);
+            // If the caller has timed out, the connection is closed here.
+            let _ = sender.send((connection, result));
         });
-        let failed = |why: String| Fault::new("InternalServerErrorException", why);
+        let failed = |reason: String| ApiError::new("InternalServerErrorException", reason);
         thread.map_err(|error| failed(error.to_string()))?;
         match done.recv_timeout(self.0) {
             Ok(done) => Ok(done),
             Err(RecvTimeoutError::Disconnected) => {
-                Err(failed("The statement failed: the log says why".into()))
+                Err(failed("The statement failed because of an internal error. See the server log.".into()))
             }
             Err(RecvTimeoutError::Timeout) => {
-                if !goes_on {
-                    login.interrupt(id);
+                if !continue_after_timeout {
+                    login.kill_query(id);
                 }
-                let text =
-                    format!("The statement of connection {id} has taken more than {} s", self.0.as_secs());
-                Err(Fault::new("StatementTimeoutException", text))
+                let text = format!("The statement on connection {id} timed out after {} s", self.0.as_secs());
+                Err(ApiError::new("StatementTimeoutException", text))
             }
         }
     }
@@ -133,11 +137,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_writer_that_does_not_listen_is_unavailable() {
+    fn unreachable_writer_is_reported_as_unavailable() {
         let listened = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
         let (host, port) = ("127.0.0.1".to_owned(), listened.expect("a port is free").port());
         let login =
-            Login { cluster: "shop".into(), host, port, user: "boss".into(), password: "word".into() };
+            WriterLogin { cluster: "shop".into(), host, port, user: "boss".into(), password: "word".into() };
         assert_eq!(login.connect(None).expect_err("it is closed").code, "DatabaseUnavailableException");
     }
 }

@@ -1,4 +1,4 @@
-//! What a statement answers, in the forms of the Data API. Types have the names and numbers that the drivers of Java give them.
+//! Converts statement results to Data API responses. Type names and numbers are those of JDBC.
 
 use std::fmt::Write;
 
@@ -10,22 +10,22 @@ use mysql::{Column, Conn, Row, Value as Sent};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::connection::{Login, refused};
-use crate::fault::Fault;
+use super::connection::{WriterLogin, to_api_error};
+use crate::error::ApiError;
 
-/// Largest answer, and the same as `formattedRecords`.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a response. Responses with `formattedRecords` have a separate limit.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const FORMATTED_BYTES_MAX: usize = 10 << 20;
-/// Largest row.
+/// Maximum size of one row.
 const ROW_BYTES_MAX: usize = 64 << 10;
-/// Of strings that are bytes.
-const BINARY: u16 = 63;
-/// Bytes that a letter has room for.
-const LETTER: u32 = 4;
+/// MySQL's ID of the `binary` character set.
+const BINARY_CHARSET_ID: u16 = 63;
+/// Bytes that a column's length reserves for each character (utf8mb4).
+const MAX_BYTES_PER_CHAR: u32 = 4;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
-pub(super) enum Format {
+pub(super) enum RecordsFormat {
     #[default]
     None,
     Json,
@@ -56,39 +56,40 @@ enum LongReturnType {
     String,
 }
 
-/// How somebody wants to have the rows.
+/// The client's options for how rows are returned.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted {
+pub(super) struct ResultOptions {
     pub(super) metadata: bool,
-    pub(super) format: Format,
+    pub(super) format: RecordsFormat,
     pub(super) options: ResultSetOptions,
 }
 
-/// What a statement has changed.
-pub(super) struct Changed {
+/// The result of a statement that changes rows.
+pub(super) struct UpdateResult {
     rows: u64,
-    /// Keys that the server has made.
+    /// Generated AUTO_INCREMENT values.
     pub(super) generated: Vec<Value>,
 }
 
-/// What the server says of a statement, besides its rows.
-struct Done {
+/// A statement's result metadata: everything except its rows.
+struct StatementSummary {
     columns: Vec<Column>,
     rows: u64,
     first_key: u64,
     info: String,
 }
 
-/// Carries a statement out. The rows of its first result are given to `take`, which may have had enough.
-fn carry_out(
+/// Runs a statement and passes the rows of its first result set to `on_row`. An error from `on_row` aborts
+/// the statement.
+fn run_statement(
     connection: &mut Conn,
     sql: &str,
-    login: &Login,
-    mut take: impl FnMut(&[Column], &Row) -> Result<(), Fault>,
-) -> Result<Done, Fault> {
+    login: &WriterLogin,
+    mut on_row: impl FnMut(&[Column], &Row) -> Result<(), ApiError>,
+) -> Result<StatementSummary, ApiError> {
     let id = connection.connection_id();
-    let mut result = connection.query_iter(sql).map_err(|error| refused(&error))?;
-    let done = Done {
+    let mut result = connection.query_iter(sql).map_err(|error| to_api_error(&error))?;
+    let summary = StatementSummary {
         columns: result.columns().as_ref().to_vec(),
         rows: result.affected_rows(),
         first_key: result.last_insert_id().unwrap_or(0),
@@ -97,94 +98,111 @@ fn carry_out(
     let mut first = true;
     while let Some(rows) = result.iter() {
         for row in rows {
-            let row = row.map_err(|error| refused(&error))?;
-            if first && let Err(fault) = take(&done.columns, &row) {
-                // Otherwise all other rows would still come.
-                login.interrupt(id);
+            let row = row.map_err(|error| to_api_error(&error))?;
+            if first && let Err(fault) = on_row(&summary.columns, &row) {
+                // Kill the query, or the server would still send all remaining rows.
+                login.kill_query(id);
                 return Err(fault);
             }
         }
         first = false;
     }
-    Ok(done)
+    Ok(summary)
 }
 
-/// Carries out a statement that has no rows to answer.
-pub(super) fn change(connection: &mut Conn, sql: &str, login: &Login) -> Result<Changed, Fault> {
-    let done = carry_out(connection, sql, login, |_, _| Ok(()))?;
-    if !done.columns.is_empty() {
-        return Err(Fault::new("BadRequestException", "A batch is of statements that have no result"));
+/// Runs a statement that must not return a result set.
+pub(super) fn execute_update(
+    connection: &mut Conn,
+    sql: &str,
+    login: &WriterLogin,
+) -> Result<UpdateResult, ApiError> {
+    let summary = run_statement(connection, sql, login, |_, _| Ok(()))?;
+    if !summary.columns.is_empty() {
+        return Err(ApiError::new(
+            "BadRequestException",
+            "A batch cannot contain a statement that returns a result set",
+        ));
     }
-    changed(connection, &done)
+    to_update_result(connection, &summary)
 }
 
-fn changed(connection: &mut Conn, done: &Done) -> Result<Changed, Fault> {
-    let Done { rows, first_key, .. } = *done;
+fn to_update_result(connection: &mut Conn, summary: &StatementSummary) -> Result<UpdateResult, ApiError> {
+    let StatementSummary { rows, first_key, .. } = *summary;
     if first_key == 0 {
-        return Ok(Changed { rows, generated: Vec::new() });
+        return Ok(UpdateResult { rows, generated: Vec::new() });
     }
-    // `Records: 3  Duplicates: 0  Warnings: 0`: each has a key of its own.
-    let info = done.info.strip_prefix("Records:").unwrap_or_default();
+    // Parse `Records: 3  Duplicates: 0  Warnings: 0`. Each inserted record has its own generated key.
+    let info = summary.info.strip_prefix("Records:").unwrap_or_default();
     let mut numbers = info.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
     let (records, duplicates) = (numbers.next().unwrap_or(1), numbers.next().unwrap_or(0));
     let (count, step) = match (records, duplicates) {
         (2.., 0) => {
             let step = connection.query_first("SELECT @@auto_increment_increment");
-            (records, step.map_err(|error| refused(&error))?.unwrap_or(1))
+            (records, step.map_err(|error| to_api_error(&error))?.unwrap_or(1))
         }
         _ => (1, 1),
     };
-    let generated = (0..count).map(|place| json!({"longValue": first_key + place * step})).collect();
-    Ok(Changed { rows, generated })
+    let generated = (0..count).map(|index| json!({"longValue": first_key + index * step})).collect();
+    Ok(UpdateResult { rows, generated })
 }
 
-/// Carries out a statement, and answers as `ExecuteStatement` does.
-pub(super) fn ask(connection: &mut Conn, sql: &str, wanted: &Wanted, login: &Login) -> Result<Value, Fault> {
-    let as_json = wanted.format == Format::Json;
-    let most = if as_json { FORMATTED_BYTES_MAX } else { ANSWER_BYTES_MAX };
+/// Runs a statement and builds the `ExecuteStatement` response.
+pub(super) fn execute_statement(
+    connection: &mut Conn,
+    sql: &str,
+    result_options: &ResultOptions,
+    login: &WriterLogin,
+) -> Result<Value, ApiError> {
+    let as_json = result_options.format == RecordsFormat::Json;
+    let max_bytes = if as_json { FORMATTED_BYTES_MAX } else { RESPONSE_BYTES_MAX };
     let (mut records, mut formatted, mut bytes) = (Vec::new(), String::new(), 0);
-    let done = carry_out(connection, sql, login, |columns, row| {
-        let values = (0..columns.len()).map(|place| row.as_ref(place).unwrap_or(&Sent::NULL));
+    let summary = run_statement(connection, sql, login, |columns, row| {
+        let values = (0..columns.len()).map(|index| row.as_ref(index).unwrap_or(&Sent::NULL));
         let length: usize =
             values.clone().map(|value| if let Sent::Bytes(value) = value { value.len() } else { 0 }).sum();
         bytes += length;
-        if length > ROW_BYTES_MAX || bytes > most {
-            return Err(unsupported("Database returned more than the allowed response size limit"));
+        if length > ROW_BYTES_MAX || bytes > max_bytes {
+            return Err(unsupported_result_error(
+                "Database returned more than the allowed response size limit",
+            ));
         }
-        let fields = columns.iter().zip(values).map(|(column, value)| field(column, value, wanted.options));
+        let fields = columns
+            .iter()
+            .zip(values)
+            .map(|(column, value)| encode_field(column, value, result_options.options));
         if as_json {
-            append(&mut formatted, columns, fields)?;
+            append_json_row(&mut formatted, columns, fields)?;
         } else {
             records.push(fields.map(|(kind, value)| json!({kind: value})).collect::<Vec<_>>());
         }
         Ok(())
     })?;
-    if done.columns.is_empty() {
-        let Changed { rows, generated } = changed(connection, &done)?;
+    if summary.columns.is_empty() {
+        let UpdateResult { rows, generated } = to_update_result(connection, &summary)?;
         return Ok(json!({"numberOfRecordsUpdated": rows, "generatedFields": generated}));
     }
     if as_json {
         return Ok(json!({"numberOfRecordsUpdated": 0, "formattedRecords": format!("[{formatted}]")}));
     }
-    let mut answer = json!({"numberOfRecordsUpdated": 0, "records": records});
-    if wanted.metadata {
-        answer["columnMetadata"] = done.columns.iter().map(described).collect();
+    let mut response = json!({"numberOfRecordsUpdated": 0, "records": records});
+    if result_options.metadata {
+        response["columnMetadata"] = summary.columns.iter().map(column_metadata).collect();
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// Appends a row as a JSON object, whose members are in the order of the columns.
-fn append(
+fn append_json_row(
     text: &mut String,
     columns: &[Column],
     fields: impl Iterator<Item = (&'static str, Value)>,
-) -> Result<(), Fault> {
+) -> Result<(), ApiError> {
     if text.is_empty() {
         let mut labels: Vec<_> = columns.iter().map(Column::name_ref).collect();
         labels.sort_unstable();
         if labels.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(unsupported(
-                "The result set contains duplicate column names, which JSON cannot have",
+            return Err(unsupported_result_error(
+                "The result set contains duplicate column names, so it cannot be formatted as JSON",
             ));
         }
     } else {
@@ -201,28 +219,28 @@ fn append(
     Ok(())
 }
 
-/// What the API calls a value's type, and the value.
-fn field(column: &Column, value: &Sent, options: ResultSetOptions) -> (&'static str, Value) {
+/// Returns the Data API's field name for a value's type, such as `longValue`, and the value as JSON.
+fn encode_field(column: &Column, value: &Sent, options: ResultSetOptions) -> (&'static str, Value) {
     let Sent::Bytes(bytes) = value else { return ("isNull", true.into()) };
     let text = String::from_utf8_lossy(bytes);
     let as_text = || ("stringValue", Value::from(text.as_ref()));
     let as_long = || text.parse::<i64>().map_or_else(|_| as_text(), |number| ("longValue", number.into()));
     let as_double =
         || text.parse::<f64>().map_or_else(|_| as_text(), |number| ("doubleValue", number.into()));
-    match Kind::of(column) {
-        Kind::Boolean => ("booleanValue", Value::from(!matches!(bytes[..], [0 | b'0']))),
-        Kind::Long if options.long_return_type == LongReturnType::String => as_text(),
-        Kind::Long => as_long(),
-        Kind::Double => as_double(),
-        Kind::Decimal if options.decimal_return_type == DecimalReturnType::String => as_text(),
-        Kind::Decimal if column.decimals() == 0 => as_long(),
-        Kind::Decimal => as_double(),
-        Kind::Bytes => ("blobValue", BASE64_STANDARD.encode(bytes).into()),
-        Kind::Text => as_text(),
+    match FieldKind::from_column(column) {
+        FieldKind::Boolean => ("booleanValue", Value::from(!matches!(bytes[..], [0 | b'0']))),
+        FieldKind::Long if options.long_return_type == LongReturnType::String => as_text(),
+        FieldKind::Long => as_long(),
+        FieldKind::Double => as_double(),
+        FieldKind::Decimal if options.decimal_return_type == DecimalReturnType::String => as_text(),
+        FieldKind::Decimal if column.decimals() == 0 => as_long(),
+        FieldKind::Decimal => as_double(),
+        FieldKind::Bytes => ("blobValue", BASE64_STANDARD.encode(bytes).into()),
+        FieldKind::Text => as_text(),
     }
 }
 
-enum Kind {
+enum FieldKind {
     Boolean,
     Long,
     Double,
@@ -231,20 +249,20 @@ enum Kind {
     Text,
 }
 
-impl Kind {
-    fn of(column: &Column) -> Kind {
+impl FieldKind {
+    fn from_column(column: &Column) -> FieldKind {
         use ColumnType::*;
         let one = column.column_length() == 1;
         match column.column_type() {
-            MYSQL_TYPE_TINY if one => Kind::Boolean,
-            MYSQL_TYPE_BIT if one => Kind::Boolean,
+            MYSQL_TYPE_TINY if one => FieldKind::Boolean,
+            MYSQL_TYPE_BIT if one => FieldKind::Boolean,
             MYSQL_TYPE_TINY | MYSQL_TYPE_SHORT | MYSQL_TYPE_INT24 | MYSQL_TYPE_LONG | MYSQL_TYPE_LONGLONG
-            | MYSQL_TYPE_YEAR => Kind::Long,
-            MYSQL_TYPE_FLOAT | MYSQL_TYPE_DOUBLE => Kind::Double,
-            MYSQL_TYPE_DECIMAL | MYSQL_TYPE_NEWDECIMAL => Kind::Decimal,
-            MYSQL_TYPE_BIT | MYSQL_TYPE_GEOMETRY => Kind::Bytes,
-            kind if is_string(kind) && column.character_set() == BINARY => Kind::Bytes,
-            _ => Kind::Text,
+            | MYSQL_TYPE_YEAR => FieldKind::Long,
+            MYSQL_TYPE_FLOAT | MYSQL_TYPE_DOUBLE => FieldKind::Double,
+            MYSQL_TYPE_DECIMAL | MYSQL_TYPE_NEWDECIMAL => FieldKind::Decimal,
+            MYSQL_TYPE_BIT | MYSQL_TYPE_GEOMETRY => FieldKind::Bytes,
+            kind if is_string(kind) && column.character_set() == BINARY_CHARSET_ID => FieldKind::Bytes,
+            _ => FieldKind::Text,
         }
     }
 }
@@ -263,10 +281,10 @@ fn is_string(kind: ColumnType) -> bool {
     )
 }
 
-/// A column's type as Java numbers it, and its name.
-fn type_of(column: &Column) -> (i32, &'static str) {
+/// Returns a column's JDBC type number and its type name.
+fn jdbc_type(column: &Column) -> (i32, &'static str) {
     use ColumnType::*;
-    let binary = column.character_set() == BINARY;
+    let binary = column.character_set() == BINARY_CHARSET_ID;
     match column.column_type() {
         MYSQL_TYPE_TINY | MYSQL_TYPE_BIT if column.column_length() == 1 => (-7, "BIT"),
         MYSQL_TYPE_BIT => (-3, "BIT"),
@@ -295,19 +313,20 @@ fn type_of(column: &Column) -> (i32, &'static str) {
     }
 }
 
-/// A column as `columnMetadata` has it.
-fn described(column: &Column) -> Value {
-    let (number, type_name) = type_of(column);
+/// Builds a column's entry in `columnMetadata`.
+fn column_metadata(column: &Column) -> Value {
+    let (number, type_name) = jdbc_type(column);
     let has = |flag| column.flags().contains(flag);
-    let is_number = matches!(Kind::of(column), Kind::Long | Kind::Double | Kind::Decimal);
+    let is_number =
+        matches!(FieldKind::from_column(column), FieldKind::Long | FieldKind::Double | FieldKind::Decimal);
     let signed = is_number && !has(ColumnFlags::UNSIGNED_FLAG);
     let length = column.column_length();
-    let precision = match Kind::of(column) {
-        // Without the sign and the point.
-        Kind::Long | Kind::Decimal => {
+    let precision = match FieldKind::from_column(column) {
+        // Precision excludes the sign and the decimal point.
+        FieldKind::Long | FieldKind::Decimal => {
             length.saturating_sub(signed.into()).saturating_sub((column.decimals() > 0).into())
         }
-        Kind::Text if is_string(column.column_type()) => length / LETTER,
+        FieldKind::Text if is_string(column.column_type()) => length / MAX_BYTES_PER_CHAR,
         _ => length,
     };
     let label = column.name_str();
@@ -318,7 +337,7 @@ fn described(column: &Column) -> Value {
         "type": number,
         "typeName": if is_number && !signed { format!("{type_name} UNSIGNED") } else { type_name.to_owned() },
         "precision": precision,
-        "scale": if matches!(Kind::of(column), Kind::Decimal) { column.decimals() } else { 0 },
+        "scale": if matches!(FieldKind::from_column(column), FieldKind::Decimal) { column.decimals() } else { 0 },
         "nullable": i32::from(!has(ColumnFlags::NOT_NULL_FLAG)),
         "isSigned": signed,
         "isAutoIncrement": has(ColumnFlags::AUTO_INCREMENT_FLAG),
@@ -330,21 +349,21 @@ fn described(column: &Column) -> Value {
     })
 }
 
-fn unsupported(message: &str) -> Fault {
-    Fault::new("UnsupportedResultException", message)
+fn unsupported_result_error(message: &str) -> ApiError {
+    ApiError::new("UnsupportedResultException", message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shown(column: &Column, value: &str, options: ResultSetOptions) -> String {
-        let (kind, value) = field(column, &Sent::from(value), options);
+    fn format_field(column: &Column, value: &str, options: ResultSetOptions) -> String {
+        let (kind, value) = encode_field(column, &Sent::from(value), options);
         format!("{kind} {value}")
     }
 
     #[test]
-    fn values_have_the_types_of_their_columns() {
+    fn field_type_follows_column_type() {
         use ColumnType::*;
         let plain = ResultSetOptions::default();
         let other = ResultSetOptions {
@@ -352,7 +371,7 @@ mod tests {
             long_return_type: LongReturnType::String,
         };
         let of = |kind, length| Column::new(kind).with_column_length(length).with_character_set(45);
-        let bytes = of(MYSQL_TYPE_BLOB, 9).with_character_set(BINARY);
+        let bytes = of(MYSQL_TYPE_BLOB, 9).with_character_set(BINARY_CHARSET_ID);
         for (column, value, usual, otherwise) in [
             (of(MYSQL_TYPE_LONGLONG, 20), "-5", "longValue -5", "stringValue \"-5\""),
             (
@@ -376,22 +395,22 @@ mod tests {
             (of(MYSQL_TYPE_BLOB, 9), "ab", "stringValue \"ab\"", "stringValue \"ab\""),
         ] {
             assert_eq!(
-                (shown(&column, value, plain), shown(&column, value, other)),
+                (format_field(&column, value, plain), format_field(&column, value, other)),
                 (usual.into(), otherwise.into())
             );
         }
     }
 
     #[test]
-    fn rows_as_json_keep_the_order_of_their_columns_and_want_different_names() {
+    fn json_rows_keep_column_order_and_reject_duplicate_names() {
         let column = |name: &str| Column::new(ColumnType::MYSQL_TYPE_LONG).with_name(name.as_bytes());
         let (columns, mut text) = ([column("b"), column("a\"")], String::new());
         for _ in 0..2 {
             let fields = [("longValue", json!(1)), ("isNull", json!(true))];
-            append(&mut text, &columns, fields.into_iter()).expect("they differ");
+            append_json_row(&mut text, &columns, fields.into_iter()).expect("they differ");
         }
         assert_eq!(text, r#"{"b":1,"a\"":null},{"b":1,"a\"":null}"#);
-        let same = append(&mut String::new(), &[column("a"), column("a")], std::iter::empty());
+        let same = append_json_row(&mut String::new(), &[column("a"), column("a")], std::iter::empty());
         assert_eq!(same.expect_err("equal names").code, "UnsupportedResultException");
     }
 }

@@ -1,5 +1,5 @@
-//! Statements with named parameters, as the Data API has them: `:id`. The values go into the text, as the drivers of Java do
-//! it, so that they can stand wherever a literal can.
+//! Data API statements with named parameters such as `:id`. As in JDBC drivers, values are interpolated into
+//! the SQL text, so a parameter can appear wherever a literal can.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -7,32 +7,32 @@ use mysql::Value;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::fault::Fault;
+use crate::error::ApiError;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Parameter {
+pub(super) struct SqlParameter {
     name: String,
-    value: Field,
-    type_hint: Option<Hint>,
+    value: ParameterValue,
+    type_hint: Option<TypeHint>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Field {
+enum ParameterValue {
     IsNull(bool),
     BooleanValue(bool),
     LongValue(i64),
     DoubleValue(f64),
     StringValue(String),
-    /// In base64.
+    /// Base64-encoded bytes.
     BlobValue(String),
     ArrayValue(IgnoredAny),
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
-enum Hint {
+enum TypeHint {
     Date,
     Time,
     Timestamp,
@@ -41,53 +41,63 @@ enum Hint {
     Uuid,
 }
 
-/// A statement, cut where its parameters are.
+/// A statement split at its parameter markers.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Statement<'a> {
-    /// Text, and the name of the parameter that follows it.
+pub(super) struct ParameterizedStatement<'a> {
+    /// Pairs of SQL text and the name of the parameter that follows it.
     parts: Vec<(&'a str, &'a str)>,
     rest: &'a str,
 }
 
-impl<'a> Statement<'a> {
-    /// `plain` is the server's mode in which a backslash is a letter as any other.
-    pub(super) fn parse(sql: &'a str, plain: bool) -> Result<Statement<'a>, Fault> {
+impl<'a> ParameterizedStatement<'a> {
+    /// Splits a statement at its parameters. `no_backslash_escapes` is the SQL mode in which a backslash is
+    /// an ordinary character.
+    pub(super) fn parse(
+        sql: &'a str,
+        no_backslash_escapes: bool,
+    ) -> Result<ParameterizedStatement<'a>, ApiError> {
         let (mut parts, mut begin, mut at) = (Vec::new(), 0, 0);
         let mut ended = false;
         while at < sql.len() {
-            let next = after(&sql[at..], plain);
-            let piece = &sql[at..at + next];
-            let nothing = piece.trim().is_empty() || is_comment(piece);
-            if ended && !nothing && piece != ";" && !has_inner_statements(sql) {
-                return Err(Fault::new("ValidationException", "Multistatements aren't supported."));
+            let next = token_length(&sql[at..], no_backslash_escapes);
+            let token = &sql[at..at + next];
+            let is_blank = token.trim().is_empty() || is_comment(token);
+            if ended && !is_blank && token != ";" && !is_stored_program_definition(sql) {
+                return Err(ApiError::new("ValidationException", "Multistatements aren't supported."));
             }
-            ended |= piece == ";";
-            if let Some(name) = piece.strip_prefix(':').filter(|name| !name.is_empty()) {
+            ended |= token == ";";
+            if let Some(name) = token.strip_prefix(':').filter(|name| !name.is_empty()) {
                 parts.push((&sql[begin..at], name));
                 begin = at + next;
             }
             at += next;
         }
-        Ok(Statement { parts, rest: &sql[begin..] })
+        Ok(ParameterizedStatement { parts, rest: &sql[begin..] })
     }
 
-    /// The statement with these values.
-    pub(super) fn with(&self, parameters: &[Parameter], plain: bool) -> Result<String, Fault> {
+    /// Returns the SQL text with the parameter values substituted.
+    pub(super) fn bind(
+        &self,
+        parameters: &[SqlParameter],
+        no_backslash_escapes: bool,
+    ) -> Result<String, ApiError> {
         let mut sql = String::new();
         for (text, name) in &self.parts {
-            let given = parameters.iter().find(|parameter| parameter.name == *name);
-            let given = given
-                .ok_or_else(|| Fault::new("BadRequestException", format!("Cannot find parameter: {name}")))?;
+            let bound_parameter = parameters.iter().find(|parameter| parameter.name == *name);
+            let bound_parameter = bound_parameter.ok_or_else(|| {
+                ApiError::new("BadRequestException", format!("Cannot find parameter: {name}"))
+            })?;
             sql.push_str(text);
-            sql.push_str(&given.literal(plain)?);
+            sql.push_str(&bound_parameter.to_sql_literal(no_backslash_escapes)?);
         }
         sql.push_str(self.rest);
         Ok(sql)
     }
 }
 
-/// Length of the first piece of a text: a parameter, something quoted, a comment, or one letter.
-fn after(text: &str, plain: bool) -> usize {
+/// Returns the length of the first token: a parameter, a quoted string or identifier, a comment, or a single
+/// character.
+fn token_length(text: &str, no_backslash_escapes: bool) -> usize {
     let bytes = text.as_bytes();
     let until =
         |end: &str, from: usize| text[from..].find(end).map_or(text.len(), |at| from + at + end.len());
@@ -95,7 +105,7 @@ fn after(text: &str, plain: bool) -> usize {
         quote @ (b'\'' | b'"' | b'`') => {
             let mut at = 1;
             while at < bytes.len() && bytes[at] != quote {
-                at += if bytes[at] == b'\\' && quote != b'`' && !plain { 2 } else { 1 };
+                at += if bytes[at] == b'\\' && quote != b'`' && !no_backslash_escapes { 2 } else { 1 };
             }
             (at + 1).min(text.len())
         }
@@ -110,7 +120,8 @@ fn after(text: &str, plain: bool) -> usize {
     }
 }
 
-/// What `/*!` and `/*+` enclose is carried out.
+/// Returns whether the text starts with a comment. `/*!` and `/*+` do not count, because the server
+/// interprets their content.
 fn is_comment(text: &str) -> bool {
     let dashes =
         text.strip_prefix("--").is_some_and(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
@@ -118,65 +129,74 @@ fn is_comment(text: &str) -> bool {
     dashes || enclosed || text.starts_with('#')
 }
 
-/// A stored program has semicolons of its own.
-fn has_inner_statements(sql: &str) -> bool {
+/// Returns whether the statement defines a stored program, whose body may contain semicolons.
+fn is_stored_program_definition(sql: &str) -> bool {
     let head = sql.split('(').next().unwrap_or_default().to_ascii_uppercase();
     let mut words = head.split_whitespace();
     let program = |word| matches!(word, "PROCEDURE" | "FUNCTION" | "TRIGGER" | "EVENT");
     matches!(words.next(), Some("CREATE" | "ALTER")) && words.any(program)
 }
 
-impl Parameter {
-    fn literal(&self, plain: bool) -> Result<String, Fault> {
-        let wrong = |what: &str| Fault::new("BadRequestException", format!("{}: {what}", self.name));
+impl SqlParameter {
+    fn to_sql_literal(&self, no_backslash_escapes: bool) -> Result<String, ApiError> {
+        let invalid_parameter =
+            |what: &str| ApiError::new("BadRequestException", format!("{}: {what}", self.name));
         Ok(match &self.value {
-            Field::IsNull(true) => "NULL".to_owned(),
-            Field::IsNull(false) => return Err(wrong("isNull is true, or there is a value")),
-            Field::BooleanValue(value) => value.to_string(),
-            Field::LongValue(value) => value.to_string(),
-            // Without an exponent it would be a DECIMAL.
-            Field::DoubleValue(value) => format!("{value:e}"),
-            Field::StringValue(text) => match self.type_hint {
-                Some(hint) if !hint.fits(text) => return Err(wrong(&format!("{text:?} is no {hint:?}"))),
-                Some(Hint::Decimal) => text.clone(),
-                _ => Value::from(text).as_sql(plain),
+            ParameterValue::IsNull(true) => "NULL".to_owned(),
+            ParameterValue::IsNull(false) => {
+                return Err(invalid_parameter("isNull cannot be false; pass a value instead"));
+            }
+            ParameterValue::BooleanValue(value) => value.to_string(),
+            ParameterValue::LongValue(value) => value.to_string(),
+            // Without an exponent the literal would be parsed as DECIMAL.
+            ParameterValue::DoubleValue(value) => format!("{value:e}"),
+            ParameterValue::StringValue(text) => match self.type_hint {
+                Some(hint) if !hint.accepts(text) => {
+                    return Err(invalid_parameter(&format!("{text:?} is not a valid {hint:?}")));
+                }
+                Some(TypeHint::Decimal) => text.clone(),
+                _ => Value::from(text).as_sql(no_backslash_escapes),
             },
-            Field::BlobValue(text) => {
-                let bytes = BASE64_STANDARD.decode(text).map_err(|_| wrong("a blobValue is base64"))?;
+            ParameterValue::BlobValue(text) => {
+                let bytes = BASE64_STANDARD
+                    .decode(text)
+                    .map_err(|_| invalid_parameter("blobValue is not valid base64"))?;
                 let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
                 format!("x'{digits}'")
             }
-            Field::ArrayValue(_) => return Err(wrong("Array parameters are not supported.")),
+            ParameterValue::ArrayValue(_) => {
+                return Err(invalid_parameter("Array parameters are not supported."));
+            }
         })
     }
 }
 
-impl Hint {
-    /// Whether a text has the form that its type asks for.
-    fn fits(self, text: &str) -> bool {
-        // A 0 stands for any digit.
-        let like = |form: &str, text: &str| {
+impl TypeHint {
+    /// Returns whether a string has the format that this type hint requires.
+    fn accepts(self, text: &str) -> bool {
+        // In a pattern, 0 matches any digit.
+        let matches_pattern = |form: &str, text: &str| {
             let same =
                 |(form, byte): (u8, u8)| if form == b'0' { byte.is_ascii_digit() } else { form == byte };
             form.len() == text.len() && form.bytes().zip(text.bytes()).all(same)
         };
         let fraction = |text: &str| text.len() <= 6 && text.bytes().all(|byte| byte.is_ascii_digit());
         let time = |form: &str| {
-            let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
-            like(form, whole) && !part.is_empty() && fraction(part)
+            let (integer_part, part) = text.split_once('.').unwrap_or((text, "0"));
+            matches_pattern(form, integer_part) && !part.is_empty() && fraction(part)
         };
         match self {
-            Hint::Date => like("0000-00-00", text),
-            Hint::Time => time("00:00:00"),
-            Hint::Timestamp => time("0000-00-00 00:00:00"),
-            Hint::Decimal => {
+            TypeHint::Date => matches_pattern("0000-00-00", text),
+            TypeHint::Time => time("00:00:00"),
+            TypeHint::Timestamp => time("0000-00-00 00:00:00"),
+            TypeHint::Decimal => {
                 let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-                let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
+                let (integer_part, part) = digits.split_once('.').unwrap_or((digits, ""));
                 let all = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-                !(whole.is_empty() && part.is_empty()) && all(whole) && all(part)
+                !(integer_part.is_empty() && part.is_empty()) && all(integer_part) && all(part)
             }
-            Hint::Json => serde_json::from_str::<IgnoredAny>(text).is_ok(),
-            Hint::Uuid => {
+            TypeHint::Json => serde_json::from_str::<IgnoredAny>(text).is_ok(),
+            TypeHint::Uuid => {
                 let digit = |byte: u8| if byte.is_ascii_hexdigit() { '0' } else { char::from(byte) };
                 let form: String = text.bytes().map(digit).collect();
                 form == "00000000-0000-0000-0000-000000000000"
@@ -189,15 +209,15 @@ impl Hint {
 mod tests {
     use super::*;
 
-    fn filled(sql: &str, parameters: &str) -> Result<String, Fault> {
-        let parameters: Vec<Parameter> = serde_json::from_str(parameters).expect("parameters");
-        Statement::parse(sql, false)?.with(&parameters, false)
+    fn bind_json(sql: &str, parameters: &str) -> Result<String, ApiError> {
+        let parameters: Vec<SqlParameter> = serde_json::from_str(parameters).expect("parameters");
+        ParameterizedStatement::parse(sql, false)?.bind(&parameters, false)
     }
 
     #[test]
-    fn parameters_are_named_outside_of_quotes_and_comments_only() {
+    fn parameters_are_ignored_in_quotes_and_comments() {
         let parameters = r#"[{"name": "id", "value": {"longValue": 7}}, {"name": "userId", "value": {"stringValue": "o'x\\"}}]"#;
-        for (sql, whole) in [
+        for (sql, integer_part) in [
             ("SELECT :id, :userId", r"SELECT 7, 'o\'x\\'"),
             ("SELECT ':id', \"a\\\":id\", `:id`, :id", "SELECT ':id', \"a\\\":id\", `:id`, 7"),
             (
@@ -207,15 +227,15 @@ mod tests {
             ("SELECT @a := 'é''' , 5--:id", "SELECT @a := 'é''' , 5--7"),
             ("SELECT ':id", "SELECT ':id"),
         ] {
-            assert_eq!(filled(sql, parameters).as_deref(), Ok(whole));
+            assert_eq!(bind_json(sql, parameters).as_deref(), Ok(integer_part));
         }
-        let missing = filled("SELECT :other", parameters).expect_err("it is not given");
-        assert_eq!(missing, Fault::new("BadRequestException", "Cannot find parameter: other"));
+        let missing = bind_json("SELECT :other", parameters).expect_err("it is not given");
+        assert_eq!(missing, ApiError::new("BadRequestException", "Cannot find parameter: other"));
     }
 
     #[test]
-    fn every_type_has_its_literal() {
-        for (value, literal) in [
+    fn each_parameter_type_becomes_a_literal() {
+        for (value, to_sql_literal) in [
             (r#"{"isNull": true}"#, "NULL"),
             (r#"{"booleanValue": false}"#, "false"),
             (r#"{"doubleValue": 0.1}"#, "1e-1"),
@@ -227,8 +247,8 @@ mod tests {
             ),
             (r#"{"stringValue": "{\"a\": 1}"}, "typeHint": "JSON""#, r#"'{\"a\": 1}'"#),
         ] {
-            let given = format!(r#"[{{"name": "v", "value": {value}}}]"#);
-            assert_eq!(filled(":v", &given).as_deref(), Ok(literal));
+            let bound_parameter = format!(r#"[{{"name": "v", "value": {value}}}]"#);
+            assert_eq!(bind_json(":v", &bound_parameter).as_deref(), Ok(to_sql_literal));
         }
         for (hint, text) in [
             ("DATE", "24.12.2026"),
@@ -238,17 +258,17 @@ mod tests {
             ("JSON", "{"),
             ("UUID", "x"),
         ] {
-            let given =
+            let bound_parameter =
                 format!(r#"[{{"name": "v", "value": {{"stringValue": "{text}"}}, "typeHint": "{hint}"}}]"#);
-            assert_eq!(filled(":v", &given).expect_err(text).code, "BadRequestException");
+            assert_eq!(bind_json(":v", &bound_parameter).expect_err(text).code, "BadRequestException");
         }
     }
 
     #[test]
-    fn one_statement_comes_at_a_time() {
-        assert_eq!(filled("SELECT 1; SELECT 2", "[]").expect_err("two").code, "ValidationException");
+    fn multiple_statements_are_rejected() {
+        assert_eq!(bind_json("SELECT 1; SELECT 2", "[]").expect_err("two").code, "ValidationException");
         for sql in ["SELECT ';' ; -- the end", "CREATE PROCEDURE p() BEGIN SELECT 1; SELECT 2; END"] {
-            assert_eq!(filled(sql, "[]").as_deref(), Ok(sql));
+            assert_eq!(bind_json(sql, "[]").as_deref(), Ok(sql));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Transactions between two calls.
+//! Data API transactions that stay open between calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -6,87 +6,91 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use jiff::{SignedDuration, Timestamp};
 use mysql::Conn;
 
-use crate::fault::Fault;
-use crate::unique;
+use crate::error::ApiError;
+use crate::random;
 
-/// After so long without a call a transaction is rolled back.
-const IDLE: SignedDuration = SignedDuration::from_mins(3);
-const LIFE: SignedDuration = SignedDuration::from_hours(24);
-/// Length of a transaction's name. Amazon's are as long.
-const NAME: usize = 184;
+/// A transaction is rolled back after this long without a call.
+const IDLE_TIMEOUT: SignedDuration = SignedDuration::from_mins(3);
+const MAX_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
+/// Length of a transaction ID, the same as on AWS.
+const TRANSACTION_ID_LENGTH: usize = 184;
 
-/// A transaction with its connection. Dropped, it is rolled back.
-pub(super) struct Held<Connection = Conn> {
+/// An open transaction and its connection. Dropping it rolls the transaction back.
+pub(super) struct OpenTransaction<Connection = Conn> {
     pub(super) connection: Connection,
     pub(super) cluster: String,
     pub(super) database: Option<String>,
-    pub(super) began: Timestamp,
-    pub(super) used: Timestamp,
+    pub(super) started_at: Timestamp,
+    pub(super) last_used_at: Timestamp,
 }
 
-/// By their names; none while a statement runs.
-pub(super) struct Transactions<Connection = Conn>(Mutex<BTreeMap<String, Option<Held<Connection>>>>);
+/// Open transactions by ID. An entry is `None` while one of its statements runs.
+pub(super) struct TransactionRegistry<Connection = Conn>(
+    Mutex<BTreeMap<String, Option<OpenTransaction<Connection>>>>,
+);
 
-impl<Connection> Default for Transactions<Connection> {
+impl<Connection> Default for TransactionRegistry<Connection> {
     fn default() -> Self {
-        Transactions(Mutex::default())
+        TransactionRegistry(Mutex::default())
     }
 }
 
-impl<Connection> Transactions<Connection> {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<String, Option<Held<Connection>>>> {
+impl<Connection> TransactionRegistry<Connection> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Option<OpenTransaction<Connection>>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn begin(&self, held: Held<Connection>) -> String {
-        let name = unique::word(NAME);
-        self.all().insert(name.clone(), Some(held));
+    pub(super) fn register(&self, transaction: OpenTransaction<Connection>) -> String {
+        let name = random::alphanumeric(TRANSACTION_ID_LENGTH);
+        self.lock().insert(name.clone(), Some(transaction));
         name
     }
 
-    /// Takes it out for one statement.
-    pub(super) fn take(
+    /// Takes a transaction out of the registry to run one statement.
+    pub(super) fn check_out(
         &self,
         name: &str,
         cluster: &str,
         database: Option<&str>,
-    ) -> Result<Held<Connection>, Fault> {
-        let mut all = self.all();
+    ) -> Result<OpenTransaction<Connection>, ApiError> {
+        let mut all = self.lock();
         let missing =
-            || Fault::new("TransactionNotFoundException", format!("Transaction {name} is not found"));
-        let place = all.get_mut(name).ok_or_else(missing)?;
-        let Some(held) = place else {
-            return Err(Fault::new("DatabaseErrorException", "Transaction is still running a query"));
+            || ApiError::new("TransactionNotFoundException", format!("Transaction {name} is not found"));
+        let entry = all.get_mut(name).ok_or_else(missing)?;
+        let Some(transaction) = entry else {
+            return Err(ApiError::new("DatabaseErrorException", "Transaction is still running a query"));
         };
-        if held.cluster != cluster {
+        if transaction.cluster != cluster {
             return Err(missing());
         }
-        if database.is_some_and(|name| held.database.as_deref() != Some(name)) {
+        if database.is_some_and(|name| transaction.database.as_deref() != Some(name)) {
             let text = "Database name is not the same as the one of the transaction";
-            return Err(Fault::new("BadRequestException", text));
+            return Err(ApiError::new("BadRequestException", text));
         }
-        Ok(place.take().expect("it is there"))
+        Ok(entry.take().expect("the entry was checked above"))
     }
 
-    pub(super) fn give_back(&self, name: String, held: Held<Connection>) {
-        self.all().insert(name, Some(held));
+    pub(super) fn check_in(&self, name: String, transaction: OpenTransaction<Connection>) {
+        self.lock().insert(name, Some(transaction));
     }
 
-    pub(super) fn forget(&self, name: &str) {
-        self.all().remove(name);
+    pub(super) fn remove(&self, name: &str) {
+        self.lock().remove(name);
     }
 
     pub(super) fn expire(&self, now: Timestamp) {
-        let stays = |held: &Held<Connection>| now < held.used + IDLE && now < held.began + LIFE;
-        let mut over = Vec::new();
-        self.all().retain(|_, place| {
-            let over_now = place.take_if(|held| !stays(held));
-            let stays = over_now.is_none();
-            over.extend(over_now);
-            stays
+        let is_live = |transaction: &OpenTransaction<Connection>| {
+            now < transaction.last_used_at + IDLE_TIMEOUT && now < transaction.started_at + MAX_LIFETIME
+        };
+        let mut expired = Vec::new();
+        self.lock().retain(|_, entry| {
+            let timed_out = entry.take_if(|transaction| !is_live(transaction));
+            let is_live = timed_out.is_none();
+            expired.extend(timed_out);
+            is_live
         });
-        // Outside of the lock: servers are told.
-        drop(over);
+        // Closing connections involves network I/O, so do it outside the lock.
+        drop(expired);
     }
 }
 
@@ -94,19 +98,32 @@ impl<Connection> Transactions<Connection> {
 mod tests {
     use super::*;
 
-    fn held(began: Timestamp, used: Timestamp) -> Held<()> {
-        Held { connection: (), cluster: "shop".to_owned(), database: Some("app".to_owned()), began, used }
+    fn transaction(began: Timestamp, used: Timestamp) -> OpenTransaction<()> {
+        OpenTransaction {
+            connection: (),
+            cluster: "shop".to_owned(),
+            database: Some("app".to_owned()),
+            started_at: began,
+            last_used_at: used,
+        }
     }
 
     #[test]
-    fn transactions_end_when_nobody_goes_on_with_them() {
-        let (all, now) = (Transactions::default(), Timestamp::now());
-        let (idle, old) = (all.begin(held(now, now - IDLE)), all.begin(held(now - LIFE, now)));
-        let (used, runs) = (all.begin(held(now - IDLE, now)), all.begin(held(now, now - IDLE)));
-        let taken = all.take(&runs, "shop", None).map(drop);
+    fn idle_transactions_expire() {
+        let (all, now) = (TransactionRegistry::default(), Timestamp::now());
+        let (idle, old) = (
+            all.register(transaction(now, now - IDLE_TIMEOUT)),
+            all.register(transaction(now - MAX_LIFETIME, now)),
+        );
+        let (used, runs) = (
+            all.register(transaction(now - IDLE_TIMEOUT, now)),
+            all.register(transaction(now, now - IDLE_TIMEOUT)),
+        );
+        let taken = all.check_out(&runs, "shop", None).map(drop);
         assert_eq!(taken, Ok(()));
         all.expire(now);
-        let state = |name: &str| all.take(name, "shop", Some("app")).map(drop).map_err(|fault| fault.code);
+        let state =
+            |name: &str| all.check_out(name, "shop", Some("app")).map(drop).map_err(|fault| fault.code);
         assert_eq!(state(&idle), Err("TransactionNotFoundException"));
         assert_eq!(state(&old), Err("TransactionNotFoundException"));
         assert_eq!(state(&runs), Err("DatabaseErrorException"), "a statement is under way");
@@ -114,11 +131,11 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_of_its_cluster_and_database() {
-        let (all, now) = (Transactions::default(), Timestamp::now());
-        let name = all.begin(held(now, now));
+    fn transaction_is_bound_to_its_cluster_and_database() {
+        let (all, now) = (TransactionRegistry::default(), Timestamp::now());
+        let name = all.register(transaction(now, now));
         let code = |cluster, database| {
-            all.take(&name, cluster, Some(database)).map(drop).map_err(|fault| fault.code)
+            all.check_out(&name, cluster, Some(database)).map(drop).map_err(|fault| fault.code)
         };
         assert_eq!(code("other", "app"), Err("TransactionNotFoundException"));
         assert_eq!(code("shop", "test"), Err("BadRequestException"));

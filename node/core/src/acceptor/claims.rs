@@ -1,63 +1,63 @@
-//! What undecided transactions claim, and who conflicts with whom.
+//! Conflict detection between the writes and read checks of undecided transactions.
 
 use std::cmp::Ordering;
 
 use smallvec::SmallVec;
 
-use crate::ids::{Height, Key, KeyMap, TxnId, Ver};
-use crate::mistakes::{Mistake, made};
+use crate::ids::{Height, Key, KeyMap, KeyVersion, TxnId};
+use crate::injected_bugs::{InjectedBug, is_injected};
 use crate::purge::is_floor;
-use crate::txn::{Check, SharedTxn, Txn, Write};
+use crate::txn::{ReadCheck, SharedTxn, Txn, Write};
 
-/// A write or a check of one key.
+/// A transaction's write or read check of one key.
 #[derive(Clone, Copy)]
-struct Claim {
+struct KeyClaim {
     writes: bool,
-    /// The height of its base.
+    /// Height of the base version.
     base: Height,
-    /// The base is a floor: its height does not tell which version came before.
+    /// Whether the base is a purge floor, whose height does not identify the previous version.
     floor: bool,
 }
 
-impl Claim {
-    fn new(writes: bool, base: Option<Ver>) -> Claim {
-        let floor = is_floor(base) && !made(Mistake::FloorComparedByHeight);
-        Claim { writes, base: base.map_or(Height(0), |base| base.height), floor }
+impl KeyClaim {
+    fn new(writes: bool, base: Option<KeyVersion>) -> KeyClaim {
+        let floor = is_floor(base) && !is_injected(InjectedBug::FloorComparedByHeight);
+        KeyClaim { writes, base: base.map_or(Height(0), |base| base.height), floor }
     }
-    /// One of the two writes, and both have the same base. A floor stands for any base that its transaction has not seen
-    /// replaced.
-    fn conflicts(self, txn: &Txn, theirs: Claim, other: &Txn) -> bool {
-        let rivals = match self.floor || theirs.floor {
+    /// Returns whether the claims have the same base and at least one is a write. If either base is a floor,
+    /// they count as the same unless one transaction has seen the other.
+    fn conflicts_with(self, txn: &Txn, other_claim: KeyClaim, other: &Txn) -> bool {
+        let rivals = match self.floor || other_claim.floor {
             true => !txn.deps.sees(other.id) && !other.deps.sees(txn.id),
-            false => self.base == theirs.base,
+            false => self.base == other_claim.base,
         };
-        (self.writes || theirs.writes) && rivals
+        (self.writes || other_claim.writes) && rivals
     }
-    /// Whether the version came after the base.
-    fn precedes(self, txn: &Txn, version: Ver) -> bool {
+    /// Returns whether `version` is newer than the claim's base.
+    fn precedes(self, txn: &Txn, version: KeyVersion) -> bool {
         if self.floor { !txn.deps.sees(version.txn) } else { version.height > self.base }
     }
 }
 
-/// Which undecided transactions claim which keys.
+/// Index of the keys that undecided transactions write or check.
 #[derive(Default)]
-pub(super) struct Claims {
-    keys: KeyMap<SmallVec<[(SharedTxn, Claim); 2]>>,
-    /// Large ones are as they came: others' keys are looked for in them.
+pub(super) struct ClaimTable {
+    keys: KeyMap<SmallVec<[(SharedTxn, KeyClaim); 2]>>,
+    /// Large transactions. They are not indexed by key; lookups search their sorted key lists.
     large: Vec<SharedTxn>,
-    /// So are those that seal keys.
+    /// Small transactions that seal at least one key.
     sealing: Vec<SharedTxn>,
 }
 
-impl Claims {
+impl ClaimTable {
     pub(super) fn add(&mut self, txn: &SharedTxn) {
         if txn.bulk.is_some() {
-            return put_large(&mut self.large, txn);
+            return upsert_txn(&mut self.large, txn);
         }
-        if seals(txn) {
-            put_large(&mut self.sealing, txn);
+        if seals_any_key(txn) {
+            upsert_txn(&mut self.sealing, txn);
         }
-        for (key, claim) in claims(txn) {
+        for (key, claim) in key_claims(txn) {
             let entry = self.keys.entry(key.clone()).or_default();
             if !entry.iter().any(|(other, _)| other.id == txn.id) {
                 entry.push((txn.clone(), claim));
@@ -69,7 +69,7 @@ impl Claims {
             return self.large.retain(|other| other.id != txn.id);
         }
         self.sealing.retain(|other| other.id != txn.id);
-        for (key, _) in claims(txn) {
+        for (key, _) in key_claims(txn) {
             if let Some(entry) = self.keys.get_mut(key) {
                 entry.retain(|(other, _)| other.id != txn.id);
                 if entry.is_empty() {
@@ -78,40 +78,45 @@ impl Claims {
             }
         }
     }
-    /// Others that conflict with the transaction, or only with what it writes; and those of which one seals what the other
-    /// has checked.
-    pub(super) fn against(&self, txn: &Txn, writes_only: bool) -> SmallVec<[TxnId; 2]> {
+    /// Returns the other transactions that conflict with `txn` (only with its writes if `writes_only` is
+    /// set), including those where one seals a key that the other has checked.
+    pub(super) fn find_conflicts(&self, txn: &Txn, writes_only: bool) -> SmallVec<[TxnId; 2]> {
         let mut found = SmallVec::new();
-        let mut meet = |mine: Claim, held: &[(SharedTxn, Claim)]| {
-            let others = held
-                .iter()
-                .filter(|(other, theirs)| other.id != txn.id && mine.conflicts(txn, *theirs, other));
+        let mut any_common_key = |own_claim: KeyClaim, held: &[(SharedTxn, KeyClaim)]| {
+            let others = held.iter().filter(|(other, other_claim)| {
+                other.id != txn.id && own_claim.conflicts_with(txn, *other_claim, other)
+            });
             found.extend(others.map(|(other, _)| other.id));
         };
-        let counts = |mine: Claim| !writes_only || mine.writes;
+        let counts = |own_claim: KeyClaim| !writes_only || own_claim.writes;
         if self.keys.len() < txn.writes.len() + txn.checks.len() {
             for (key, held) in &self.keys {
-                claim(txn, key).filter(|mine| counts(*mine)).into_iter().for_each(|mine| meet(mine, held));
+                claim(txn, key)
+                    .filter(|own_claim| counts(*own_claim))
+                    .into_iter()
+                    .for_each(|own_claim| any_common_key(own_claim, held));
             }
-            found.sort_unstable(); // in no order until now
+            found.sort_unstable(); // hash map order is not deterministic
         } else {
-            for (key, mine) in claims(txn).filter(|(_, mine)| counts(*mine)) {
-                self.keys.get(key).into_iter().for_each(|held| meet(mine, held));
+            for (key, own_claim) in key_claims(txn).filter(|(_, own_claim)| counts(*own_claim)) {
+                self.keys.get(key).into_iter().for_each(|held| any_common_key(own_claim, held));
             }
         }
-        let large = self.large.iter().filter(|other| other.id != txn.id && clash(txn, writes_only, other));
+        let large =
+            self.large.iter().filter(|other| other.id != txn.id && txns_conflict(txn, writes_only, other));
         found.extend(large.map(|other| other.id));
-        let sealing = self.sealing.iter().filter(|other| other.id != txn.id && orphans(txn, other));
+        let sealing = self.sealing.iter().filter(|other| other.id != txn.id && breaks_seal(txn, other));
         found.extend(sealing.map(|other| other.id));
-        if seals(txn) {
-            let written = |check: &Check| Some((self.keys.get(&check.key)?, written(txn, &check.key)?));
+        if seals_any_key(txn) {
+            let written =
+                |check: &ReadCheck| Some((self.keys.get(&check.key)?, find_write(txn, &check.key)?));
             for (held, write) in txn.checks.iter().filter_map(written) {
-                let older = |other: &Txn, theirs: Claim| {
-                    !theirs.writes && theirs.precedes(other, write.version(txn.id))
+                let older = |other: &Txn, other_claim: KeyClaim| {
+                    !other_claim.writes && other_claim.precedes(other, write.version(txn.id))
                 };
                 let unseen = |id: TxnId| id != txn.id && !txn.deps.sees(id);
                 let children =
-                    held.iter().filter(|(other, theirs)| older(other, *theirs) && unseen(other.id));
+                    held.iter().filter(|(other, other_claim)| older(other, *other_claim) && unseen(other.id));
                 found.extend(children.map(|(other, _)| other.id));
             }
         }
@@ -119,63 +124,80 @@ impl Claims {
     }
 }
 
-/// In place of what was known of it before.
-pub(super) fn put_large(large: &mut Vec<SharedTxn>, txn: &SharedTxn) {
+/// Adds the transaction to the list, replacing any entry with the same id.
+pub(super) fn upsert_txn(large: &mut Vec<SharedTxn>, txn: &SharedTxn) {
     large.retain(|other| other.id != txn.id);
     large.push(txn.clone());
 }
 
-/// Whether the other has made a newer version of something that the transaction replaces or checks.
-pub(super) fn overtaken_by(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
-    let newer = |mine: Claim, theirs: &Write| mine.precedes(txn, theirs.version(other.id));
-    meet(&txn.writes, &other.writes, |mine, theirs| newer(mine.claim(), theirs))
-        || !writes_only && meet(&txn.checks, &other.writes, |mine, theirs| newer(mine.claim(), theirs))
+/// Returns whether `other` wrote a newer version of a key that `txn` writes or, unless `writes_only` is set,
+/// checks.
+pub(super) fn is_invalidated_by(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
+    let newer =
+        |own_claim: KeyClaim, other_write: &Write| own_claim.precedes(txn, other_write.version(other.id));
+    any_common_key(&txn.writes, &other.writes, |own_claim, other_write| newer(own_claim.claim(), other_write))
+        || !writes_only
+            && any_common_key(&txn.checks, &other.writes, |own_claim, other_write| {
+                newer(own_claim.claim(), other_write)
+            })
 }
 
-/// Whether the transaction seals a key.
-pub(super) fn seals(txn: &Txn) -> bool {
-    meet(&txn.checks, &txn.writes, |_, _| true)
+/// Returns whether the transaction both writes and checks some key.
+pub(super) fn seals_any_key(txn: &Txn) -> bool {
+    any_common_key(&txn.checks, &txn.writes, |_, _| true)
 }
 
-/// Whether the parent seals what the child has checked, and has not seen it. Which version the child has checked does not
-/// matter: another transaction that the parent has seen, and the child's commit has not, may have changed the key since.
-pub(super) fn orphans(child: &Txn, parent: &Txn) -> bool {
+/// Returns whether `parent` seals a key that `child` has checked, without having seen `child`. The checked
+/// version need not be the parent's base: a transaction that the parent has seen, and the child's commit has
+/// not, may have changed the key in between.
+pub(super) fn breaks_seal(child: &Txn, parent: &Txn) -> bool {
     let sealed = |key: &Key| parent.checks.binary_search_by(|check| check.key.cmp(key)).is_ok();
-    let older = |check: &Check, write: &Write| {
+    let older = |check: &ReadCheck, write: &Write| {
         check.claim().precedes(child, write.version(parent.id))
             && sealed(&write.key)
-            && written(child, &check.key).is_none()
+            && find_write(child, &check.key).is_none()
     };
-    !parent.deps.sees(child.id) && seals(parent) && meet(&child.checks, &parent.writes, older)
+    !parent.deps.sees(child.id)
+        && seals_any_key(parent)
+        && any_common_key(&child.checks, &parent.writes, older)
 }
 
-/// Whether one of the two may not commit if the other does.
-fn clash(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
-    let conflict = |mine: Claim, theirs: Claim| mine.conflicts(txn, theirs, other);
-    meet(&txn.writes, &other.writes, |mine, theirs| conflict(mine.claim(), theirs.claim()))
-        || meet(&txn.writes, &other.checks, |mine, theirs| conflict(mine.claim(), theirs.claim()))
-        || !writes_only
-            && meet(&txn.checks, &other.writes, |mine, theirs| conflict(mine.claim(), theirs.claim()))
-        || orphans(txn, other)
-        || orphans(other, txn)
+/// Returns whether at most one of the two transactions may commit.
+fn txns_conflict(txn: &Txn, writes_only: bool, other: &Txn) -> bool {
+    let conflict =
+        |own_claim: KeyClaim, other_claim: KeyClaim| own_claim.conflicts_with(txn, other_claim, other);
+    any_common_key(&txn.writes, &other.writes, |own_claim, other_claim| {
+        conflict(own_claim.claim(), other_claim.claim())
+    }) || any_common_key(&txn.writes, &other.checks, |own_claim, other_claim| {
+        conflict(own_claim.claim(), other_claim.claim())
+    }) || !writes_only
+        && any_common_key(&txn.checks, &other.writes, |own_claim, other_claim| {
+            conflict(own_claim.claim(), other_claim.claim())
+        })
+        || breaks_seal(txn, other)
+        || breaks_seal(other, txn)
 }
 
-/// Whether the condition holds for a key that both name. Both are in order: what lies between two common keys is leapt
-/// over, so that two large transactions of different rows cost next to nothing.
-fn meet<A: Keyed, B: Keyed>(mut ours: &[A], mut theirs: &[B], condition: impl Fn(&A, &B) -> bool) -> bool {
-    while let (Some(a), Some(b)) = (ours.first(), theirs.first()) {
+/// Returns whether `condition` holds for some key in both sorted lists. Runs between common keys are skipped
+/// by exponential search, so large transactions on disjoint rows are cheap to compare.
+fn any_common_key<A: Keyed, B: Keyed>(
+    mut left: &[A],
+    mut right: &[B],
+    condition: impl Fn(&A, &B) -> bool,
+) -> bool {
+    while let (Some(a), Some(b)) = (left.first(), right.first()) {
         match a.key().cmp(b.key()) {
-            Ordering::Less => ours = &ours[before(ours, b.key())..],
-            Ordering::Greater => theirs = &theirs[before(theirs, a.key())..],
+            Ordering::Less => left = &left[count_keys_before(left, b.key())..],
+            Ordering::Greater => right = &right[count_keys_before(right, a.key())..],
             Ordering::Equal if condition(a, b) => return true,
-            Ordering::Equal => (ours, theirs) = (&ours[1..], &theirs[1..]),
+            Ordering::Equal => (left, right) = (&left[1..], &right[1..]),
         }
     }
     false
 }
 
-/// How many keys come before this one, of which the first does.
-fn before<T: Keyed>(list: &[T], key: &Key) -> usize {
+/// Counts the entries that sort before `key`, by exponential search. The first entry must sort before `key`.
+fn count_keys_before<T: Keyed>(list: &[T], key: &Key) -> usize {
     let mut end = 1;
     while end < list.len() && list[end].key() < key {
         end *= 2;
@@ -186,44 +208,45 @@ fn before<T: Keyed>(list: &[T], key: &Key) -> usize {
 
 trait Keyed {
     fn key(&self) -> &Key;
-    fn claim(&self) -> Claim;
+    fn claim(&self) -> KeyClaim;
 }
 impl Keyed for Write {
-    fn claim(&self) -> Claim {
-        Claim::new(true, self.base)
+    fn claim(&self) -> KeyClaim {
+        KeyClaim::new(true, self.base)
     }
     fn key(&self) -> &Key {
         &self.key
     }
 }
-impl Keyed for Check {
-    fn claim(&self) -> Claim {
-        Claim::new(false, self.base)
+impl Keyed for ReadCheck {
+    fn claim(&self) -> KeyClaim {
+        KeyClaim::new(false, self.base)
     }
     fn key(&self) -> &Key {
         &self.key
     }
 }
 
-/// What the transaction claims of a key.
-fn claim(txn: &Txn, key: &Key) -> Option<Claim> {
+/// Returns the transaction's claim on the key, preferring a write over a read check.
+fn claim(txn: &Txn, key: &Key) -> Option<KeyClaim> {
     let check = || {
         let found = txn.checks.binary_search_by(|check| check.key.cmp(key)).ok()?;
         Some(txn.checks[found].claim())
     };
-    written(txn, key).map(Keyed::claim).or_else(check)
+    find_write(txn, key).map(Keyed::claim).or_else(check)
 }
 
-/// Whether the version is newer than what the transaction replaces or checks.
-pub(super) fn overtakes(txn: &Txn, writes_only: bool, key: &Key, version: Ver) -> bool {
-    claim(txn, key).is_some_and(|mine| (mine.writes || !writes_only) && mine.precedes(txn, version))
+/// Returns whether `version` is newer than the base on which the transaction writes or checks `key`.
+pub(super) fn is_newer_than_base(txn: &Txn, writes_only: bool, key: &Key, version: KeyVersion) -> bool {
+    claim(txn, key)
+        .is_some_and(|own_claim| (own_claim.writes || !writes_only) && own_claim.precedes(txn, version))
 }
 
-pub(super) fn written<'a>(txn: &'a Txn, key: &Key) -> Option<&'a Write> {
+pub(super) fn find_write<'a>(txn: &'a Txn, key: &Key) -> Option<&'a Write> {
     txn.writes.binary_search_by(|write| write.key.cmp(key)).ok().map(|found| &txn.writes[found])
 }
 
-fn claims(txn: &Txn) -> impl Iterator<Item = (&Key, Claim)> {
+fn key_claims(txn: &Txn) -> impl Iterator<Item = (&Key, KeyClaim)> {
     let writes = txn.writes.iter().map(|write| (&write.key, write.claim()));
     writes.chain(txn.checks.iter().map(|check| (&check.key, check.claim())))
 }
@@ -241,11 +264,11 @@ mod tests {
     }
 
     #[test]
-    fn common_keys_are_found_wherever_they_stand() {
+    fn common_keys_are_found_at_any_position() {
         let all: Vec<u8> = (0..=200).collect();
         let never = |_: &Write, _: &Write| false;
-        assert!(!meet(&writes(&all), &writes(&all), never));
-        for (ours, theirs, common) in [
+        assert!(!any_common_key(&writes(&all), &writes(&all), never));
+        for (ours, other_claim, common) in [
             (&all[..], &[150][..], true),
             (&[7], &all, true),
             (&[1, 3, 5, 201], &[0, 2, 4, 6, 199, 201], true),
@@ -253,7 +276,11 @@ mod tests {
             (&[], &all, false),
             (&all, &[201, 202], false),
         ] {
-            assert_eq!(meet(&writes(ours), &writes(theirs), |_, _| true), common, "{ours:?} {theirs:?}");
+            assert_eq!(
+                any_common_key(&writes(ours), &writes(other_claim), |_, _| true),
+                common,
+                "{ours:?} {other_claim:?}"
+            );
         }
     }
 }

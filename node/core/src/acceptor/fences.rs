@@ -1,176 +1,234 @@
-//! Fences and closings: how a seat's next epoch begins, and what becomes of the transactions of older ones (section 8,
-//! II.2).
+//! Fences and epoch closures: how a writer slot's next epoch starts, and how the transactions of older epochs
+//! are decided (RFC 1, sections 8 and II.2).
 
 use std::collections::BTreeMap;
 
-use super::{Acceptor, Action, Record, Rows, TxnState};
-use crate::ids::{Ballot, Epoch, Outcome, RunId, Seat, Seq, StreamId, TxnId};
+use super::{Acceptor, AcceptorAction, LogRecord, RowLookup, TxnState};
+use crate::ids::{Ballot, Epoch, Incarnation, Seq, StreamId, TxnId, TxnOutcome, WriterSlot};
 use crate::ordering::{OVER, StreamState};
 use crate::txn::SharedTxn;
-use crate::wire::{Closing, FencedTxn, Promise, Reply};
+use crate::wire::{EpochClosure, FencedTxn, Promise, Reply};
 
-/// No stream has so many transactions beyond what is settled: storage nodes take far fewer.
+/// Upper bound on a stream's unsettled transactions. Storage nodes accept far fewer.
 const UNSETTLED_MAX: u64 = 1 << 20;
 
 impl Acceptor {
     pub(super) fn fence(
         &mut self,
-        seat: Seat,
+        writer_slot: WriterSlot,
         epoch: Epoch,
-        run: RunId,
+        incarnation: Incarnation,
         ballot: Ballot,
-        out: &mut Vec<Action>,
+        out: &mut Vec<AcceptorAction>,
     ) {
-        let state = self.seats.entry(seat).or_default();
-        let (granted, fence, taken) = (state.granted, state.ballot, state.refuses(epoch, run, ballot));
-        let to_rival = state.run != run;
-        let highest = self.older(seat, epoch).map(|(_, state)| state.promised).max().unwrap_or_default();
+        let state = self.writer_slots.entry(writer_slot).or_default();
+        let (granted, fence, taken) =
+            (state.granted, state.ballot, state.refuses(epoch, incarnation, ballot));
+        let to_rival = state.incarnation != incarnation;
+        let highest = self
+            .older_epoch_txns(writer_slot, epoch)
+            .map(|(_, state)| state.promised)
+            .max()
+            .unwrap_or_default();
         if taken || highest > ballot {
             let promised = highest.max(fence);
             let granted = if to_rival { granted } else { Epoch(0) };
-            return out.push(Action::Reply(Reply::FenceNack { seat, epoch, ballot, promised, granted }));
+            return out.push(AcceptorAction::Reply(Reply::FenceNack {
+                writer_slot,
+                epoch,
+                ballot,
+                promised,
+                granted,
+            }));
         }
-        self.set_fence(seat, epoch, run, ballot);
-        out.push(Action::Persist(Record::Fenced(seat, epoch, run, ballot)));
-        let report = |(txn, _)| FencedTxn { promise: self.promise(txn, ballot), decided: None };
-        let mut reported: Vec<FencedTxn> = self.older(seat, epoch).map(report).collect();
+        self.set_fence(writer_slot, epoch, incarnation, ballot);
+        out.push(AcceptorAction::Persist(LogRecord::Fenced(writer_slot, epoch, incarnation, ballot)));
+        let report = |(txn, _)| FencedTxn { promise: self.build_promise(txn, ballot), decided: None };
+        let mut reported: Vec<FencedTxn> = self.older_epoch_txns(writer_slot, epoch).map(report).collect();
         for (txn, outcome, body) in
-            self.ordering.ahead().filter(|(txn, ..)| txn.seat == seat && txn.epoch < epoch)
+            self.ordering.ahead().filter(|(txn, ..)| txn.writer_slot == writer_slot && txn.epoch < epoch)
         {
             let promise = Promise { txn, ballot, vote: None, accepted: None, body, holders: Vec::new() };
             reported.push(FencedTxn { promise, decided: Some(outcome) });
         }
-        let streams = self.ordering.streams().filter(|(id, _)| id.seat == seat && id.epoch < epoch);
-        let over = self.ordering.over().filter(|id| id.seat == seat).map(|id| (id.epoch, OVER));
+        let streams =
+            self.ordering.streams().filter(|(id, _)| id.writer_slot == writer_slot && id.epoch < epoch);
+        let over = self.ordering.over().filter(|id| id.writer_slot == writer_slot).map(|id| (id.epoch, OVER));
         let settled = over.chain(streams.map(|(id, stream)| (id.epoch, stream.settled))).collect();
-        let closings = self.seats[&seat].closings.clone();
-        out.push(Action::Reply(Reply::FenceOk { seat, epoch, ballot, settled, older: reported, closings }));
-        out.push(Action::SeatsChanged);
+        let closures = self.writer_slots[&writer_slot].closures.clone();
+        out.push(AcceptorAction::Reply(Reply::FenceOk {
+            writer_slot,
+            epoch,
+            ballot,
+            settled,
+            older: reported,
+            closures,
+        }));
+        out.push(AcceptorAction::WriterSlotsChanged);
     }
 
-    /// Undecided transactions of the seat's older epochs.
-    fn older(&self, seat: Seat, epoch: Epoch) -> impl Iterator<Item = (TxnId, &TxnState)> {
-        let begin = TxnId { seat, epoch: Epoch(0), seq: Seq(0) };
-        let end = TxnId { seat, epoch, seq: Seq(0) };
+    /// Returns the undecided transactions of the writer slot's epochs before `epoch`.
+    fn older_epoch_txns(
+        &self,
+        writer_slot: WriterSlot,
+        epoch: Epoch,
+    ) -> impl Iterator<Item = (TxnId, &TxnState)> {
+        let begin = TxnId { writer_slot, epoch: Epoch(0), seq: Seq(0) };
+        let end = TxnId { writer_slot, epoch, seq: Seq(0) };
         self.txns.range(begin..end).map(|(txn, state)| (*txn, state))
     }
 
-    pub(super) fn set_fence(&mut self, seat: Seat, epoch: Epoch, run: RunId, ballot: Ballot) {
-        let state = self.seats.entry(seat).or_default();
-        (state.granted, state.run, state.ballot) = (epoch, run, ballot);
-        if self.contended() {
-            let older = self.older(seat, epoch).filter_map(|(_, state)| state.body.clone());
-            older.collect::<Vec<_>>().iter().for_each(|body| self.reserves.add(body));
+    pub(super) fn set_fence(
+        &mut self,
+        writer_slot: WriterSlot,
+        epoch: Epoch,
+        incarnation: Incarnation,
+        ballot: Ballot,
+    ) {
+        let state = self.writer_slots.entry(writer_slot).or_default();
+        (state.granted, state.incarnation, state.ballot) = (epoch, incarnation, ballot);
+        if self.is_multi_master() {
+            let older = self.older_epoch_txns(writer_slot, epoch).filter_map(|(_, state)| state.body.clone());
+            older.collect::<Vec<_>>().iter().for_each(|body| self.reservations.add(body));
         }
     }
 
-    pub(super) fn activate(&mut self, closing: Closing, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        let (seat, epoch, ballot) = (closing.seat, closing.epoch, closing.ballot);
-        let state = self.seats.entry(seat).or_default();
+    pub(super) fn activate(
+        &mut self,
+        closure: EpochClosure,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        let (writer_slot, epoch, ballot) = (closure.writer_slot, closure.epoch, closure.ballot);
+        let state = self.writer_slots.entry(writer_slot).or_default();
         if state.active >= epoch {
-            if state.active == epoch && state.run == closing.run {
-                out.push(Action::Reply(Reply::ActivateOk { seat, epoch, ballot }));
+            if state.active == epoch && state.incarnation == closure.incarnation {
+                out.push(AcceptorAction::Reply(Reply::ActivateOk { writer_slot, epoch, ballot }));
             } else {
                 let promised = state.ballot;
-                out.push(Action::Reply(Reply::ActivateNack { seat, epoch, ballot, promised }));
+                out.push(AcceptorAction::Reply(Reply::ActivateNack { writer_slot, epoch, ballot, promised }));
             }
             return;
         }
-        let (fence, stale) = (state.ballot, state.refuses(epoch, closing.run, ballot));
-        let single = self.older(seat, epoch).filter(|(txn, _)| aborts(&closing, *txn));
+        let (fence, stale) = (state.ballot, state.refuses(epoch, closure.incarnation, ballot));
+        let single =
+            self.older_epoch_txns(writer_slot, epoch).filter(|(txn, _)| closure_aborts(&closure, *txn));
         let single = single.map(|(_, state)| state.promised).max().unwrap_or_default();
-        let commits = self.ordering.ahead().filter(|(_, outcome, _)| *outcome == Outcome::Commit);
-        let committed = commits.map(|(txn, ..)| txn).any(|txn| aborts(&closing, txn));
-        // What is settled here need not have been where the fencer looked, and a reader may have recovered
-        // one that nobody there knew of: each of them counts, not only the last.
+        let commits = self.ordering.ahead().filter(|(_, outcome, _)| *outcome == TxnOutcome::Commit);
+        let committed = commits.map(|(txn, ..)| txn).any(|txn| closure_aborts(&closure, txn));
+        // Transactions settled here may have been unsettled in the fencer's quorum, and a reader may have
+        // recovered one that the quorum did not know. Check each of them, not only the last.
         let beyond = |(id, stream): (StreamId, &StreamState)| {
-            let from = settled_by(&closing, id.epoch);
+            let from = settled_in_closure(&closure, id.epoch);
             (from.0.saturating_add(1)..=stream.settled.0).map(Seq).any(|seq| {
-                let txn = TxnId { seat, epoch: id.epoch, seq };
-                (seq <= stream.forgotten || !stream.aborted.contains(&seq)) && aborts(&closing, txn)
+                let txn = TxnId { writer_slot, epoch: id.epoch, seq };
+                (seq <= stream.forgotten || !stream.aborted.contains(&seq)) && closure_aborts(&closure, txn)
             })
         };
-        let older = |(id, _): &(StreamId, &StreamState)| id.seat == seat && id.epoch < epoch;
+        let older = |(id, _): &(StreamId, &StreamState)| id.writer_slot == writer_slot && id.epoch < epoch;
         let settled_beyond = self.ordering.streams().filter(older).any(beyond);
         if stale || single > ballot || committed || settled_beyond {
             let promised = fence.max(single);
-            return out.push(Action::Reply(Reply::ActivateNack { seat, epoch, ballot, promised }));
+            return out.push(AcceptorAction::Reply(Reply::ActivateNack {
+                writer_slot,
+                epoch,
+                ballot,
+                promised,
+            }));
         }
-        self.set_closing(closing.clone(), rows, out);
-        out.push(Action::Persist(Record::Closing(closing)));
-        out.push(Action::Reply(Reply::ActivateOk { seat, epoch, ballot }));
+        self.set_closing(closure.clone(), rows, out);
+        out.push(AcceptorAction::Persist(LogRecord::ClosureAccepted(closure)));
+        out.push(AcceptorAction::Reply(Reply::ActivateOk { writer_slot, epoch, ballot }));
     }
 
-    pub(super) fn set_closing(&mut self, closing: Closing, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        self.decide_listed(&closing, rows, out);
-        self.set_fence(closing.seat, closing.epoch, closing.run, closing.ballot);
-        let state = self.seats.entry(closing.seat).or_default();
-        state.closings.push(closing);
+    pub(super) fn set_closing(
+        &mut self,
+        closure: EpochClosure,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        self.decide_listed(&closure, rows, out);
+        self.set_fence(closure.writer_slot, closure.epoch, closure.incarnation, closure.ballot);
+        let state = self.writer_slots.entry(closure.writer_slot).or_default();
+        state.closures.push(closure);
     }
 
-    fn decide_listed(&mut self, closing: &Closing, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        let bodies: BTreeMap<TxnId, &SharedTxn> = closing.bodies.iter().map(|body| (body.id, body)).collect();
-        for (txn, outcome) in &closing.listed {
+    fn decide_listed(
+        &mut self,
+        closure: &EpochClosure,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        let bodies: BTreeMap<TxnId, &SharedTxn> = closure.bodies.iter().map(|body| (body.id, body)).collect();
+        for (txn, outcome) in &closure.listed {
             let body = bodies.get(txn).map(|body| SharedTxn::clone(body));
-            let body = self.received_along(body, rows);
+            let body = self.attach_or_fetch_payload(body, rows);
             self.decide(*txn, *outcome, body, out);
         }
     }
 
-    pub(super) fn activated(&mut self, closing: Closing, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        let (seat, epoch) = (closing.seat, closing.epoch);
-        let state = self.seats.entry(seat).or_default();
+    pub(super) fn on_activated(
+        &mut self,
+        closure: EpochClosure,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        let (writer_slot, epoch) = (closure.writer_slot, closure.epoch);
+        let state = self.writer_slots.entry(writer_slot).or_default();
         if state.active >= epoch {
             return;
         }
         state.active = epoch;
-        // A rival that was granted the epoch here cannot open it any more, and must not pass for its holder.
+        // A rival that was granted this epoch here can no longer activate it, and must not be reported as its
+        // holder.
         if state.granted <= epoch {
             state.granted = epoch;
-            state.run = closing.run;
-            state.ballot = state.ballot.max(closing.ballot);
+            state.incarnation = closure.incarnation;
+            state.ballot = state.ballot.max(closure.ballot);
         }
-        let dropped: Vec<Closing> = state.closings.extract_if(.., |other| other.epoch <= epoch).collect();
-        state.closings.push(closing.clone());
-        out.push(Action::Note(Record::Activated(closing.clone())));
-        self.decide_listed(&closing, rows, out);
-        self.abort_unlisted(&closing, out);
-        self.keep_aborts(&dropped, &closing);
-        self.ordering.open(seat, epoch, &ends(&closing));
-        out.push(Action::SeatsChanged);
+        let dropped: Vec<EpochClosure> =
+            state.closures.extract_if(.., |other| other.epoch <= epoch).collect();
+        state.closures.push(closure.clone());
+        out.push(AcceptorAction::PersistLazily(LogRecord::Activated(closure.clone())));
+        self.decide_listed(&closure, rows, out);
+        self.abort_unlisted(&closure, out);
+        self.retain_accepted_aborts(&dropped, &closure);
+        self.ordering.open_epoch(writer_slot, epoch, &stream_ends(&closure));
+        out.push(AcceptorAction::WriterSlotsChanged);
     }
 
-    /// A closing that is chosen aborts what it does not list, also what no node has a record of: nobody else
-    /// would ever decide that, and the stream would not reach a later one that is listed.
-    pub(super) fn abort_unlisted(&mut self, closing: &Closing, out: &mut Vec<Action>) {
-        let known = self.older(closing.seat, closing.epoch).map(|(txn, _)| txn);
-        let mut unlisted: Vec<TxnId> = known.filter(|txn| aborts(closing, *txn)).collect();
-        for (epoch, last) in ends(closing) {
-            let between = (settled_by(closing, epoch).0.saturating_add(1)..last.0).map(Seq);
-            let txns = between.map(|seq| TxnId { seat: closing.seat, epoch, seq });
-            unlisted
-                .extend(txns.filter(|txn| aborts(closing, *txn) && self.ordering.outcome(*txn).is_none()));
+    /// Aborts the transactions that a chosen epoch closure does not list, including those that no node knows.
+    /// Nothing else would decide them, and the stream would never reach a later, listed transaction.
+    pub(super) fn abort_unlisted(&mut self, closure: &EpochClosure, out: &mut Vec<AcceptorAction>) {
+        let known = self.older_epoch_txns(closure.writer_slot, closure.epoch).map(|(txn, _)| txn);
+        let mut unlisted: Vec<TxnId> = known.filter(|txn| closure_aborts(closure, *txn)).collect();
+        for (epoch, last) in stream_ends(closure) {
+            let between = (settled_in_closure(closure, epoch).0.saturating_add(1)..last.0).map(Seq);
+            let txns = between.map(|seq| TxnId { writer_slot: closure.writer_slot, epoch, seq });
+            unlisted.extend(
+                txns.filter(|txn| closure_aborts(closure, *txn) && self.ordering.outcome(*txn).is_none()),
+            );
         }
         for txn in unlisted {
-            self.decide(txn, Outcome::Abort, None, out);
+            self.decide(txn, TxnOutcome::Abort, None, out);
         }
     }
 
-    /// What an older closing aborted stays accepted where the new one says only that it is settled: whoever
-    /// recovers it before its outcome has come here must learn of the ABORT.
-    fn keep_aborts(&mut self, dropped: &[Closing], closing: &Closing) {
-        let seat = closing.seat;
+    /// Keeps the ABORTs implied by older closures where the new closure only says that the transaction is
+    /// settled. A recovery that runs before the outcome arrives here must still see the accepted ABORT.
+    fn retain_accepted_aborts(&mut self, dropped: &[EpochClosure], closure: &EpochClosure) {
+        let writer_slot = closure.writer_slot;
         for other in dropped {
             let older = |(of, settled): &(Epoch, Seq)| *of < other.epoch && *settled != OVER;
-            for (epoch, settled) in closing.settled.iter().copied().filter(older) {
-                let here = self.ordering.settled(StreamId { seat, epoch });
-                let from = settled_by(other, epoch).max(here).0;
+            for (epoch, settled) in closure.settled.iter().copied().filter(older) {
+                let here = self.ordering.settled(StreamId { writer_slot, epoch });
+                let from = settled_in_closure(other, epoch).max(here).0;
                 for seq in (from..settled.0).take(UNSETTLED_MAX as usize).map(|before| before + 1) {
-                    let txn = TxnId { seat, epoch, seq: Seq(seq) };
+                    let txn = TxnId { writer_slot, epoch, seq: Seq(seq) };
                     let own = self.txns.get(&txn).and_then(|state| state.accepted);
                     let newer = own.is_none_or(|(ballot, _)| ballot < other.ballot);
-                    if newer && aborts(other, txn) && self.ordering.outcome(txn).is_none() {
-                        self.set_accepted(txn, other.ballot, Outcome::Abort, None);
+                    if newer && closure_aborts(other, txn) && self.ordering.outcome(txn).is_none() {
+                        self.set_accepted(txn, other.ballot, TxnOutcome::Abort, None);
                     }
                 }
             }
@@ -178,42 +236,43 @@ impl Acceptor {
     }
 }
 
-/// Whether the closing, once chosen, aborts the transaction: of an older epoch of the seat, beyond what is
-/// settled, and not listed.
-pub(crate) fn aborts(closing: &Closing, txn: TxnId) -> bool {
-    if txn.seat != closing.seat || txn.epoch >= closing.epoch {
+/// Returns whether the epoch closure, once chosen, aborts the transaction: it belongs to an older epoch of
+/// the writer slot, is beyond the settled position, and is not listed.
+pub(crate) fn closure_aborts(closure: &EpochClosure, txn: TxnId) -> bool {
+    if txn.writer_slot != closure.writer_slot || txn.epoch >= closure.epoch {
         return false;
     }
-    txn.seq > settled_by(closing, txn.epoch)
-        && closing.listed.binary_search_by_key(&txn, |(listed, _)| *listed).is_err()
+    txn.seq > settled_in_closure(closure, txn.epoch)
+        && closure.listed.binary_search_by_key(&txn, |(listed, _)| *listed).is_err()
 }
 
-/// How far the stream of this epoch was settled where the fencer looked. What it names first may be over with all epochs
-/// before it.
-fn settled_by(closing: &Closing, epoch: Epoch) -> Seq {
-    let next = closing.settled.get(closing.settled.partition_point(|(of, _)| *of < epoch));
+/// Returns how far the epoch's stream was settled in the fencer's quorum. The closure's first entry may be
+/// `OVER`, which also covers all earlier epochs.
+fn settled_in_closure(closure: &EpochClosure, epoch: Epoch) -> Seq {
+    let next = closure.settled.get(closure.settled.partition_point(|(of, _)| *of < epoch));
     next.filter(|(of, seq)| *of == epoch || *seq == OVER).map_or(Seq(0), |(_, seq)| *seq)
 }
 
-/// Whether the closing leaves out no more than can be under way: what it does not name is looked at one by one.
-pub(crate) fn is_plausible(closing: &Closing) -> bool {
-    ends(closing)
+/// Returns whether the closure omits no more transactions than can be in flight. The bound matters because
+/// omitted transactions are processed one by one.
+pub(crate) fn is_plausible(closure: &EpochClosure) -> bool {
+    stream_ends(closure)
         .iter()
-        .all(|(epoch, last)| last.0.saturating_sub(settled_by(closing, *epoch).0) <= UNSETTLED_MAX)
+        .all(|(epoch, last)| last.0.saturating_sub(settled_in_closure(closure, *epoch).0) <= UNSETTLED_MAX)
 }
 
-/// Where each older stream ends by the closing.
-fn ends(closing: &Closing) -> Vec<(Epoch, Seq)> {
-    let mut ends: BTreeMap<Epoch, Seq> =
-        closing.settled.iter().copied().filter(|(_, settled)| *settled != OVER).collect();
-    for (txn, _) in &closing.listed {
-        let end = ends.entry(txn.epoch).or_default();
+/// Returns the last sequence number of each older stream according to the closure.
+fn stream_ends(closure: &EpochClosure) -> Vec<(Epoch, Seq)> {
+    let mut stream_ends: BTreeMap<Epoch, Seq> =
+        closure.settled.iter().copied().filter(|(_, settled)| *settled != OVER).collect();
+    for (txn, _) in &closure.listed {
+        let end = stream_ends.entry(txn.epoch).or_default();
         *end = (*end).max(txn.seq);
     }
-    ends.into_iter().collect()
+    stream_ends.into_iter().collect()
 }
 
-/// The stream a closing opens.
-pub(crate) fn opens(closing: &Closing) -> StreamId {
-    StreamId { seat: closing.seat, epoch: closing.epoch }
+/// Returns the stream that starts with this epoch closure.
+pub(crate) fn opened_stream(closure: &EpochClosure) -> StreamId {
+    StreamId { writer_slot: closure.writer_slot, epoch: closure.epoch }
 }

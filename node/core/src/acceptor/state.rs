@@ -1,142 +1,152 @@
-//! What of the acceptor is durable: the records of the log, and the checkpoint that begins each segment.
+//! The acceptor's durable state: accept log records, and the checkpoint at the start of each log segment.
 
-use crate::ids::{Ballot, Epoch, Key, Outcome, RunId, Seat, StreamId, TxnId, Vector, Ver};
-use crate::join::Begin;
-use crate::membership::{Generations, JoinReport};
-use crate::ordering::{OVER, Ordering, StreamState};
+use crate::ids::{
+    Ballot, Epoch, Incarnation, Key, KeyVersion, StreamId, TxnId, TxnOutcome, VersionVector, WriterSlot,
+};
+use crate::membership::{DiskGenerations, JoinReport};
+use crate::ordering::{ApplyOrder, OVER, StreamState};
+use crate::readmission::CopyStart;
 use crate::txn::SharedTxn;
-use crate::wire::{Closing, Vote, wire_enum, wire_struct};
+use crate::wire::{EpochClosure, Vote, wire_enum, wire_struct};
 
-use super::{Acceptor, Action, Rows};
+use super::{Acceptor, AcceptorAction, RowLookup};
 
 /// One record of the accept log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Record {
-    /// Everything that is still needed of the records before this one.
-    Checkpoint(Checkpoint),
+pub enum LogRecord {
+    /// All state that is still needed from earlier records.
+    Checkpoint(AcceptorCheckpoint),
     /// A fast vote.
     Voted(SharedTxn, Vote),
-    /// A promise to take no older ballot, with the transaction's record if that came with the question.
+    /// A promise to reject lower ballots, with the transaction body if the request included it.
     Promised(TxnId, Ballot, Option<SharedTxn>),
-    /// A classic accept of this outcome, with the record where that is known.
-    Accepted(TxnId, Ballot, Outcome, Option<SharedTxn>),
-    /// A decision, with the record where that is known.
-    Decided(TxnId, Outcome, Option<SharedTxn>),
-    /// A fence: the seat is granted for this epoch.
-    Fenced(Seat, Epoch, RunId, Ballot),
-    /// An accepted closing.
-    Closing(Closing),
-    /// A chosen closing.
-    Activated(Closing),
-    /// A new disk took a storage node's number.
-    Generations(Generations),
+    /// A classic accept of the outcome, with the transaction body if known.
+    Accepted(TxnId, Ballot, TxnOutcome, Option<SharedTxn>),
+    /// A decision, with the transaction body if known.
+    Decided(TxnId, TxnOutcome, Option<SharedTxn>),
+    /// A fence that grants the writer slot to an incarnation for this epoch.
+    Fenced(WriterSlot, Epoch, Incarnation, Ballot),
+    /// An accepted epoch closure.
+    ClosureAccepted(EpochClosure),
+    /// A chosen epoch closure.
+    Activated(EpochClosure),
+    /// The disk generations after a storage node's disk was replaced.
+    Generations(DiskGenerations),
 }
-wire_enum!(Record {
+wire_enum!(LogRecord {
     1 => Checkpoint(checkpoint),
     2 => Voted(txn, vote),
     3 => Promised(txn, ballot, body),
     4 => Accepted(txn, ballot, value, body),
     5 => Decided(txn, outcome, body),
-    6 => Fenced(seat, epoch, run, ballot),
-    7 => Closing(closing),
-    8 => Activated(closing),
+    6 => Fenced(writer_slot, epoch, incarnation, ballot),
+    7 => ClosureAccepted(closure),
+    8 => Activated(closure),
     9 => Generations(generations),
 });
 
-/// What is known of a seat.
+/// An acceptor's grants, promises and epoch closures for one writer slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SeatState {
-    /// The highest epoch granted, to whom, and at which ballot.
+pub struct WriterSlotState {
+    /// The highest epoch granted. The next two fields are its holder and the fence's ballot.
     pub(crate) granted: Epoch,
-    pub(crate) run: RunId,
+    pub(crate) incarnation: Incarnation,
     pub(crate) ballot: Ballot,
-    /// The epoch whose closing is known to be chosen.
+    /// The newest epoch whose closure is known to be chosen.
     pub(crate) active: Epoch,
-    /// Accepted closings; the one by which `active` began is kept, older ones are not.
-    pub(crate) closings: Vec<Closing>,
+    /// Accepted epoch closures, starting with the one that opened `active`.
+    pub(crate) closures: Vec<EpochClosure>,
 }
-wire_struct!(SeatState { granted, run, ballot, active, closings });
+wire_struct!(WriterSlotState { granted, incarnation, ballot, active, closures });
 
-impl SeatState {
-    /// Whether somebody has been granted or promised more.
-    pub(super) fn refuses(&self, epoch: Epoch, run: RunId, ballot: Ballot) -> bool {
-        epoch < self.granted || (epoch == self.granted && run != self.run) || ballot < self.ballot
+impl WriterSlotState {
+    /// Returns whether a request is superseded by a higher epoch or ballot, or by a grant of the same epoch
+    /// to another incarnation.
+    pub(super) fn refuses(&self, epoch: Epoch, incarnation: Incarnation, ballot: Ballot) -> bool {
+        epoch < self.granted
+            || (epoch == self.granted && incarnation != self.incarnation)
+            || ballot < self.ballot
     }
-    /// Adds what another node has promised about the seat. One epoch granted to two runs is granted to none.
-    pub(crate) fn merge(&mut self, other: &SeatState) {
+    /// Merges in another node's promises for the writer slot. An epoch granted to two different incarnations
+    /// counts as granted to neither.
+    pub(crate) fn merge(&mut self, other: &WriterSlotState) {
         match self.granted.cmp(&other.granted) {
-            std::cmp::Ordering::Less => (self.granted, self.run) = (other.granted, other.run),
-            std::cmp::Ordering::Equal if self.run != other.run => self.run = RunId(0),
+            std::cmp::Ordering::Less => (self.granted, self.incarnation) = (other.granted, other.incarnation),
+            std::cmp::Ordering::Equal if self.incarnation != other.incarnation => {
+                self.incarnation = Incarnation(0)
+            }
             std::cmp::Ordering::Equal | std::cmp::Ordering::Greater => {}
         }
         self.ballot = self.ballot.max(other.ballot);
-        for closing in &other.closings {
-            if !self.closings.contains(closing) {
-                self.closings.push(closing.clone());
+        for closure in &other.closures {
+            if !self.closures.contains(closure) {
+                self.closures.push(closure.clone());
             }
         }
     }
 }
 
-/// What is known of an undecided transaction.
+/// An acceptor's vote, promise and accepted value for one undecided transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TxnState {
     pub(super) vote: Option<Vote>,
     pub(super) promised: Ballot,
-    pub(super) accepted: Option<(Ballot, Outcome)>,
+    pub(super) accepted: Option<(Ballot, TxnOutcome)>,
     pub(super) body: Option<SharedTxn>,
 }
 wire_struct!(TxnState { vote, promised, accepted, body });
 
 impl TxnState {
-    pub(super) fn holds(&self) -> bool {
-        self.vote == Some(Vote::Accept) || matches!(self.accepted, Some((_, Outcome::Commit)))
+    pub(super) fn has_write_intent(&self) -> bool {
+        self.vote == Some(Vote::Accept) || matches!(self.accepted, Some((_, TxnOutcome::Commit)))
     }
 }
 
-/// The acceptor's whole durable state. Transactions that were ordered before it must be durable in the
-/// rows before the log in front of it is dropped.
+/// The acceptor's complete durable state. Transactions ordered before the checkpoint must be durable in the
+/// row store before the earlier log is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checkpoint {
-    /// Everything up to here was handed to the rows.
-    pub ordered: Vector,
-    pub(super) seats: Vec<(Seat, SeatState)>,
+pub struct AcceptorCheckpoint {
+    /// Everything up to this vector was passed to the row store.
+    pub ordered: VersionVector,
+    pub(super) writer_slots: Vec<(WriterSlot, WriterSlotState)>,
     pub(super) streams: Vec<(StreamId, StreamState)>,
-    /// Settled, not yet applicable.
-    pub(super) ahead: Vec<(TxnId, Outcome, Option<SharedTxn>)>,
+    /// Transactions that are settled but cannot be applied yet.
+    pub(super) ahead: Vec<(TxnId, TxnOutcome, Option<SharedTxn>)>,
     pub txns: Vec<(TxnId, TxnState)>,
-    /// Committed versions known from certificates or from transactions that the rows may lack.
-    pub(super) newer: Vec<(Key, Ver)>,
+    /// Committed versions that the row store may lack, learned from decisions or from the bases of proposals.
+    pub(super) newer: Vec<(Key, KeyVersion)>,
 }
-wire_struct!(Checkpoint { ordered, seats, streams, ahead, txns, newer });
+wire_struct!(AcceptorCheckpoint { ordered, writer_slots, streams, ahead, txns, newer });
 
-impl Checkpoint {
-    /// With what the disks of a new volume begin whose rows are a seed's, complete up to `at` (`docs/rfcs/0012-seeds.md`):
-    /// every stream is over, nobody holds a seat, and nobody has promised anything. The next epoch of each seat is above all
-    /// that the rows name.
-    pub fn seeded(at: &Vector) -> Checkpoint {
+impl AcceptorCheckpoint {
+    /// Returns the initial state of a new volume whose rows come from a base backup that is complete up to
+    /// `at` (`docs/rfcs/0012-seeds.md`). Every stream has ended, no writer slot is held, and nothing is
+    /// promised. Each writer slot's next epoch is above all epochs in the rows.
+    pub fn for_base_backup(at: &VersionVector) -> AcceptorCheckpoint {
         let over = StreamState { settled: OVER, forgotten: OVER, last: Some(OVER), ..StreamState::default() };
-        let seat = |epoch| SeatState { granted: epoch, active: epoch, ..SeatState::default() };
-        Checkpoint {
+        let writer_slot =
+            |epoch| WriterSlotState { granted: epoch, active: epoch, ..WriterSlotState::default() };
+        AcceptorCheckpoint {
             ordered: at.clone(),
-            seats: at.iter().map(|(of, end)| (of, seat(end.epoch))).collect(),
+            writer_slots: at.iter().map(|(of, end)| (of, writer_slot(end.epoch))).collect(),
             streams: at
                 .iter()
-                .map(|(of, end)| (StreamId { seat: of, epoch: end.epoch }, over.clone()))
+                .map(|(of, end)| (StreamId { writer_slot: of, epoch: end.epoch }, over.clone()))
                 .collect(),
-            ..Checkpoint::default()
+            ..AcceptorCheckpoint::default()
         }
     }
 }
 
 impl Acceptor {
-    /// The durable state, as one record.
-    pub fn checkpoint(&self) -> Checkpoint {
-        let mut newer: Vec<(Key, Ver)> = self.newer.iter().map(|(key, ver)| (key.clone(), *ver)).collect();
+    /// Returns the acceptor's durable state as one checkpoint.
+    pub fn checkpoint(&self) -> AcceptorCheckpoint {
+        let mut newer: Vec<(Key, KeyVersion)> =
+            self.newer_versions.iter().map(|(key, ver)| (key.clone(), *ver)).collect();
         newer.sort();
-        Checkpoint {
+        AcceptorCheckpoint {
             ordered: self.ordering.ordered().clone(),
-            seats: self.checkpoint_seats(),
+            writer_slots: self.checkpoint_writer_slots(),
             streams: self.ordering.checkpoint(),
             ahead: self.ordering.ahead().collect(),
             txns: self.txns.iter().map(|(txn, state)| (*txn, state.clone())).collect(),
@@ -144,75 +154,85 @@ impl Acceptor {
         }
     }
 
-    /// The records with which a segment of the log begins: everything older ones still matter for.
-    pub fn checkpoint_records(&self) -> Vec<Record> {
-        vec![Record::Checkpoint(self.checkpoint()), Record::Generations(self.generations)]
+    /// Returns the first records of a new log segment, which replace all older segments.
+    pub fn checkpoint_records(&self) -> Vec<LogRecord> {
+        vec![LogRecord::Checkpoint(self.checkpoint()), LogRecord::Generations(self.generations)]
     }
 
-    /// What this node knows to exist, for a disk that joins.
-    pub(super) fn report(&self) -> JoinReport {
+    /// Returns the writer slots and transactions known to this node, for a joining disk.
+    pub(super) fn join_report(&self) -> JoinReport {
         JoinReport {
-            seats: self.checkpoint_seats(),
-            settled: self.settled(),
+            writer_slots: self.checkpoint_writer_slots(),
+            settled: self.settled_positions(),
             decided: self.ordering.ahead().collect(),
             undecided: self.txns.keys().copied().collect(),
         }
     }
 
-    /// A member's state, for a disk that joins: without votes and promises, which are the member's own.
-    pub(crate) fn base(&self) -> Checkpoint {
-        Checkpoint { txns: Vec::new(), ..self.checkpoint() }
+    /// Returns this member's state for a joining disk, without the member's own votes and promises.
+    pub(crate) fn checkpoint_for_join(&self) -> AcceptorCheckpoint {
+        AcceptorCheckpoint { txns: Vec::new(), ..self.checkpoint() }
     }
 
-    /// Begins as a new disk from a member's [`Acceptor::base`], bound by everything that the reporters have
-    /// promised about seats.
-    pub(crate) fn install(&mut self, begin: Begin, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        self.restore(Checkpoint { txns: Vec::new(), ..begin.checkpoint }, rows, out);
-        self.generations = begin.generations;
-        for (seat, promised) in &begin.seats {
-            let state = self.seats.entry(*seat).or_default();
+    /// Initializes a new disk from a member's [`Acceptor::checkpoint_for_join`]. The disk is bound by all
+    /// writer slot promises in the members' reports.
+    pub(crate) fn install(
+        &mut self,
+        start: CopyStart,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        self.restore(AcceptorCheckpoint { txns: Vec::new(), ..start.checkpoint }, rows, out);
+        self.generations = start.generations;
+        for (writer_slot, promised) in &start.writer_slots {
+            let state = self.writer_slots.entry(*writer_slot).or_default();
             state.merge(promised);
-            // Whatever opens a later epoch comes with the closing that opened it.
+            // A later epoch arrives together with the closure that opened it.
             let active = state.active;
-            state.closings.retain(|closing| closing.epoch >= active);
+            state.closures.retain(|closure| closure.epoch >= active);
         }
-        self.drain(out);
+        self.drain_ordered(out);
     }
 
-    fn checkpoint_seats(&self) -> Vec<(Seat, SeatState)> {
-        self.seats.iter().map(|(seat, state)| (*seat, state.clone())).collect()
+    fn checkpoint_writer_slots(&self) -> Vec<(WriterSlot, WriterSlotState)> {
+        self.writer_slots.iter().map(|(writer_slot, state)| (*writer_slot, state.clone())).collect()
     }
 
-    pub(super) fn restore(&mut self, checkpoint: Checkpoint, rows: &mut dyn Rows, out: &mut Vec<Action>) {
-        let Checkpoint { ordered, seats, streams, ahead, txns, newer } = checkpoint;
+    pub(super) fn restore(
+        &mut self,
+        checkpoint: AcceptorCheckpoint,
+        rows: &mut dyn RowLookup,
+        out: &mut Vec<AcceptorAction>,
+    ) {
+        let AcceptorCheckpoint { ordered, writer_slots, streams, ahead, txns, newer } = checkpoint;
         *self = Acceptor { generations: self.generations, ..Acceptor::new(self.quorum) };
-        let opened = seats.iter().map(|(seat, state)| (*seat, state.active)).collect();
-        self.ordering = Ordering::restore(streams, opened, ordered);
-        self.newer = newer.into_iter().collect();
-        self.seats = seats.into_iter().collect();
+        let opened = writer_slots.iter().map(|(writer_slot, state)| (*writer_slot, state.active)).collect();
+        self.ordering = ApplyOrder::restore(streams, opened, ordered);
+        self.newer_versions = newer.into_iter().collect();
+        self.writer_slots = writer_slots.into_iter().collect();
         for (txn, outcome, body) in ahead {
-            let body = self.received_along(body, rows);
+            let body = self.attach_or_fetch_payload(body, rows);
             self.decide(txn, outcome, body, out);
         }
         for (txn, mut state) in txns {
-            state.body = state.body.map(|body| self.received_again(body, rows));
+            state.body = state.body.map(|body| self.attach_payload_on_replay(body, rows));
             if let Some(body) = &state.body {
-                // As when it was voted on or accepted; a promise alone teaches nothing.
-                if state.vote.is_some() || matches!(state.accepted, Some((_, Outcome::Commit))) {
+                // Repeat what the vote or accept did. A promise alone does not certify the bases.
+                if state.vote.is_some() || matches!(state.accepted, Some((_, TxnOutcome::Commit))) {
                     self.learn_bases(body, rows, out);
                 }
-                if self.contended() && state.holds() {
-                    self.holds.add(body);
+                if self.is_multi_master() && state.has_write_intent() {
+                    self.write_intents.add(body);
                 }
-                if self.contended() && state.promised.max(self.promised(txn)).round >= 2 {
-                    self.reserves.add(body);
+                if self.is_multi_master() && state.promised.max(self.promised_ballot(txn)).round >= 2 {
+                    self.reservations.add(body);
                 }
             }
             self.txns.insert(txn, state);
         }
-        // A build that left these undecided left the stream standing still.
-        for closing in self.closings().cloned().collect::<Vec<_>>() {
-            self.abort_unlisted(&closing, out);
+        // Earlier builds could leave unlisted transactions undecided, which stalls the stream.
+        for closure in self.closures().cloned().collect::<Vec<_>>() {
+            self.abort_unlisted(&closure, out);
         }
     }
 }

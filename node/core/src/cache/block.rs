@@ -1,9 +1,10 @@
-//! One block: the rows of a contiguous key range in memory, and what they cost.
+//! A cached block: the rows of a contiguous key range, with memory accounting.
 //!
-//! Keys and values that were there when the block was built lie in one buffer that all of them share, so
-//! that a row costs no allocation of its own and a block never keeps a network frame alive. What comes later
-//! has its own allocation until the buffer is mostly dead; then the block is rebuilt. Values of [`OWN_BYTES`] or
-//! more always have their own: the cache is locked while a block is built, too long to copy a value of megabytes.
+//! Keys and values present when the block is built share one buffer, so rows need no allocation of their own
+//! and a block never keeps a network frame alive. Later writes are allocated separately until most of the
+//! buffer is dead; then the block is rebuilt. Values of [`UNSHARED_VALUE_MIN_BYTES`] or more are always
+//! allocated separately, because blocks are built with the cache locked and copying megabytes would take too
+//! long.
 
 use std::iter;
 use std::ops::Range;
@@ -12,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::{Bytes, BytesMut};
 use smallvec::SmallVec;
 
-use super::{Horizon, View};
-use crate::ids::{Key, TxnId, Vector};
+use super::{ReadView, SnapshotHorizon};
+use crate::ids::{Key, TxnId, VersionVector};
 use crate::purge::is_purgeable;
 use crate::wire::RowVersion;
 
@@ -21,35 +22,36 @@ use crate::wire::RowVersion;
 pub(super) const MAX_ROWS: usize = 256;
 /// A block of more than one row is split above this many bytes.
 pub(super) const MAX_BYTES: usize = 64 * 1024;
-/// Neighbours merge if together they have at most half a block's rows and bytes.
+/// Adjacent blocks are merged if together they have at most half a block's rows and bytes.
 const MERGE_ROWS: usize = MAX_ROWS / 2;
 const MERGE_BYTES: usize = MAX_BYTES / 2;
-/// What an allocation of its own costs beside its bytes: the allocator's header and rounding, and the
-/// reference count.
-const ALLOCATION: usize = 48;
-/// A value that is at least so long is never copied into the buffer.
-pub(super) const OWN_BYTES: usize = 16 * 1024;
-/// A block beside its rows: the struct, its place in the tree and its first and last key.
-const FIXED: usize = std::mem::size_of::<Block>() + 160;
-/// Below this much dead buffer a rebuild is not worth it.
-const DEAD_MIN: usize = 8 * 1024;
+/// Overhead of a separate allocation: the allocator's header and rounding, and the reference count.
+const ALLOCATION_OVERHEAD_BYTES: usize = 48;
+/// Values of at least this size are never copied into the shared buffer.
+pub(super) const UNSHARED_VALUE_MIN_BYTES: usize = 16 * 1024;
+/// Fixed cost of a block: the struct, its tree entry, and its first and last key.
+const BLOCK_OVERHEAD_BYTES: usize = std::mem::size_of::<CachedBlock>() + 160;
+/// A block is not rebuilt while less than this much of its buffer is dead.
+const DEAD_MIN_BYTES: usize = 8 * 1024;
 
-/// A row with its versions, newest first; never without one.
+/// A row with at least one version, newest first.
 #[derive(Clone, Debug)]
-pub(super) struct Row {
+pub(super) struct CachedRow {
     pub(super) key: Key,
     pub(super) versions: SmallVec<[RowVersion; 1]>,
 }
 
-impl Row {
-    /// What the view sees of the row.
-    pub(super) fn pick(&self, view: View<'_>) -> Option<&RowVersion> {
+impl CachedRow {
+    /// Returns the version that is visible in `view`.
+    pub(super) fn visible_version(&self, view: ReadView<'_>) -> Option<&RowVersion> {
         match view {
-            View::Newest => self.versions.first(),
-            View::Snapshot(snapshot) => self.versions.iter().find(|version| snapshot.sees(version.ver.txn)),
+            ReadView::Newest => self.versions.first(),
+            ReadView::Snapshot(snapshot) => {
+                self.versions.iter().find(|version| snapshot.sees(version.ver.txn))
+            }
         }
     }
-    fn spilled(&self) -> usize {
+    fn spilled_bytes(&self) -> usize {
         match self.versions.spilled() {
             true => self.versions.capacity() * std::mem::size_of::<RowVersion>() + 16,
             false => 0,
@@ -57,72 +59,75 @@ impl Row {
     }
 }
 
-/// What happened to a change.
+/// The result of applying a write to a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Applied {
-    /// It is in the block, now or before.
-    Yes,
-    /// The block lacks a version in between: it cannot be trusted.
-    Hole,
+pub(super) enum BlockApplyResult {
+    /// The block contains the version, either newly or from before.
+    Applied,
+    /// The block lacks an intermediate version and must be dropped.
+    MissingVersion,
 }
 
-/// Rows of a contiguous range. Its first key is its key in the cache's tree.
+/// The rows of a contiguous key range. The range's start is the block's key in the cache's tree.
 #[derive(Debug)]
-pub(super) struct Block {
-    /// First key not covered; `None`: to the end of the keys.
+pub(super) struct CachedBlock {
+    /// Exclusive end of the range, or `None` if unbounded.
     pub(super) end: Option<Key>,
-    pub(super) rows: Vec<Row>,
-    /// The clock's mark: used since the hand last came by.
+    pub(super) rows: Vec<CachedRow>,
+    /// The CLOCK reference bit: set if the block was used since the hand last passed.
     pub(super) referenced: AtomicBool,
     buffer: Bytes,
-    dead: usize,
-    /// Allocations outside the buffer and the row vector.
-    extra: usize,
+    dead_bytes: usize,
+    /// Bytes allocated outside the shared buffer and the row vector.
+    extra_bytes: usize,
 }
 
-impl Block {
-    /// A block of these rows, copied into a buffer of its own.
-    pub(super) fn new(end: Option<Key>, mut rows: Vec<Row>) -> Block {
-        let shares = |value: &&Bytes| value.len() < OWN_BYTES;
+impl CachedBlock {
+    /// Builds a block, copying the keys and small values into a new shared buffer.
+    pub(super) fn new(end: Option<Key>, mut rows: Vec<CachedRow>) -> CachedBlock {
+        let shares = |value: &&Bytes| value.len() < UNSHARED_VALUE_MIN_BYTES;
         let shared = || rows.iter().flat_map(|row| iter::once(&row.key).chain(values(row).filter(shares)));
         let mut buffer = BytesMut::with_capacity(shared().map(Bytes::len).sum());
         shared().for_each(|bytes| buffer.extend_from_slice(bytes));
         let buffer = buffer.freeze();
         let mut at = 0;
-        let mut place = |bytes: &mut Bytes| {
+        let mut relocate = |bytes: &mut Bytes| {
             let next = at + bytes.len();
             *bytes = buffer.slice(at..next);
             at = next;
         };
         for row in &mut rows {
-            place(&mut row.key);
+            relocate(&mut row.key);
             let values = row.versions.iter_mut().filter_map(|version| version.value.as_mut());
-            values.filter(|value| value.len() < OWN_BYTES).for_each(&mut place);
+            values.filter(|value| value.len() < UNSHARED_VALUE_MIN_BYTES).for_each(&mut relocate);
         }
         rows.shrink_to_fit();
-        let own = |row: &Row| values(row).map(|value| outside(&buffer, value)).sum::<usize>();
-        let extra = rows.iter().map(|row| row.spilled() + own(row)).sum();
-        Block { end, rows, referenced: AtomicBool::new(true), buffer, dead: 0, extra }
+        let own = |row: &CachedRow| values(row).map(|value| unshared_bytes(&buffer, value)).sum::<usize>();
+        let extra_bytes = rows.iter().map(|row| row.spilled_bytes() + own(row)).sum();
+        CachedBlock { end, rows, referenced: AtomicBool::new(true), buffer, dead_bytes: 0, extra_bytes }
     }
 
-    /// About how much memory the block keeps.
+    /// Returns the block's approximate memory usage.
     pub(super) fn bytes(&self) -> usize {
-        FIXED + self.rows.capacity() * std::mem::size_of::<Row>() + self.buffer.len() + self.extra
+        BLOCK_OVERHEAD_BYTES
+            + self.rows.capacity() * std::mem::size_of::<CachedRow>()
+            + self.buffer.len()
+            + self.extra_bytes
     }
 
-    /// Notes a use, without writing to memory that other cores read unless that says something new.
+    /// Sets the reference bit. It is only written if clear, to avoid cache line contention between cores.
     pub(super) fn touch(&self) {
         if !self.referenced.load(Ordering::Relaxed) {
             self.referenced.store(true, Ordering::Relaxed);
         }
     }
 
-    /// True if the block covers keys from `bound` downwards (exclusive), or to the end for `None`.
+    /// Returns whether the block extends up to the exclusive `bound` (`None` means unbounded).
     pub(super) fn covers_below(&self, bound: Option<&[u8]>) -> bool {
         self.end.as_ref().is_none_or(|end| bound.is_some_and(|bound| &end[..] >= bound))
     }
 
-    /// True if the key, which is not below the block's start, is in the block's range.
+    /// Returns whether the key is in the block's range. The key must not be below the block's start.
     pub(super) fn covers(&self, key: &[u8]) -> bool {
         self.end.as_ref().is_none_or(|end| key < &end[..])
     }
@@ -131,56 +136,63 @@ impl Block {
         self.rows.partition_point(|row| &row.key[..] < key)
     }
 
-    pub(super) fn row(&self, key: &[u8]) -> Option<&Row> {
+    pub(super) fn row(&self, key: &[u8]) -> Option<&CachedRow> {
         let index = self.rows.binary_search_by(|row| row.key[..].cmp(key)).ok()?;
         Some(&self.rows[index])
     }
 
-    /// Puts a committed change in.
-    pub(super) fn apply(&mut self, key: &Key, version: &RowVersion, horizon: &Horizon) -> Applied {
+    /// Applies a committed write.
+    pub(super) fn apply(
+        &mut self,
+        key: &Key,
+        version: &RowVersion,
+        horizon: &SnapshotHorizon,
+    ) -> BlockApplyResult {
         let height = version.ver.height;
         let index = self.lower_bound(key);
         match self.rows.get(index).filter(|row| row.key == *key) {
-            Some(row) if row.versions[0].ver.height >= height => return Applied::Yes,
-            // A writer that has purged the tombstone continues from its floor.
+            Some(row) if row.versions[0].ver.height >= height => return BlockApplyResult::Applied,
+            // Heights may jump after a tombstone, because a writer that has purged it continues from its
+            // floor.
             Some(row) if row.versions[0].value.is_some() && row.versions[0].ver.height.0 + 1 != height.0 => {
-                return Applied::Hole;
+                return BlockApplyResult::MissingVersion;
             }
-            Some(_) => self.push(index, version, horizon),
-            // Whatever came before, if anything, was a tombstone that storage no longer keeps.
+            Some(_) => self.push_version(index, version, horizon),
+            // Any earlier version of this key was a tombstone that has been purged.
             None => {
                 let key = Bytes::copy_from_slice(key);
-                let version = owned(version);
-                self.extra += outside(&self.buffer, &key) + value_outside(&self.buffer, &version);
+                let version = copy_version(version);
+                self.extra_bytes +=
+                    unshared_bytes(&self.buffer, &key) + unshared_value_bytes(&self.buffer, &version);
                 let mut versions = SmallVec::new();
                 versions.push(version);
-                self.rows.insert(index, Row { key, versions });
+                self.rows.insert(index, CachedRow { key, versions });
             }
         }
-        if self.dead > DEAD_MIN && self.dead * 2 > self.buffer.len() {
+        if self.dead_bytes > DEAD_MIN_BYTES && self.dead_bytes * 2 > self.buffer.len() {
             self.rebuild();
         }
-        Applied::Yes
+        BlockApplyResult::Applied
     }
 
-    fn push(&mut self, index: usize, version: &RowVersion, horizon: &Horizon) {
-        let version = owned(version);
-        self.extra += value_outside(&self.buffer, &version);
-        let Block { rows, buffer, dead, extra, .. } = self;
+    fn push_version(&mut self, index: usize, version: &RowVersion, horizon: &SnapshotHorizon) {
+        let version = copy_version(version);
+        self.extra_bytes += unshared_value_bytes(&self.buffer, &version);
+        let CachedBlock { rows, buffer, dead_bytes, extra_bytes, .. } = self;
         let row = &mut rows[index];
-        *extra -= row.spilled();
+        *extra_bytes -= row.spilled_bytes();
         row.versions.insert(0, version);
-        thin(&mut row.versions, horizon, |gone| {
-            let Some(value) = &gone.value else { return };
-            match outside(buffer, value) {
-                0 => *dead += value.len(),
-                size => *extra -= size,
+        prune_versions(&mut row.versions, horizon, |removed| {
+            let Some(value) = &removed.value else { return };
+            match unshared_bytes(buffer, value) {
+                0 => *dead_bytes += value.len(),
+                size => *extra_bytes -= size,
             }
         });
-        *extra += row.spilled();
+        *extra_bytes += row.spilled_bytes();
     }
 
-    /// The transaction that deleted the first of the block's deleted rows.
+    /// Returns the transaction that deleted the block's first deleted row.
     pub(super) fn first_deletion(&self) -> Option<TxnId> {
         self.rows
             .iter()
@@ -190,14 +202,14 @@ impl Block {
     }
 
     /// Removes the rows that are deleted for every snapshot from `oldest` on.
-    pub(super) fn purge(&mut self, oldest: &Vector) {
-        let Block { rows, buffer, dead, extra, .. } = self;
+    pub(super) fn purge(&mut self, oldest: &VersionVector) {
+        let CachedBlock { rows, buffer, dead_bytes, extra_bytes, .. } = self;
         for row in rows.extract_if(.., |row| is_purgeable(&row.versions[0], oldest)) {
-            *extra -= row.spilled();
+            *extra_bytes -= row.spilled_bytes();
             for bytes in iter::once(&row.key).chain(values(&row)) {
-                match outside(buffer, bytes) {
-                    0 => *dead += bytes.len(),
-                    size => *extra -= size,
+                match unshared_bytes(buffer, bytes) {
+                    0 => *dead_bytes += bytes.len(),
+                    size => *extra_bytes -= size,
                 }
             }
         }
@@ -208,17 +220,17 @@ impl Block {
 
     fn rebuild(&mut self) {
         let rows = std::mem::take(&mut self.rows);
-        *self = Block::new(self.end.take(), rows);
+        *self = CachedBlock::new(self.end.take(), rows);
     }
 
-    /// True if it is to be [split](Block::split).
+    /// Returns whether the block must be [split](CachedBlock::split).
     pub(super) fn is_too_large(&self) -> bool {
         self.rows.len() > 1 && (self.rows.len() > MAX_ROWS || self.bytes() > MAX_BYTES)
     }
 
-    /// Cuts the block where it is too large; the second half comes back with its first key. A block that
-    /// grew at its end (`at_end`) keeps most of its rows, so that ascending inserts fill blocks.
-    pub(super) fn split(&mut self, at_end: bool) -> Option<(Key, Block)> {
+    /// Splits an oversized block and returns the upper part with its first key. A block that grew at its end
+    /// (`at_end`) keeps most of its rows, so that ascending inserts produce full blocks.
+    pub(super) fn split(&mut self, at_end: bool) -> Option<(Key, CachedBlock)> {
         if !self.is_too_large() {
             return None;
         }
@@ -226,41 +238,44 @@ impl Block {
         let cut = if at_end { (count * 9 / 10).clamp(1, count - 1) } else { count / 2 };
         let upper = self.rows.split_off(cut);
         let border = Bytes::copy_from_slice(&upper[0].key);
-        let upper = Block::new(self.end.take(), upper);
+        let upper = CachedBlock::new(self.end.take(), upper);
         let lower = std::mem::take(&mut self.rows);
-        *self = Block::new(Some(border.clone()), lower);
+        *self = CachedBlock::new(Some(border.clone()), lower);
         Some((border, upper))
     }
 
-    /// True if the next block is so small that both may be one.
-    pub(super) fn may_merge(&self, next: &Block) -> bool {
+    /// Returns whether this block and `next` are small enough to merge.
+    pub(super) fn may_merge(&self, next: &CachedBlock) -> bool {
         self.rows.len() + next.rows.len() <= MERGE_ROWS && self.bytes() + next.bytes() <= MERGE_BYTES
     }
 
-    pub(super) fn merge(&mut self, next: Block) {
+    pub(super) fn merge(&mut self, next: CachedBlock) {
         let mut rows = std::mem::take(&mut self.rows);
         rows.extend(next.rows);
-        *self = Block::new(next.end, rows);
+        *self = CachedBlock::new(next.end, rows);
     }
 
-    /// What `bytes` should say, counted anew.
+    /// Recomputes the memory usage from scratch, to verify `bytes`.
     #[cfg(test)]
     pub(super) fn recount(&self) -> usize {
-        let of_row = |row: &Row| {
-            let values: usize = row.versions.iter().map(|v| value_outside(&self.buffer, v)).sum();
-            outside(&self.buffer, &row.key) + values + row.spilled()
+        let of_row = |row: &CachedRow| {
+            let values: usize = row.versions.iter().map(|v| unshared_value_bytes(&self.buffer, v)).sum();
+            unshared_bytes(&self.buffer, &row.key) + values + row.spilled_bytes()
         };
-        let extra: usize = self.rows.iter().map(of_row).sum();
-        FIXED + self.rows.capacity() * std::mem::size_of::<Row>() + self.buffer.len() + extra
+        let extra_bytes: usize = self.rows.iter().map(of_row).sum();
+        BLOCK_OVERHEAD_BYTES
+            + self.rows.capacity() * std::mem::size_of::<CachedRow>()
+            + self.buffer.len()
+            + extra_bytes
     }
 }
 
-/// Cuts rows into pieces of at most a block's size and says where each ends.
-pub(super) fn pieces(rows: &[Row]) -> Vec<Range<usize>> {
+/// Splits rows into index ranges that each fit in a block.
+pub(super) fn split_into_blocks(rows: &[CachedRow]) -> Vec<Range<usize>> {
     let mut cuts = Vec::new();
     let (mut start, mut bytes) = (0, 0);
     for (index, row) in rows.iter().enumerate() {
-        let size = row_bytes(row) + std::mem::size_of::<Row>() + row.spilled();
+        let size = row_bytes(row) + std::mem::size_of::<CachedRow>() + row.spilled_bytes();
         if index > start && (index - start >= MAX_ROWS * 3 / 4 || bytes + size > MAX_BYTES * 3 / 4) {
             cuts.push(start..index);
             (start, bytes) = (index, 0);
@@ -271,17 +286,17 @@ pub(super) fn pieces(rows: &[Row]) -> Vec<Range<usize>> {
     cuts
 }
 
-/// Removes the versions that neither an open snapshot nor a later one can see; tells of each.
-pub(super) fn thin(
+/// Removes the versions that no open or future snapshot can see, and calls `removed` for each.
+pub(super) fn prune_versions(
     versions: &mut SmallVec<[RowVersion; 1]>,
-    horizon: &Horizon,
-    mut gone: impl FnMut(&RowVersion),
+    horizon: &SnapshotHorizon,
+    mut removed: impl FnMut(&RowVersion),
 ) {
     if versions.len() < 2 {
         return;
     }
-    // A version is needed if it is the newest, if it is the first that a snapshot sees, or if even the
-    // newest snapshot does not see it yet. Snapshots of one instance are ordered, so one pass does.
+    // A version is needed if it is the newest, the first that some snapshot sees, or not yet visible to the
+    // newest snapshot. An instance's snapshots are ordered, so one pass is enough.
     let mut snapshots = horizon.newest_first().peekable();
     let mut first = true;
     versions.retain(|version| {
@@ -291,7 +306,7 @@ pub(super) fn thin(
             needed = true;
         }
         if !needed {
-            gone(version);
+            removed(version);
         }
         needed
     });
@@ -300,24 +315,24 @@ pub(super) fn thin(
     }
 }
 
-fn values(row: &Row) -> impl Iterator<Item = &Bytes> {
+fn values(row: &CachedRow) -> impl Iterator<Item = &Bytes> {
     row.versions.iter().filter_map(|version| version.value.as_ref())
 }
 
-fn row_bytes(row: &Row) -> usize {
+fn row_bytes(row: &CachedRow) -> usize {
     row.key.len() + values(row).map(Bytes::len).sum::<usize>()
 }
 
-fn owned(version: &RowVersion) -> RowVersion {
+fn copy_version(version: &RowVersion) -> RowVersion {
     RowVersion { ver: version.ver, value: version.value.as_ref().map(|value| Bytes::copy_from_slice(value)) }
 }
 
-/// What the bytes cost beside the buffer.
-fn outside(buffer: &Bytes, bytes: &Bytes) -> usize {
+/// Returns the memory that `bytes` uses outside the shared buffer.
+fn unshared_bytes(buffer: &Bytes, bytes: &Bytes) -> usize {
     let inside = buffer.as_ptr_range().contains(&bytes.as_ptr());
-    if inside || bytes.is_empty() { 0 } else { bytes.len() + ALLOCATION }
+    if inside || bytes.is_empty() { 0 } else { bytes.len() + ALLOCATION_OVERHEAD_BYTES }
 }
 
-fn value_outside(buffer: &Bytes, version: &RowVersion) -> usize {
-    version.value.as_ref().map_or(0, |value| outside(buffer, value))
+fn unshared_value_bytes(buffer: &Bytes, version: &RowVersion) -> usize {
+    version.value.as_ref().map_or(0, |value| unshared_bytes(buffer, value))
 }

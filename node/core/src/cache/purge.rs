@@ -4,69 +4,70 @@
 use std::collections::BTreeMap;
 
 use super::Cache;
-use crate::ids::{Key, TxnId, Vector};
+use crate::ids::{Key, TxnId, VersionVector};
 
-/// Blocks that one call purges: the cache is locked meanwhile.
-const BLOCKS_AT_ONCE: usize = 64;
+/// Maximum number of blocks purged per call, because the cache is locked meanwhile.
+const PURGE_BATCH_BLOCKS: usize = 64;
 
-/// The blocks that have tombstones.
+/// The cached blocks that contain tombstones.
 #[derive(Debug, Default)]
-pub(super) struct Tombstones {
-    /// By the block's first key: one of the transactions that deleted a row there.
+pub(super) struct TombstoneIndex {
+    /// Maps a block's first key to one of the transactions that deleted a row in it.
     blocks: BTreeMap<Key, TxnId>,
     /// Nothing is left to purge while this is the oldest snapshot.
-    done_for: Option<Vector>,
+    completed_for: Option<VersionVector>,
 }
 
-impl Tombstones {
-    pub(super) fn note(&mut self, start: &Key, deleted_by: Option<TxnId>) {
+impl TombstoneIndex {
+    pub(super) fn track_block(&mut self, start: &Key, deleted_by: Option<TxnId>) {
         let Some(txn) = deleted_by else { return };
         if !self.blocks.contains_key(start) {
             self.blocks.insert(start.clone(), txn);
         }
-        self.done_for.take_if(|oldest| oldest.sees(txn));
+        self.completed_for.take_if(|oldest| oldest.sees(txn));
     }
-    pub(super) fn forget(&mut self, start: &Key) {
+    pub(super) fn untrack_block(&mut self, start: &Key) {
         self.blocks.remove(start);
     }
 }
 
 impl Cache {
-    /// Whether a key without a version may have had one. Proposals then need [`crate::purge::base_on_floor`].
+    /// Returns whether an absent key may have had a purged version. If so, proposals need
+    /// [`crate::purge::base_on_floor`].
     pub fn is_purging(&self) -> bool {
         self.tombstones.is_some()
     }
 
-    /// The volume purges tombstones. It never stops doing so.
+    /// Enables purging once the volume purges tombstones. Purging is never disabled again.
     pub fn begin_purging(&mut self) {
-        // Every snapshot sees the default id, so each block is looked at once.
+        // Every snapshot sees the default transaction id, so each existing block is scanned once.
         let all = || self.blocks.keys().map(|start| (start.clone(), TxnId::default())).collect();
-        self.tombstones.get_or_insert_with(|| Tombstones { blocks: all(), done_for: None });
+        self.tombstones.get_or_insert_with(|| TombstoneIndex { blocks: all(), completed_for: None });
     }
 
-    /// Whether [`Cache::purge`] may have something to do.
-    pub fn may_purge(&self, oldest: &Vector) -> bool {
+    /// Returns whether [`Cache::purge`] may have work to do.
+    pub fn may_purge(&self, oldest: &VersionVector) -> bool {
         self.tombstones
             .as_ref()
-            .is_some_and(|it| !it.blocks.is_empty() && it.done_for.as_ref() != Some(oldest))
+            .is_some_and(|it| !it.blocks.is_empty() && it.completed_for.as_ref() != Some(oldest))
     }
 
-    /// Purges some of the blocks. No snapshot older than `oldest` is open or will be taken.
-    pub fn purge(&mut self, oldest: &Vector) {
+    /// Purges one batch of blocks. No snapshot older than `oldest` may be open or be taken later.
+    pub fn purge(&mut self, oldest: &VersionVector) {
         let Some(tombstones) = &mut self.tombstones else { return };
         let due = tombstones.blocks.iter().filter(|(_, txn)| oldest.sees(**txn));
-        let due: Vec<Key> = due.take(BLOCKS_AT_ONCE).map(|(start, _)| start.clone()).collect();
-        tombstones.done_for = (due.len() < BLOCKS_AT_ONCE).then(|| oldest.clone());
+        let due: Vec<Key> = due.take(PURGE_BATCH_BLOCKS).map(|(start, _)| start.clone()).collect();
+        tombstones.completed_for = (due.len() < PURGE_BATCH_BLOCKS).then(|| oldest.clone());
         for start in due {
-            // It may have been merged into the block before it.
+            // The block may have been merged into its predecessor.
             let Some(mut block) = self.remove(&start) else { continue };
             block.purge(oldest);
             self.add(start.clone(), block);
-            self.merge_after(&start);
+            self.merge_with_next(&start);
             if let Some(before) =
                 self.blocks.range::<Key, _>(..&start).next_back().map(|(key, _)| key.clone())
             {
-                self.merge_after(&before);
+                self.merge_with_next(&before);
             }
         }
     }

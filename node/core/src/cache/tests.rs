@@ -1,4 +1,4 @@
-//! The cache against a model: every version ever committed, and which of them each vector sees.
+//! Tests the cache against a reference model that keeps every committed version.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::{Epoch, Position, Seat, Seq, TxnId, Ver};
+use crate::ids::{Epoch, KeyVersion, Seq, StreamPosition, TxnId, WriterSlot};
 use crate::txn::{Txn, Write};
 use crate::wire::RowVersions;
 
@@ -14,19 +14,19 @@ fn key(n: u16) -> Key {
     Bytes::copy_from_slice(&n.to_be_bytes())
 }
 
-/// The truth: all committed transactions in one order, and what each key has been.
+/// All committed transactions in one order, and the version history of each key.
 #[derive(Default)]
-struct Truth {
+struct ReferenceModel {
     history: Vec<Arc<Txn>>,
     rows: BTreeMap<Key, Vec<RowVersion>>,
     seqs: [u64; 2],
 }
 
-impl Truth {
-    fn commit(&mut self, seat: u16, writes: BTreeMap<Key, Option<Bytes>>) {
-        self.seqs[usize::from(seat)] += 1;
-        let seq = Seq(self.seqs[usize::from(seat)]);
-        let id = TxnId { seat: Seat(seat), epoch: Epoch(1), seq };
+impl ReferenceModel {
+    fn commit(&mut self, writer_slot: u16, writes: BTreeMap<Key, Option<Bytes>>) {
+        self.seqs[usize::from(writer_slot)] += 1;
+        let seq = Seq(self.seqs[usize::from(writer_slot)]);
+        let id = TxnId { writer_slot: WriterSlot(writer_slot), epoch: Epoch(1), seq };
         let deps = self.vector(self.history.len());
         let mut record = Txn { id, deps, writes: Vec::new(), checks: Vec::new(), bulk: None };
         for (key, value) in writes {
@@ -37,19 +37,26 @@ impl Truth {
         }
         self.history.push(Arc::new(record));
     }
-    /// What has been applied once the first `count` transactions are.
-    fn vector(&self, count: usize) -> Vector {
-        let mut vector = Vector::new();
+    /// Returns the vector after the first `count` transactions.
+    fn vector(&self, count: usize) -> VersionVector {
+        let mut vector = VersionVector::new();
         for txn in &self.history[..count] {
-            vector.advance(txn.id.seat, txn.id.position());
+            vector.advance(txn.id.writer_slot, txn.id.position());
         }
         vector
     }
-    fn at(&self, key: &[u8], view: &Vector) -> Option<&RowVersion> {
+    fn at(&self, key: &[u8], view: &VersionVector) -> Option<&RowVersion> {
         self.rows.get(key)?.iter().rev().find(|version| view.sees(version.ver.txn))
     }
-    /// A storage node's answer, as of the first `count` transactions, of at most `rows` rows.
-    fn answer(&self, gap: &Gap, reverse: bool, from: &Vector, count: usize, rows: usize) -> wire::Block {
+    /// Builds a storage node's response of at most `rows` rows, as of the first `count` transactions.
+    fn response(
+        &self,
+        gap: &CacheGap,
+        reverse: bool,
+        from: &VersionVector,
+        count: usize,
+        rows: usize,
+    ) -> wire::RowBlock {
         let at = self.vector(count);
         let mut found: Vec<RowVersions> = Vec::new();
         for (key, chain) in &self.rows {
@@ -77,16 +84,16 @@ impl Truth {
                 found.truncate(rows);
             }
         }
-        wire::Block { id: 0, start, end, rows: found, at, purged: false }
+        wire::RowBlock { id: 0, start, end, rows: found, at, purged: false }
     }
 }
 
 #[derive(Clone, Debug)]
-enum Step {
-    Commit { seat: u16, keys: Vec<u16>, delete: bool, size: usize },
+enum CacheOp {
+    Commit { writer_slot: u16, keys: Vec<u16>, delete: bool, size: usize },
     Feed(usize),
     Fetch { at: u16, reverse: bool },
-    Answer { ahead: usize, rows: usize },
+    Respond { ahead: usize, rows: usize },
     Abandon,
     Evict(usize),
     Open,
@@ -95,104 +102,105 @@ enum Step {
     Scan { from: u16, to: u16, reverse: bool },
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = CacheOp> {
     let keys = proptest::collection::vec(0u16..60, 1..5);
     prop_oneof![
         6 => (0u16..2, keys, proptest::bool::weighted(0.2), 0usize..300)
-            .prop_map(|(seat, keys, delete, size)| Step::Commit { seat, keys, delete, size }),
-        5 => (1usize..4).prop_map(Step::Feed),
-        5 => (0u16..60, any::<bool>()).prop_map(|(at, reverse)| Step::Fetch { at, reverse }),
-        5 => (0usize..4, 1usize..30).prop_map(|(ahead, rows)| Step::Answer { ahead, rows }),
-        1 => Just(Step::Abandon),
-        1 => (0usize..8000).prop_map(Step::Evict),
-        2 => Just(Step::Open),
-        1 => Just(Step::Close),
-        1 => Just(Step::Reset),
+            .prop_map(|(writer_slot, keys, delete, size)| CacheOp::Commit { writer_slot, keys, delete, size }),
+        5 => (1usize..4).prop_map(CacheOp::Feed),
+        5 => (0u16..60, any::<bool>()).prop_map(|(at, reverse)| CacheOp::Fetch { at, reverse }),
+        5 => (0usize..4, 1usize..30).prop_map(|(ahead, rows)| CacheOp::Respond { ahead, rows }),
+        1 => Just(CacheOp::Abandon),
+        1 => (0usize..8000).prop_map(CacheOp::Evict),
+        2 => Just(CacheOp::Open),
+        1 => Just(CacheOp::Close),
+        1 => Just(CacheOp::Reset),
         4 => (0u16..60, 0u16..62, any::<bool>())
-            .prop_map(|(from, to, reverse)| Step::Scan { from, to, reverse }),
+            .prop_map(|(from, to, reverse)| CacheOp::Scan { from, to, reverse }),
     ]
 }
 
 #[derive(Default)]
-struct World {
-    truth: Truth,
+struct CacheHarness {
+    model: ReferenceModel,
     cache: Cache,
     fed: usize,
-    /// Fetches under way: id, gap, direction, oldest snapshot, what the answer must include.
-    pending: Vec<(FetchId, Gap, bool, Vector, usize)>,
-    open: Vec<Arc<Vector>>,
+    /// In-flight fetches: id, gap, direction, oldest snapshot, and how many transactions the response must
+    /// include.
+    pending: Vec<(FetchId, CacheGap, bool, VersionVector, usize)>,
+    open: Vec<Arc<VersionVector>>,
 }
 
-impl World {
-    fn horizon(&self) -> Horizon {
+impl CacheHarness {
+    fn horizon(&self) -> SnapshotHorizon {
         let mut all = self.open.clone();
         all.push(Arc::new(self.cache.applied().clone()));
-        Horizon::new(all)
+        SnapshotHorizon::new(all)
     }
 
-    fn step(&mut self, step: Step) {
+    fn step(&mut self, step: CacheOp) {
         match step {
-            Step::Commit { seat, keys, delete, size } => {
+            CacheOp::Commit { writer_slot, keys, delete, size } => {
                 let value = (!delete).then(|| Bytes::from(vec![keys[0] as u8; size]));
                 let writes = keys.into_iter().map(|n| (key(n), value.clone())).collect();
-                self.truth.commit(seat, writes);
+                self.model.commit(writer_slot, writes);
             }
-            Step::Feed(count) => {
-                let to = (self.fed + count).min(self.truth.history.len());
-                let late: Vec<_> = self.truth.history[self.fed.saturating_sub(1)..to].to_vec();
+            CacheOp::Feed(count) => {
+                let to = (self.fed + count).min(self.model.history.len());
+                let late: Vec<_> = self.model.history[self.fed.saturating_sub(1)..to].to_vec();
                 for txn in late {
                     let horizon = self.horizon();
-                    self.cache.feed(&FeedItem::Commit(txn), &horizon);
+                    self.cache.apply_feed_item(&FeedItem::Commit(txn), &horizon);
                 }
                 self.fed = to;
             }
-            Step::Fetch { at, reverse } => self.fetch(at, reverse),
-            Step::Answer { ahead, rows } if !self.pending.is_empty() => {
+            CacheOp::Fetch { at, reverse } => self.fetch(at, reverse),
+            CacheOp::Respond { ahead, rows } if !self.pending.is_empty() => {
                 let (id, gap, reverse, from, at_least) = self.pending.remove(0);
-                let count = (at_least + ahead).min(self.truth.history.len());
-                let answer = self.truth.answer(&gap, reverse, &from, count, rows);
+                let count = (at_least + ahead).min(self.model.history.len());
+                let response = self.model.response(&gap, reverse, &from, count, rows);
                 let horizon = self.horizon();
-                match self.cache.install(id, answer, &horizon) {
-                    Ok(()) | Err(InstallError::Void) => {}
+                match self.cache.install(id, response, &horizon) {
+                    Ok(()) | Err(InstallError::Invalidated) => {}
                     Err(error) => panic!("{error}"),
                 }
             }
-            Step::Abandon if !self.pending.is_empty() => {
+            CacheOp::Abandon if !self.pending.is_empty() => {
                 let (id, ..) = self.pending.remove(0);
-                self.cache.abandon(id);
+                self.cache.abandon_fetch(id);
             }
-            Step::Evict(budget) => {
+            CacheOp::Evict(budget) => {
                 self.cache.evict(budget);
                 assert!(self.cache.stats().bytes <= budget);
             }
-            Step::Open => self.open.push(Arc::new(self.cache.applied().clone())),
-            Step::Close if !self.open.is_empty() => {
+            CacheOp::Open => self.open.push(Arc::new(self.cache.applied().clone())),
+            CacheOp::Close if !self.open.is_empty() => {
                 self.open.remove(0);
             }
-            Step::Reset => {
+            CacheOp::Reset => {
                 self.open.clear();
-                self.fed = self.truth.history.len();
-                self.cache.reset(&self.truth.vector(self.fed));
+                self.fed = self.model.history.len();
+                self.cache.reset(&self.model.vector(self.fed));
             }
-            Step::Scan { from, to, reverse } => self.scan(from, to, reverse),
+            CacheOp::Scan { from, to, reverse } => self.scan(from, to, reverse),
             _ => {}
         }
     }
 
     fn fetch(&mut self, at: u16, reverse: bool) {
         let gap = match reverse {
-            false => match self.cache.get(&key(at), View::Newest) {
-                Lookup::Hit(_) => return,
-                Lookup::Miss(gap) => gap,
+            false => match self.cache.get(&key(at), ReadView::Newest) {
+                CacheLookup::Hit(_) => return,
+                CacheLookup::Miss(gap) => gap,
             },
-            true => match self.cache.scan(b"", Some(&key(at)), true, View::Newest, &mut |_, _| true) {
+            true => match self.cache.scan(b"", Some(&key(at)), true, ReadView::Newest, &mut |_, _| true) {
                 ScanEnd::Gap(gap) => gap,
                 _ => return,
             },
         };
         let from = self.horizon().newest_first().last().cloned().unwrap_or_default();
         if let Some((id, at_least)) = self.cache.begin_fetch(gap.clone(), reverse) {
-            let included = (0..=self.fed).rev().find(|count| self.truth.vector(*count) == at_least);
+            let included = (0..=self.fed).rev().find(|count| self.model.vector(*count) == at_least);
             self.pending.push((id, gap, reverse, from, included.expect("a prefix of what was fed")));
         }
     }
@@ -200,16 +208,16 @@ impl World {
     fn scan(&self, from: u16, to: u16, reverse: bool) {
         let (start, end) = (key(from), key(to));
         for snapshot in self.horizon().newest_first() {
-            let mut seen = Vec::new();
+            let mut observed = Vec::new();
             let ended =
-                self.cache.scan(&start, Some(&end), reverse, View::Snapshot(snapshot), &mut |k, v| {
-                    seen.push((k.clone(), v.clone()));
+                self.cache.scan(&start, Some(&end), reverse, ReadView::Snapshot(snapshot), &mut |k, v| {
+                    observed.push((k.clone(), v.clone()));
                     true
                 });
             let mut expected: Vec<(Key, RowVersion)> = Vec::new();
             if start < end {
-                for (key, _) in self.truth.rows.range(start.clone()..end.clone()) {
-                    expected.extend(self.truth.at(key, snapshot).map(|v| (key.clone(), v.clone())));
+                for (key, _) in self.model.rows.range(start.clone()..end.clone()) {
+                    expected.extend(self.model.at(key, snapshot).map(|v| (key.clone(), v.clone())));
                 }
             }
             if reverse {
@@ -222,26 +230,26 @@ impl World {
                     true => gap.end.as_ref().is_some_and(|end| key >= end),
                 });
             }
-            assert_eq!(seen, expected);
+            assert_eq!(observed, expected);
         }
     }
 
     fn check(&self) {
-        let applied = self.truth.vector(self.fed);
+        let applied = self.model.vector(self.fed);
         assert_eq!(*self.cache.applied(), applied);
         for n in 0..62 {
             let key = key(n);
-            if let Lookup::Hit(seen) = self.cache.get(&key, View::Newest) {
-                // What the cache calls the newest is at least what has been applied, and true.
-                let floor = self.truth.at(&key, &applied).map(|version| version.ver.height);
-                assert!(seen.map(|version| version.ver.height) >= floor);
-                if let Some(version) = seen {
-                    assert_eq!(self.truth.rows[&key][version.ver.height.0 as usize - 1], *version);
+            if let CacheLookup::Hit(observed) = self.cache.get(&key, ReadView::Newest) {
+                // The cache's newest version must be a committed one, and no older than the applied position.
+                let floor = self.model.at(&key, &applied).map(|version| version.ver.height);
+                assert!(observed.map(|version| version.ver.height) >= floor);
+                if let Some(version) = observed {
+                    assert_eq!(self.model.rows[&key][version.ver.height.0 as usize - 1], *version);
                 }
             }
             for snapshot in self.horizon().newest_first() {
-                if let Lookup::Hit(seen) = self.cache.get(&key, View::Snapshot(snapshot)) {
-                    assert_eq!(seen, self.truth.at(&key, snapshot));
+                if let CacheLookup::Hit(observed) = self.cache.get(&key, ReadView::Snapshot(snapshot)) {
+                    assert_eq!(observed, self.model.at(&key, snapshot));
                 }
             }
         }
@@ -263,8 +271,8 @@ impl World {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
     #[test]
-    fn what_the_cache_says_is_what_was_committed(steps in proptest::collection::vec(step(), 1..120)) {
-        let mut world = World::default();
+    fn cache_matches_the_committed_history(steps in proptest::collection::vec(step(), 1..120)) {
+        let mut world = CacheHarness::default();
         for step in steps {
             world.step(step);
             world.check();
@@ -274,12 +282,12 @@ proptest! {
 
 #[test]
 fn ascending_inserts_fill_blocks_and_split_them() {
-    let mut world = World::default();
+    let mut world = CacheHarness::default();
     world.fetch(0, false);
-    world.step(Step::Answer { ahead: 0, rows: 1 });
+    world.step(CacheOp::Respond { ahead: 0, rows: 1 });
     for n in 0..3000u16 {
-        world.truth.commit(0, BTreeMap::from([(key(n), Some(Bytes::from(vec![7; 100])))]));
-        world.step(Step::Feed(1));
+        world.model.commit(0, BTreeMap::from([(key(n), Some(Bytes::from(vec![7; 100])))]));
+        world.step(CacheOp::Feed(1));
     }
     world.check();
     let stats = world.cache.stats();
@@ -289,16 +297,16 @@ fn ascending_inserts_fill_blocks_and_split_them() {
 }
 
 #[test]
-fn a_row_changed_often_keeps_only_the_versions_that_snapshots_see() {
-    let mut world = World::default();
+fn hot_row_keeps_only_versions_visible_to_snapshots() {
+    let mut world = CacheHarness::default();
     world.fetch(0, false);
-    world.step(Step::Answer { ahead: 0, rows: 1 });
+    world.step(CacheOp::Respond { ahead: 0, rows: 1 });
     for n in 0..1000u16 {
         if n % 300 == 0 {
-            world.step(Step::Open);
+            world.step(CacheOp::Open);
         }
-        world.truth.commit(0, BTreeMap::from([(key(1), Some(Bytes::from(vec![7; 1000])))]));
-        world.step(Step::Feed(1));
+        world.model.commit(0, BTreeMap::from([(key(1), Some(Bytes::from(vec![7; 1000])))]));
+        world.step(CacheOp::Feed(1));
     }
     world.check();
     let versions = world.cache.block_at(&key(1)).and_then(|(_, block)| block.row(&key(1)));
@@ -307,21 +315,21 @@ fn a_row_changed_often_keeps_only_the_versions_that_snapshots_see() {
 }
 
 #[test]
-fn an_answer_that_is_not_what_was_asked_for_is_refused() {
-    let mut world = World::default();
-    // More than is remembered, so that an answer can be too old.
+fn response_that_does_not_match_its_fetch_is_rejected() {
+    let mut world = CacheHarness::default();
+    // Commit more writes than the cache retains for fetches, so that a response can be too old.
     let others = (20..40).map(|n| (key(n), None)).collect();
-    world.truth.commit(0, BTreeMap::from([(key(1), None), (key(5), None)]));
-    world.truth.commit(0, others);
-    world.step(Step::Feed(2));
+    world.model.commit(0, BTreeMap::from([(key(1), None), (key(5), None)]));
+    world.model.commit(0, others);
+    world.step(CacheOp::Feed(2));
     let ask = |cache: &mut Cache| {
-        let gap = Gap { start: key(1), end: Some(key(9)) };
+        let gap = CacheGap { start: key(1), end: Some(key(9)) };
         cache.begin_fetch(gap, false).expect("nothing is cached").0
     };
-    let gap = Gap { start: key(1), end: Some(key(9)) };
-    let good = world.truth.answer(&gap, false, &Vector::new(), 2, 10);
+    let gap = CacheGap { start: key(1), end: Some(key(9)) };
+    let good = world.model.response(&gap, false, &VersionVector::new(), 2, 10);
     let mut old = good.clone();
-    old.at = Vector::new();
+    old.at = VersionVector::new();
     let mut elsewhere = good.clone();
     elsewhere.start = key(2);
     elsewhere.rows.remove(0);
@@ -333,16 +341,16 @@ fn an_answer_that_is_not_what_was_asked_for_is_refused() {
     empty_chain.rows[0].versions.clear();
     for bad in [old, elsewhere, unsorted, beyond, empty_chain] {
         let id = ask(&mut world.cache);
-        assert!(world.cache.install(id, bad, &Horizon::default()).is_err());
+        assert!(world.cache.install(id, bad, &SnapshotHorizon::default()).is_err());
     }
     let id = ask(&mut world.cache);
-    assert_eq!(world.cache.install(id, good.clone(), &Horizon::default()), Ok(()));
-    assert_eq!(world.cache.install(id, good, &Horizon::default()), Err(InstallError::Void));
+    assert_eq!(world.cache.install(id, good.clone(), &SnapshotHorizon::default()), Ok(()));
+    assert_eq!(world.cache.install(id, good, &SnapshotHorizon::default()), Err(InstallError::Invalidated));
 }
 
 fn rows(cache: &Cache, start: &[u8], end: Option<&[u8]>) -> Option<usize> {
     let mut rows = None;
-    assert!(cache.each_block(start, end, &mut |_, more| {
+    assert!(cache.for_each_block(start, end, &mut |_, more| {
         rows = Some(rows.unwrap_or(0) + more);
         true
     }));
@@ -350,47 +358,51 @@ fn rows(cache: &Cache, start: &[u8], end: Option<&[u8]>) -> Option<usize> {
 }
 
 #[test]
-fn rows_are_counted_as_far_as_they_are_cached() {
-    let mut world = World::default();
+fn only_cached_rows_are_counted() {
+    let mut world = CacheHarness::default();
     for n in 0..100 {
-        world.truth.commit(0, BTreeMap::from([(key(n), Some(Bytes::new()))]));
+        world.model.commit(0, BTreeMap::from([(key(n), Some(Bytes::new()))]));
     }
-    world.step(Step::Feed(100));
+    world.step(CacheOp::Feed(100));
     assert_eq!(rows(&world.cache, &key(0), None), None);
     world.fetch(0, false);
-    world.step(Step::Answer { ahead: 0, rows: 1000 });
+    world.step(CacheOp::Respond { ahead: 0, rows: 1000 });
     assert_eq!(rows(&world.cache, &key(0), None), Some(100));
     assert_eq!(rows(&world.cache, &key(10), Some(&key(20))), Some(10));
     assert_eq!(rows(&world.cache, &key(20), Some(&key(20))), Some(0));
-    let position = Position { epoch: Epoch(1), seq: Seq(100) };
-    let newest =
-        Ver { height: crate::ids::Height(1), txn: TxnId { seat: Seat(0), epoch: Epoch(1), seq: Seq(100) } };
-    assert_eq!(world.cache.applied().get(Seat(0)), position);
-    assert!(matches!(world.cache.get(&key(99), View::Newest), Lookup::Hit(Some(v)) if v.ver == newest));
+    let position = StreamPosition { epoch: Epoch(1), seq: Seq(100) };
+    let newest = KeyVersion {
+        height: crate::ids::Height(1),
+        txn: TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(100) },
+    };
+    assert_eq!(world.cache.applied().get(WriterSlot(0)), position);
+    assert!(
+        matches!(world.cache.get(&key(99), ReadView::Newest), CacheLookup::Hit(Some(v)) if v.ver == newest)
+    );
 }
 
-/// A cache of a volume that purges, which has every key.
-fn purging_world() -> World {
-    let mut world = World::default();
+/// Returns a harness with every key cached and purging enabled.
+fn purging_harness() -> CacheHarness {
+    let mut world = CacheHarness::default();
     world.fetch(0, false);
-    world.step(Step::Answer { ahead: 0, rows: usize::MAX });
+    world.step(CacheOp::Respond { ahead: 0, rows: usize::MAX });
     world.cache.begin_purging();
     world
 }
 
-impl World {
+impl CacheHarness {
     fn commit_and_purge(&mut self, keys: std::ops::Range<u16>, delete: bool) {
-        self.step(Step::Commit { seat: 0, keys: keys.collect(), delete, size: 20 });
-        self.step(Step::Feed(1));
+        self.step(CacheOp::Commit { writer_slot: 0, keys: keys.collect(), delete, size: 20 });
+        self.step(CacheOp::Feed(1));
         let oldest = self.horizon().newest_first().last().cloned().unwrap_or_default();
         while self.cache.may_purge(&oldest) {
             self.cache.purge(&oldest);
         }
         let blocks = || self.cache.blocks.values();
-        assert_eq!(blocks().map(Block::recount).sum::<usize>(), self.cache.stats.bytes);
+        assert_eq!(blocks().map(CachedBlock::recount).sum::<usize>(), self.cache.stats.bytes);
     }
-    /// How many rows a scan of everything visits.
-    fn visits(&self, view: View<'_>) -> usize {
+    /// Returns how many rows a full scan visits.
+    fn visits(&self, view: ReadView<'_>) -> usize {
         let mut visits = 0;
         let ended = self.cache.scan(&key(0), None, false, view, &mut |_, _| {
             visits += 1;
@@ -402,25 +414,25 @@ impl World {
 }
 
 #[test]
-fn rows_that_pass_through_a_queue_leave_neither_tombstones_nor_blocks() {
-    let mut world = purging_world();
+fn queue_workload_leaves_no_tombstones_or_extra_blocks() {
+    let mut world = purging_harness();
     for first in (0..40_000).step_by(20_000) {
         world.commit_and_purge(first..first + 20_000, false);
         assert!(world.cache.stats().blocks > 50);
         world.commit_and_purge(first..first + 20_000, true);
-        assert_eq!((world.visits(View::Newest), world.cache.stats().blocks), (0, 1));
+        assert_eq!((world.visits(ReadView::Newest), world.cache.stats().blocks), (0, 1));
     }
 }
 
 #[test]
 fn a_deleted_row_stays_until_the_oldest_snapshot_sees_the_deletion() {
-    let mut world = purging_world();
+    let mut world = purging_harness();
     world.commit_and_purge(0..500, false);
-    world.step(Step::Open);
+    world.step(CacheOp::Open);
     world.commit_and_purge(0..500, true);
     world.check();
-    assert_eq!(world.visits(View::Snapshot(&world.open[0])), 500);
-    world.step(Step::Close);
+    assert_eq!(world.visits(ReadView::Snapshot(&world.open[0])), 500);
+    world.step(CacheOp::Close);
     world.commit_and_purge(600..601, false);
-    assert_eq!(world.visits(View::Newest), 1);
+    assert_eq!(world.visits(ReadView::Newest), 1);
 }

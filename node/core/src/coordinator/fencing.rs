@@ -1,179 +1,209 @@
-//! Taking a seat (section 8 and II.2): fence its older epochs, resolve what they left undecided, close them.
+//! Acquiring a writer slot (RFC 1, sections 8 and II.2): fence its older epochs, resolve their undecided
+//! transactions, and close them.
 //!
 //! ```text
-//! Fence ─ Q promises ─▶ Resolve every listed transaction ─▶ Activate ─ Q accepted ─▶ Activated: seated
+//! Fence ─ Q promises ─▶ Resolve every listed transaction ─▶ Activate ─ Q accepted ─▶ Activated: acquired
 //! ```
 //!
-//! Invariants: one set of promises per ballot, and one list; nothing is proposed before the closing is
-//! chosen; the list names aborted transactions too.
+//! Invariants: each ballot has one set of promises and one list. Nothing is proposed before the epoch closure
+//! is chosen. The list includes aborted transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Coordinator, LEASED_MS, Millis, Nodes, PROMISE_GRACE_MS, RESEND_MS, each};
-use crate::acceptor::{aborts, opens};
-use crate::ids::{Ballot, Epoch, Outcome, RunId, Seat, Seq, StorageId, TxnId};
+use super::{
+    Coordinator, CoordinatorAction, LEASED_RETRY_MS, Millis, NodeSet, PROMISE_GRACE_MS, RESEND_MS, iter_nodes,
+};
+use crate::acceptor::{closure_aborts, opened_stream};
+use crate::ids::{Ballot, Epoch, Incarnation, Seq, StorageId, TxnId, TxnOutcome, WriterSlot};
 use crate::ordering::OVER;
 use crate::txn::SharedTxn;
-use crate::wire::{Closing, FencedTxn, Promise, Request};
+use crate::wire::{EpochClosure, FencedTxn, Promise, Request};
 
-/// What an answer is to.
-type Fence = (Seat, Epoch, Ballot);
+/// Identifies the fence attempt that a reply belongs to.
+type FenceId = (WriterSlot, Epoch, Ballot);
 
-pub(super) struct Fencing {
-    seat: Seat,
+pub(super) struct FenceAttempt {
+    writer_slot: WriterSlot,
     epoch: Epoch,
     ballot: Ballot,
     since: Millis,
     sent: Millis,
-    /// When those who keep to a lease were last asked.
-    asked: Millis,
+    /// When the fence was last sent to the nodes that refused it because of a lease.
+    leased_asked_at: Millis,
     tries: u32,
-    /// Who has granted this epoch to a rival: the others are asked and counted as before.
-    refused: Nodes,
-    step: Step,
+    /// Nodes that granted this epoch to a rival. The attempt continues with the other nodes.
+    refused: NodeSet,
+    phase: FencePhase,
 }
 
-/// What one node says about the seat's older epochs.
-pub(super) struct Report {
+/// One storage node's report on the writer slot's older epochs.
+pub(super) struct FenceReport {
     pub(super) settled: Vec<(Epoch, Seq)>,
     pub(super) older: BTreeMap<TxnId, FencedTxn>,
-    pub(super) closings: Vec<Closing>,
+    pub(super) closures: Vec<EpochClosure>,
 }
 
-enum Step {
+enum FencePhase {
     Wait {
         until: Millis,
     },
-    /// `leased`: who does not grant it yet.
+    /// Collecting reports. `leased` holds the nodes that refuse for now because of the current writer's
+    /// lease.
     Fence {
-        reports: BTreeMap<StorageId, Report>,
-        leased: Nodes,
+        reports: BTreeMap<StorageId, FenceReport>,
+        leased: NodeSet,
     },
     Resolve {
-        closing: Closing,
+        closure: EpochClosure,
         waiting: BTreeSet<TxnId>,
     },
     Activate {
-        closing: Closing,
-        accepted: Nodes,
+        closure: EpochClosure,
+        accepted: NodeSet,
     },
 }
 
-impl Fencing {
+impl FenceAttempt {
     pub(super) fn describe(&self) -> String {
-        let step = match &self.step {
-            Step::Wait { until } => format!("waits until {until}"),
-            Step::Fence { reports, leased } => {
-                format!("has {} reports; {} nodes keep to the holder's lease", reports.len(), leased.len())
+        let phase = match &self.phase {
+            FencePhase::Wait { until } => format!("backing off until {until}"),
+            FencePhase::Fence { reports, leased } => {
+                format!(
+                    "{} reports received; {} nodes still honor the current writer's lease",
+                    reports.len(),
+                    leased.len()
+                )
             }
-            Step::Resolve { waiting, .. } => format!("waits for {waiting:?}"),
-            Step::Activate { accepted, .. } => format!("closing accepted by {accepted:?}"),
+            FencePhase::Resolve { waiting, .. } => format!("resolving {waiting:?}"),
+            FencePhase::Activate { accepted, .. } => format!("epoch closure accepted by {accepted:?}"),
         };
-        format!("seat {} epoch {} at {:?} {step}", self.seat.0, self.epoch.0, self.ballot)
+        format!("writer slot {} epoch {} at {:?}: {phase}", self.writer_slot.0, self.epoch.0, self.ballot)
     }
-    pub(super) fn request(&self, run: RunId) -> Option<Request> {
-        match &self.step {
-            Step::Wait { .. } | Step::Resolve { .. } => None,
-            Step::Fence { .. } => {
-                Some(Request::Fence { seat: self.seat, epoch: self.epoch, run, ballot: self.ballot })
-            }
-            Step::Activate { closing, .. } => Some(Request::Activate(closing.clone())),
+    pub(super) fn request(&self, incarnation: Incarnation) -> Option<Request> {
+        match &self.phase {
+            FencePhase::Wait { .. } | FencePhase::Resolve { .. } => None,
+            FencePhase::Fence { .. } => Some(Request::Fence {
+                writer_slot: self.writer_slot,
+                epoch: self.epoch,
+                incarnation,
+                ballot: self.ballot,
+            }),
+            FencePhase::Activate { closure, .. } => Some(Request::Activate(closure.clone())),
         }
     }
 }
 
 impl Coordinator {
-    /// Begins to take the seat with this epoch, which must be above every epoch known to be granted.
-    pub(crate) fn take(&mut self, seat: Seat, epoch: Epoch) {
-        self.fence(seat, epoch, 0, Nodes::default());
+    /// Starts acquiring the writer slot. `epoch` must be above every epoch known to be granted.
+    pub(crate) fn acquire_writer_slot(&mut self, writer_slot: WriterSlot, epoch: Epoch) {
+        self.fence(writer_slot, epoch, 0, NodeSet::default());
     }
 
-    fn fence(&mut self, seat: Seat, epoch: Epoch, tries: u32, refused: Nodes) {
+    fn fence(&mut self, writer_slot: WriterSlot, epoch: Epoch, tries: u32, refused: NodeSet) {
         let (now, ballot) = (self.now, self.next_ballot());
-        let step = Step::Fence { reports: BTreeMap::new(), leased: Nodes::default() };
-        self.fencing =
-            Some(Fencing { seat, epoch, ballot, since: now, sent: now, asked: now, tries, refused, step });
-        self.out.push(Action::Broadcast(Request::Fence { seat, epoch, run: self.run, ballot }));
+        let phase = FencePhase::Fence { reports: BTreeMap::new(), leased: NodeSet::default() };
+        self.fencing = Some(FenceAttempt {
+            writer_slot,
+            epoch,
+            ballot,
+            since: now,
+            sent: now,
+            leased_asked_at: now,
+            tries,
+            refused,
+            phase,
+        });
+        self.out.push(CoordinatorAction::Broadcast(Request::Fence {
+            writer_slot,
+            epoch,
+            incarnation: self.incarnation,
+            ballot,
+        }));
     }
 
-    pub(super) fn fence_again(&mut self) {
+    pub(super) fn retry_fence(&mut self) {
         let Some(fencing) = &self.fencing else { return };
-        let (seat, epoch, tries, refused) = (fencing.seat, fencing.epoch, fencing.tries + 1, fencing.refused);
-        self.fence(seat, epoch, tries, refused);
+        let (writer_slot, epoch, tries, refused) =
+            (fencing.writer_slot, fencing.epoch, fencing.tries + 1, fencing.refused);
+        self.fence(writer_slot, epoch, tries, refused);
     }
 
-    fn current_fence(&mut self, fence: Fence) -> Option<&mut Fencing> {
-        self.fencing.as_mut().filter(|fencing| (fencing.seat, fencing.epoch, fencing.ballot) == fence)
+    fn current_fence(&mut self, fence: FenceId) -> Option<&mut FenceAttempt> {
+        self.fencing.as_mut().filter(|fencing| (fencing.writer_slot, fencing.epoch, fencing.ballot) == fence)
     }
 
-    pub(super) fn fence_ok(&mut self, node: StorageId, fence: Fence, report: Report) {
+    pub(super) fn on_fence_ok(&mut self, node: StorageId, fence: FenceId, report: FenceReport) {
         let Some(fencing) = self.current_fence(fence) else { return };
-        let Step::Fence { reports, leased } = &mut fencing.step else { return };
+        let FencePhase::Fence { reports, leased } = &mut fencing.phase else { return };
         reports.insert(node, report);
         leased.remove(node);
-        self.look_at_reports();
+        self.evaluate_fence_reports();
     }
 
-    /// A node keeps to the lease of the seat's holder. It is asked again soon; if all do, the seat is left alone.
-    pub(super) fn fence_leased(&mut self, node: StorageId, fence: Fence) {
+    /// Handles a node that still honors the current writer's lease. The fence is retried soon, or abandoned
+    /// if all nodes honor the lease.
+    pub(super) fn on_fence_leased(&mut self, node: StorageId, fence: FenceId) {
         let up = self.up;
         let Some(fencing) = self.current_fence(fence) else { return };
-        let others = up.minus(fencing.refused);
-        let Step::Fence { reports, leased } = &mut fencing.step else { return };
+        let others = up.difference(fencing.refused);
+        let FencePhase::Fence { reports, leased } = &mut fencing.phase else { return };
         leased.add(node);
-        if reports.is_empty() && others.minus(*leased).len() == 0 {
+        if reports.is_empty() && others.difference(*leased).len() == 0 {
             let before = Epoch(fencing.epoch.0.saturating_sub(1));
             self.fencing = None;
-            return self.out.push(Action::TakeFailed(before));
+            return self.out.push(CoordinatorAction::AcquireFailed(before));
         }
-        self.look_at_reports();
+        self.evaluate_fence_reports();
     }
 
-    fn look_at_reports(&mut self) {
-        let (up, now, quorum, run) = (self.up, self.now, self.quorum.write(), self.run);
+    fn evaluate_fence_reports(&mut self) {
+        let (up, now, quorum, incarnation) = (self.up, self.now, self.quorum.write(), self.incarnation);
         let Some(fencing) = self.fencing.as_mut() else { return };
-        let others = up.minus(fencing.refused);
-        let Step::Fence { reports, leased } = &mut fencing.step else { return };
-        let complete = each(others).all(|node| reports.contains_key(&node) || leased.has(node));
+        let others = up.difference(fencing.refused);
+        let FencePhase::Fence { reports, leased } = &mut fencing.phase else { return };
+        let complete = iter_nodes(others).all(|node| reports.contains_key(&node) || leased.contains(node));
         if reports.len() < quorum || !(complete || now.saturating_sub(fencing.since) >= PROMISE_GRACE_MS) {
             return;
         }
         let reports = std::mem::take(reports);
-        let mut closing = Closing {
-            seat: fencing.seat,
+        let mut closure = EpochClosure {
+            writer_slot: fencing.writer_slot,
             epoch: fencing.epoch,
-            run,
+            incarnation,
             ballot: fencing.ballot,
-            settled: furthest(&reports),
+            settled: max_settled(&reports),
             listed: Vec::new(),
             bodies: Vec::new(),
         };
         let mut waiting = BTreeSet::new();
         let mut views = Vec::new();
-        for (txn, view) in listed(&reports, &closing) {
+        for (txn, view) in listed(&reports, &closure) {
             match view {
-                View::Decided(outcome, body) => {
-                    closing.listed.push((txn, outcome));
-                    closing.bodies.extend(body);
+                ReportedTxn::Decided(outcome, body) => {
+                    closure.listed.push((txn, outcome));
+                    closure.bodies.extend(body);
                 }
-                View::Open(promises) => {
+                ReportedTxn::Undecided(promises) => {
                     waiting.insert(txn);
                     views.push((txn, promises));
                 }
             }
         }
         let ballot = fencing.ballot;
-        fencing.step = Step::Resolve { closing, waiting };
+        fencing.phase = FencePhase::Resolve { closure, waiting };
         for (txn, promises) in views {
-            self.seed_recovery(txn, ballot, promises);
+            self.start_recovery_from_fence(txn, ballot, promises);
         }
         self.activate_if_resolved();
     }
 
-    /// A transaction of the list is decided; `None` if its outcome is settled but no longer known.
-    pub(super) fn fence_resolved(&mut self, txn: TxnId, decided: Option<(Outcome, SharedTxn)>) {
+    /// Adds a resolved transaction to the epoch closure. `decided` is `None` if the body is unknown, or if
+    /// the transaction is settled but its outcome is forgotten.
+    pub(super) fn on_fenced_txn_resolved(&mut self, txn: TxnId, decided: Option<(TxnOutcome, SharedTxn)>) {
         let outcome = self.resolved.get(&txn).copied();
-        let Some(Fencing { step: Step::Resolve { closing, waiting }, .. }) = self.fencing.as_mut() else {
+        let Some(FenceAttempt { phase: FencePhase::Resolve { closure, waiting }, .. }) =
+            self.fencing.as_mut()
+        else {
             return;
         };
         if !waiting.remove(&txn) {
@@ -181,12 +211,13 @@ impl Coordinator {
         }
         match (decided, outcome) {
             (Some((outcome, body)), _) => {
-                closing.listed.push((txn, outcome));
-                closing.bodies.extend((outcome == Outcome::Commit).then_some(body));
+                closure.listed.push((txn, outcome));
+                closure.bodies.extend((outcome == TxnOutcome::Commit).then_some(body));
             }
-            (None, Some(outcome)) => closing.listed.push((txn, outcome)),
-            // Settled everywhere below what some node has folded: a new set of reports shows it.
-            (None, None) => return self.fence_again(),
+            (None, Some(outcome)) => closure.listed.push((txn, outcome)),
+            // A node has settled the transaction and forgotten its outcome. A new set of reports will show it
+            // as settled.
+            (None, None) => return self.retry_fence(),
         }
         self.activate_if_resolved();
     }
@@ -194,99 +225,105 @@ impl Coordinator {
     fn activate_if_resolved(&mut self) {
         let now = self.now;
         let Some(fencing) = self.fencing.as_mut() else { return };
-        let Step::Resolve { closing, waiting } = &mut fencing.step else { return };
+        let FencePhase::Resolve { closure, waiting } = &mut fencing.phase else { return };
         if !waiting.is_empty() {
             return;
         }
-        closing.listed.sort();
-        let closing = closing.clone();
-        self.out.push(Action::Broadcast(Request::Activate(closing.clone())));
+        closure.listed.sort();
+        let closure = closure.clone();
+        self.out.push(CoordinatorAction::Broadcast(Request::Activate(closure.clone())));
         fencing.sent = now;
-        fencing.step = Step::Activate { closing, accepted: Nodes::default() };
+        fencing.phase = FencePhase::Activate { closure, accepted: NodeSet::default() };
     }
 
-    pub(super) fn activate_ok(&mut self, node: StorageId, fence: Fence) {
+    pub(super) fn on_activate_ok(&mut self, node: StorageId, fence: FenceId) {
         let quorum = self.quorum.write();
         let Some(fencing) = self.current_fence(fence) else { return };
-        let Step::Activate { closing, accepted } = &mut fencing.step else { return };
+        let FencePhase::Activate { closure, accepted } = &mut fencing.phase else { return };
         accepted.add(node);
         if accepted.len() < quorum {
             return;
         }
-        let closing = closing.clone();
+        let closure = closure.clone();
         self.fencing = None;
         self.next = Seq(1);
-        self.out.push(Action::Broadcast(Request::Activated(closing.clone())));
-        self.out.push(Action::Seated(opens(&closing)));
-        self.closing = Some(closing);
+        self.out.push(CoordinatorAction::Broadcast(Request::Activated(closure.clone())));
+        self.out.push(CoordinatorAction::WriterSlotAcquired(opened_stream(&closure)));
+        self.closure = Some(closure);
     }
 
-    /// A fence or a closing is refused; `granted`: the highest epoch that the node is known to have granted.
-    pub(super) fn fence_nack(&mut self, node: StorageId, fence: Fence, granted: Epoch) {
+    /// Handles a rejected fence or epoch closure. `granted` is the highest epoch that the node is known to
+    /// have granted.
+    pub(super) fn on_fence_nack(&mut self, node: StorageId, fence: FenceId, granted: Epoch) {
         let (up, quorum) = (self.up, self.quorum.write());
         let Some(fencing) = self.current_fence(fence) else { return };
         let epoch = fencing.epoch;
         if granted == epoch {
             fencing.refused.add(node);
         }
-        if granted > epoch || up.minus(fencing.refused).len() < quorum {
+        if granted > epoch || up.difference(fencing.refused).len() < quorum {
             self.fencing = None;
-            return self.out.push(Action::TakeFailed(granted.max(epoch)));
+            return self.out.push(CoordinatorAction::AcquireFailed(granted.max(epoch)));
         }
-        if fencing.refused.has(node) {
-            return self.look_at_reports();
+        if fencing.refused.contains(node) {
+            return self.evaluate_fence_reports();
         }
         let (tries, since) = (fencing.tries, fencing.since);
-        let until = self.now + self.duel_pause(tries, since);
+        let until = self.now + self.recovery_backoff(tries, since);
         if let Some(fencing) = &mut self.fencing {
-            fencing.step = Step::Wait { until };
+            fencing.phase = FencePhase::Wait { until };
         }
     }
 
     pub(super) fn poll_fencing(&mut self) {
-        let (now, run) = (self.now, self.run);
+        let (now, incarnation) = (self.now, self.incarnation);
         let Some(fencing) = &mut self.fencing else { return };
-        match &fencing.step {
-            Step::Wait { until } if *until <= now => self.fence_again(),
-            Step::Fence { .. } | Step::Activate { .. } if now.saturating_sub(fencing.sent) >= RESEND_MS => {
+        match &fencing.phase {
+            FencePhase::Wait { until } if *until <= now => self.retry_fence(),
+            FencePhase::Fence { .. } | FencePhase::Activate { .. }
+                if now.saturating_sub(fencing.sent) >= RESEND_MS =>
+            {
                 fencing.sent = now;
-                self.out.extend(fencing.request(run).map(Action::Broadcast));
+                self.out.extend(fencing.request(incarnation).map(CoordinatorAction::Broadcast));
             }
-            Step::Fence { leased, .. } => {
+            FencePhase::Fence { leased, .. } => {
                 let leased = *leased;
-                if now.saturating_sub(fencing.asked) >= LEASED_MS
-                    && let Some(request) = fencing.request(run)
+                if now.saturating_sub(fencing.leased_asked_at) >= LEASED_RETRY_MS
+                    && let Some(request) = fencing.request(incarnation)
                 {
-                    fencing.asked = now;
-                    self.out.extend(each(leased).map(|node| Action::Send(node, request.clone())));
+                    fencing.leased_asked_at = now;
+                    self.out.extend(
+                        iter_nodes(leased).map(|node| CoordinatorAction::Send(node, request.clone())),
+                    );
                 }
-                self.look_at_reports();
+                self.evaluate_fence_reports();
             }
-            Step::Wait { .. } | Step::Resolve { .. } | Step::Activate { .. } => {}
+            FencePhase::Wait { .. } | FencePhase::Resolve { .. } | FencePhase::Activate { .. } => {}
         }
     }
 }
 
-enum View {
-    Decided(Outcome, Option<SharedTxn>),
-    Open(BTreeMap<StorageId, Promise>),
+enum ReportedTxn {
+    Decided(TxnOutcome, Option<SharedTxn>),
+    Undecided(BTreeMap<StorageId, Promise>),
 }
 
-/// By stream, how far any node of the view has everything settled. What is over at one of them is over at all.
-fn furthest(reports: &BTreeMap<StorageId, Report>) -> Vec<(Epoch, Seq)> {
+/// Returns, per stream, the highest settled position in any report. An epoch that is over on one node is over
+/// on all.
+fn max_settled(reports: &BTreeMap<StorageId, FenceReport>) -> Vec<(Epoch, Seq)> {
     let mut settled: BTreeMap<Epoch, Seq> = BTreeMap::new();
     for (epoch, seq) in reports.values().flat_map(|report| &report.settled) {
-        let furthest = settled.entry(*epoch).or_default();
-        *furthest = (*furthest).max(*seq);
+        let max_settled = settled.entry(*epoch).or_default();
+        *max_settled = (*max_settled).max(*seq);
     }
     let over = settled.iter().rev().find(|(_, seq)| **seq == OVER).map(|(epoch, _)| *epoch);
     settled.into_iter().filter(|(epoch, _)| over.is_none_or(|over| *epoch >= over)).collect()
 }
 
-/// Every older transaction that any node of the view has a record of, beyond what is settled.
-fn listed(reports: &BTreeMap<StorageId, Report>, closing: &Closing) -> Vec<(TxnId, View)> {
+/// Returns every transaction of an older epoch that appears in a report and is beyond the settled positions.
+fn listed(reports: &BTreeMap<StorageId, FenceReport>, closure: &EpochClosure) -> Vec<(TxnId, ReportedTxn)> {
     let all = reports.values().flat_map(|report| report.older.keys().copied());
-    let txns: BTreeSet<TxnId> = all.filter(|txn| aborts(closing, *txn)).collect();
+    let txns: BTreeSet<TxnId> = all.filter(|txn| closure_aborts(closure, *txn)).collect();
     let mut listed = Vec::new();
     for txn in txns {
         let mut promises = BTreeMap::new();
@@ -296,22 +333,25 @@ fn listed(reports: &BTreeMap<StorageId, Report>, closing: &Closing) -> Vec<(TxnI
             let own = report.older.get(&txn);
             decided = decided.or(own.and_then(|older| older.decided));
             body = body.or_else(|| own.and_then(|older| older.promise.body.clone()));
-            let covered =
-                report.closings.iter().filter(|other| other.epoch <= closing.epoch && aborts(other, txn));
-            let covered = covered.map(|other| (other.ballot, Outcome::Abort)).max();
-            let mut promise = own.map_or_else(|| silent(txn, closing.ballot), |older| older.promise.clone());
+            let covered = report
+                .closures
+                .iter()
+                .filter(|other| other.epoch <= closure.epoch && closure_aborts(other, txn));
+            let covered = covered.map(|other| (other.ballot, TxnOutcome::Abort)).max();
+            let mut promise =
+                own.map_or_else(|| empty_promise(txn, closure.ballot), |older| older.promise.clone());
             promise.accepted = promise.accepted.max(covered);
             promises.insert(*node, promise);
         }
         listed.push(match decided {
-            Some(outcome) => (txn, View::Decided(outcome, body)),
-            None => (txn, View::Open(promises)),
+            Some(outcome) => (txn, ReportedTxn::Decided(outcome, body)),
+            None => (txn, ReportedTxn::Undecided(promises)),
         });
     }
     listed
 }
 
-/// A node that has no record of the transaction promises without having voted.
-fn silent(txn: TxnId, ballot: Ballot) -> Promise {
+/// Returns the implicit promise of a node that does not know the transaction and has not voted on it.
+fn empty_promise(txn: TxnId, ballot: Ballot) -> Promise {
     Promise { txn, ballot, vote: None, accepted: None, body: None, holders: Vec::new() }
 }

@@ -1,60 +1,67 @@
-//! Recovery of one transaction by ballots (section 7 and II.1): anybody may, at any time.
+//! Recovery of an undecided transaction by ballots (RFC 1, sections 7 and II.1). Any node may start one at
+//! any time.
 //!
-//! A view of promises forces COMMIT when the highest accepted value is COMMIT, or when the nodes not in
-//! the view could complete a fast commit; otherwise the outcome is ABORT. CONFLICT-FIRST: before COMMIT is
-//! proposed by the second rule, every holder in the view that conflicts with the transaction's writes is
-//! recovered, and its ABORT delivered.
+//! A *view* is a quorum of promises. It forces COMMIT if its highest accepted value is COMMIT or, with no
+//! accepted value, if the nodes outside the view could complete a fast commit. Otherwise the outcome is
+//! ABORT.
+//!
+//! CONFLICT-FIRST: before COMMIT is proposed under the second rule, every transaction in the view whose write
+//! intent conflicts with this transaction's writes is recovered, and its ABORT is delivered.
 
 use std::collections::BTreeMap;
 
-use super::{Action, Coordinator, Millis, Nodes, PROMISE_GRACE_MS, RESEND_MS, each};
-use crate::ids::{Ballot, Outcome, StorageId, TxnId};
-use crate::mistakes::{self, Mistake};
+use super::{Coordinator, CoordinatorAction, Millis, NodeSet, PROMISE_GRACE_MS, RESEND_MS, iter_nodes};
+use crate::ids::{Ballot, StorageId, TxnId, TxnOutcome};
+use crate::injected_bugs::{self, InjectedBug};
 use crate::txn::SharedTxn;
 use crate::wire::{Promise, Request};
 
-pub(super) struct Recovery {
+pub(super) struct TxnRecovery {
     body: Option<SharedTxn>,
-    /// Told to every node that promised: then their lists of holders are complete.
-    told: bool,
-    step: Step,
-    /// A blocked recovery or a fence waits for the outcome: it cannot be dropped.
-    pub(super) wanted: bool,
+    /// Whether every node that promised had the body. Only then are their lists of conflicting write intents
+    /// complete.
+    body_sent: bool,
+    phase: RecoveryPhase,
+    /// Whether a blocked recovery or a fence needs the outcome, so this recovery must not be cancelled.
+    pub(super) required: bool,
     tries: u32,
     /// When the last attempt began.
     began: Millis,
 }
 
-enum Step {
-    /// Perhaps it is decided without help.
+enum RecoveryPhase {
+    /// Waiting, in case the transaction is decided without recovery.
     Wait { until: Millis },
-    /// Asking.
+    /// Paxos phase 1: collecting promises.
     Prepare { ballot: Ballot, promises: BTreeMap<StorageId, Promise>, since: Millis, sent: Millis },
-    /// COMMIT is due, but first these have to be resolved.
+    /// COMMIT is forced, but these conflicting transactions must be resolved first.
     Conflicts { ballot: Ballot, on: Vec<TxnId> },
-    /// Proposing. `blocked`: whose slots a node keeps for somebody else.
-    Accept { ballot: Ballot, value: Outcome, accepted: Nodes, blocked: Vec<TxnId>, sent: Millis },
+    /// Paxos phase 2: proposing the value. `blocked` lists the transactions whose write intents block it on
+    /// some node.
+    Accept { ballot: Ballot, value: TxnOutcome, accepted: NodeSet, blocked: Vec<TxnId>, sent: Millis },
 }
 
-impl Recovery {
+impl TxnRecovery {
     pub(super) fn describe(&self) -> String {
-        match &self.step {
-            Step::Wait { until } => format!("waits until {until}"),
-            Step::Prepare { ballot, promises, .. } => {
-                format!("has {} promises at {ballot:?}", promises.len())
+        match &self.phase {
+            RecoveryPhase::Wait { until } => format!("waiting until {until}"),
+            RecoveryPhase::Prepare { ballot, promises, .. } => {
+                format!("{} promises at {ballot:?}", promises.len())
             }
-            Step::Conflicts { on, .. } => format!("waits for {on:?}"),
-            Step::Accept { ballot, value, accepted, .. } => format!("{value:?} at {ballot:?}: {accepted:?}"),
+            RecoveryPhase::Conflicts { on, .. } => format!("waiting for conflicting transactions {on:?}"),
+            RecoveryPhase::Accept { ballot, value, accepted, .. } => {
+                format!("{value:?} at {ballot:?}: {accepted:?}")
+            }
         }
     }
-    /// The request that is outstanding, for a node that has just connected.
+    /// Returns the outstanding request, for retransmission or for a node that has just connected.
     pub(super) fn request(&self, txn: TxnId) -> Option<Request> {
-        match &self.step {
-            Step::Wait { .. } | Step::Conflicts { .. } => None,
-            Step::Prepare { ballot, .. } => {
+        match &self.phase {
+            RecoveryPhase::Wait { .. } | RecoveryPhase::Conflicts { .. } => None,
+            RecoveryPhase::Prepare { ballot, .. } => {
                 Some(Request::Prepare { txn, ballot: *ballot, body: self.body.clone() })
             }
-            Step::Accept { ballot, value, .. } => {
+            RecoveryPhase::Accept { ballot, value, .. } => {
                 Some(Request::Accept { txn, ballot: *ballot, value: *value, body: self.body.clone() })
             }
         }
@@ -62,62 +69,71 @@ impl Recovery {
 }
 
 impl Coordinator {
-    pub(super) fn start_recovery(&mut self, txn: TxnId, body: Option<SharedTxn>, patience: Millis) {
+    pub(super) fn start_recovery(&mut self, txn: TxnId, body: Option<SharedTxn>, delay: Millis) {
         if let Some(recovery) = self.recoveries.get_mut(&txn) {
             if recovery.body.is_none() {
                 recovery.body = body;
             }
-            // Its writer may be gone by now. A pause between two attempts, though, stays as long as it is.
-            if let (Step::Wait { until }, 0) = (&mut recovery.step, recovery.tries) {
-                *until = (*until).min(self.now + patience);
+            // Shorten the initial wait, because the writer may have failed since. A backoff between attempts
+            // is never shortened.
+            if let (RecoveryPhase::Wait { until }, 0) = (&mut recovery.phase, recovery.tries) {
+                *until = (*until).min(self.now + delay);
             }
             return;
         }
-        let step = Step::Wait { until: self.now + patience };
-        self.recoveries
-            .insert(txn, Recovery { body, told: false, step, wanted: false, tries: 0, began: self.now });
-        if patience == 0 {
+        let phase = RecoveryPhase::Wait { until: self.now + delay };
+        self.recoveries.insert(
+            txn,
+            TxnRecovery { body, body_sent: false, phase, required: false, tries: 0, began: self.now },
+        );
+        if delay == 0 {
             self.prepare(txn);
         }
     }
 
-    fn want_recovery(&mut self, txn: &SharedTxn, patience: Millis) {
-        self.start_recovery(txn.id, Some(txn.clone()), patience);
+    fn require_recovery(&mut self, txn: &SharedTxn, delay: Millis) {
+        self.start_recovery(txn.id, Some(txn.clone()), delay);
         if let Some(recovery) = self.recoveries.get_mut(&txn.id) {
-            recovery.wanted = true;
+            recovery.required = true;
         }
     }
 
-    /// A recovery whose promises a fence has collected already.
-    pub(super) fn seed_recovery(
+    /// Starts a recovery with the promises that a fence has already collected.
+    pub(super) fn start_recovery_from_fence(
         &mut self,
         txn: TxnId,
         ballot: Ballot,
         promises: BTreeMap<StorageId, Promise>,
     ) {
         let body = promises.values().find_map(|promise| promise.body.clone());
-        // A node without the record could neither say who holds its slots nor reserve them. If COMMIT is due by
-        // counting, a rival may become due to commit there: then each would block the other, for ever.
-        let told = promises.values().all(|promise| promise.body.is_some());
-        let step = Step::Prepare { ballot, promises, since: 0, sent: self.now };
-        self.recoveries.insert(txn, Recovery { body, told, step, wanted: true, tries: 0, began: self.now });
-        self.look_at_promises(txn);
+        // A node without the body could neither report conflicting write intents nor reserve the version
+        // slots. If the vote count forces COMMIT, a rival could also be forced to commit there, and the two
+        // would block each other forever.
+        let body_sent = promises.values().all(|promise| promise.body.is_some());
+        let phase = RecoveryPhase::Prepare { ballot, promises, since: 0, sent: self.now };
+        self.recoveries
+            .insert(txn, TxnRecovery { body, body_sent, phase, required: true, tries: 0, began: self.now });
+        self.evaluate_promises(txn);
     }
 
     fn prepare(&mut self, txn: TxnId) {
         let ballot = self.next_ballot();
         let now = self.now;
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
-        recovery.step = Step::Prepare { ballot, promises: BTreeMap::new(), since: now, sent: now };
-        recovery.told = recovery.body.is_some();
+        recovery.phase = RecoveryPhase::Prepare { ballot, promises: BTreeMap::new(), since: now, sent: now };
+        recovery.body_sent = recovery.body.is_some();
         recovery.tries += 1;
         recovery.began = now;
-        self.out.push(Action::Broadcast(Request::Prepare { txn, ballot, body: recovery.body.clone() }));
+        self.out.push(CoordinatorAction::Broadcast(Request::Prepare {
+            txn,
+            ballot,
+            body: recovery.body.clone(),
+        }));
     }
 
-    /// Starts everything over: answers were counted that do not count together any more.
+    /// Restarts all active recoveries, because their replies were counted under older disk generations.
     pub(super) fn restart_recoveries(&mut self) {
-        let asked = |recovery: &Recovery| !matches!(recovery.step, Step::Wait { .. });
+        let asked = |recovery: &TxnRecovery| !matches!(recovery.phase, RecoveryPhase::Wait { .. });
         let all: Vec<TxnId> =
             self.recoveries.iter().filter(|(_, recovery)| asked(recovery)).map(|(txn, _)| *txn).collect();
         for txn in all {
@@ -125,20 +141,20 @@ impl Coordinator {
         }
     }
 
-    /// Starts over with a higher ballot, after a pause that differs between recoverers.
+    /// Schedules a retry with a higher ballot after a random delay.
     fn back_off(&mut self, txn: TxnId) {
         let Some(recovery) = self.recoveries.get(&txn) else { return };
         let (tries, began) = (recovery.tries, recovery.began);
-        let until = self.now + self.duel_pause(tries, began);
+        let until = self.now + self.recovery_backoff(tries, began);
         if let Some(recovery) = self.recoveries.get_mut(&txn) {
-            recovery.step = Step::Wait { until };
+            recovery.phase = RecoveryPhase::Wait { until };
         }
     }
 
-    pub(super) fn promised(&mut self, node: StorageId, promise: Promise) {
+    pub(super) fn on_promise(&mut self, node: StorageId, promise: Promise) {
         let txn = promise.txn;
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
-        let Step::Prepare { ballot, promises, .. } = &mut recovery.step else { return };
+        let RecoveryPhase::Prepare { ballot, promises, .. } = &mut recovery.phase else { return };
         if *ballot != promise.ballot {
             return;
         }
@@ -146,60 +162,63 @@ impl Coordinator {
             recovery.body = promise.body.clone();
         }
         promises.insert(node, promise);
-        self.look_at_promises(txn);
+        self.evaluate_promises(txn);
     }
 
-    fn look_at_promises(&mut self, txn: TxnId) {
+    fn evaluate_promises(&mut self, txn: TxnId) {
         let Some(recovery) = self.recoveries.get(&txn) else { return };
-        let Step::Prepare { ballot, promises, since, .. } = &recovery.step else { return };
+        let RecoveryPhase::Prepare { ballot, promises, since, .. } = &recovery.phase else { return };
         let ballot = *ballot;
-        let complete = each(self.up).all(|node| promises.contains_key(&node));
+        let complete = iter_nodes(self.up).all(|node| promises.contains_key(&node));
         let waited = self.now.saturating_sub(*since) >= PROMISE_GRACE_MS;
         if promises.len() < self.quorum.write() || !(complete || waited) {
             return;
         }
-        let Some((value, mut first)) = self.choose(recovery, promises) else { return self.prepare(txn) };
+        let Some((value, mut first)) = self.choose_value(recovery, promises) else {
+            return self.prepare(txn);
+        };
         first.retain(|holder| !self.resolved.contains_key(&holder.id));
         if first.is_empty() {
-            return self.propose_at(txn, ballot, value);
+            return self.send_accept(txn, ballot, value);
         }
-        // Each of two may be due to COMMIT before the other in its own view; in one shared view only one of them
-        // can be. Both start over, and a later view has all nodes that answer.
+        // Two conflicting transactions can each be forced to COMMIT in their own view, but not in a shared
+        // view. On such a cycle both restart, and a later view includes all responding nodes.
         let cycle = first.iter().any(|holder| self.waits_for(holder.id, txn));
         if let (false, Some(recovery)) = (cycle, self.recoveries.get_mut(&txn)) {
-            recovery.step = Step::Conflicts { ballot, on: first.iter().map(|holder| holder.id).collect() };
-            recovery.wanted = true;
+            recovery.phase =
+                RecoveryPhase::Conflicts { ballot, on: first.iter().map(|holder| holder.id).collect() };
+            recovery.required = true;
         } else {
             self.back_off(txn);
             first.iter().for_each(|holder| self.back_off(holder.id));
         }
         for holder in first {
-            self.want_recovery(&holder, 0);
+            self.require_recovery(&holder, 0);
         }
     }
 
     fn waits_for(&self, waiting: TxnId, target: TxnId) -> bool {
-        let step = self.recoveries.get(&waiting).map(|recovery| &recovery.step);
-        let Some(Step::Conflicts { on, .. }) = step else { return false };
+        let phase = self.recoveries.get(&waiting).map(|recovery| &recovery.phase);
+        let Some(RecoveryPhase::Conflicts { on, .. }) = phase else { return false };
         on.contains(&target) || on.iter().any(|next| *next != waiting && self.waits_for(*next, target))
     }
 
-    /// What to propose, and whom to resolve first. `None`: the record was not known when the promises were asked for, so
-    /// they are asked for again with it.
-    fn choose(
+    /// Returns the value to propose and the conflicting transactions to resolve first. Returns `None` if the
+    /// prepare request lacked the body and must be repeated with it.
+    fn choose_value(
         &self,
-        recovery: &Recovery,
+        recovery: &TxnRecovery,
         promises: &BTreeMap<StorageId, Promise>,
-    ) -> Option<(Outcome, Vec<SharedTxn>)> {
+    ) -> Option<(TxnOutcome, Vec<SharedTxn>)> {
         if let Some((_, value)) = promises.values().filter_map(|promise| promise.accepted).max() {
             return Some((value, Vec::new()));
         }
         let accepts = promises.values().filter(|promise| promise.vote == Some(true)).count();
         let must_commit = self.quorum.must_commit(promises.len(), accepts);
-        if !must_commit || mistakes::made(Mistake::SkipMustCommit) {
-            return Some((Outcome::Abort, Vec::new()));
+        if !must_commit || injected_bugs::is_injected(InjectedBug::SkipMustCommit) {
+            return Some((TxnOutcome::Abort, Vec::new()));
         }
-        if !recovery.told {
+        if !recovery.body_sent {
             return None;
         }
         let mut holders: Vec<SharedTxn> = Vec::new();
@@ -208,49 +227,49 @@ impl Coordinator {
                 holders.push(holder.clone());
             }
         }
-        Some((Outcome::Commit, holders))
+        Some((TxnOutcome::Commit, holders))
     }
 
-    fn propose_at(&mut self, txn: TxnId, ballot: Ballot, value: Outcome) {
+    fn send_accept(&mut self, txn: TxnId, ballot: Ballot, value: TxnOutcome) {
         let now = self.now;
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
         let body = recovery.body.clone();
-        if value == Outcome::Commit && body.is_none() {
-            // Accepted as COMMIT somewhere, so some node has the record: ask until it answers.
+        if value == TxnOutcome::Commit && body.is_none() {
+            // Some node accepted COMMIT and therefore has the body. Retry until that node responds.
             return self.back_off(txn);
         }
-        let (accepted, blocked) = (Nodes::default(), Vec::new());
-        recovery.step = Step::Accept { ballot, value, accepted, blocked, sent: now };
-        self.out.push(Action::Broadcast(Request::Accept { txn, ballot, value, body }));
+        let (accepted, blocked) = (NodeSet::default(), Vec::new());
+        recovery.phase = RecoveryPhase::Accept { ballot, value, accepted, blocked, sent: now };
+        self.out.push(CoordinatorAction::Broadcast(Request::Accept { txn, ballot, value, body }));
     }
 
-    pub(super) fn recovery_accepted(&mut self, node: StorageId, txn: TxnId, at: Ballot, of: Outcome) {
+    pub(super) fn on_recovery_accepted(&mut self, node: StorageId, txn: TxnId, at: Ballot, of: TxnOutcome) {
         let quorum = self.quorum.write();
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
-        let Step::Accept { ballot, value, accepted, .. } = &mut recovery.step else { return };
+        let RecoveryPhase::Accept { ballot, value, accepted, .. } = &mut recovery.phase else { return };
         if *ballot != at || *value != of {
             return;
         }
         accepted.add(node);
         if accepted.len() >= quorum {
-            self.recovered(txn, of);
+            self.finish_recovery(txn, of);
         }
     }
 
-    pub(super) fn recovery_refused(&mut self, txn: TxnId, at: Ballot) {
+    pub(super) fn on_recovery_nack(&mut self, txn: TxnId, at: Ballot) {
         let Some(recovery) = self.recoveries.get(&txn) else { return };
-        let current = match &recovery.step {
-            Step::Prepare { ballot, .. } | Step::Accept { ballot, .. } => *ballot == at,
-            Step::Wait { .. } | Step::Conflicts { .. } => false,
+        let current = match &recovery.phase {
+            RecoveryPhase::Prepare { ballot, .. } | RecoveryPhase::Accept { ballot, .. } => *ballot == at,
+            RecoveryPhase::Wait { .. } | RecoveryPhase::Conflicts { .. } => false,
         };
         if current {
             self.back_off(txn);
         }
     }
 
-    pub(super) fn recovery_blocked(&mut self, txn: TxnId, at: Ballot, by: Vec<SharedTxn>) {
+    pub(super) fn on_recovery_blocked(&mut self, txn: TxnId, at: Ballot, by: Vec<SharedTxn>) {
         let Some(recovery) = self.recoveries.get_mut(&txn) else { return };
-        let Step::Accept { ballot, blocked, .. } = &mut recovery.step else { return };
+        let RecoveryPhase::Accept { ballot, blocked, .. } = &mut recovery.phase else { return };
         if *ballot != at {
             return;
         }
@@ -258,61 +277,66 @@ impl Coordinator {
         for holder in by {
             if let Some(outcome) = self.resolved.get(&holder.id).copied() {
                 let decision = Request::Decide { txn: holder.id, outcome, body: Some(holder) };
-                self.out.push(Action::Broadcast(decision));
+                self.out.push(CoordinatorAction::Broadcast(decision));
             } else {
-                self.want_recovery(&holder, PROMISE_GRACE_MS);
+                self.require_recovery(&holder, PROMISE_GRACE_MS);
             }
         }
     }
 
-    /// Decided long ago and forgotten: nobody holds anything for it any more. It may have been committed, so whoever
-    /// waited for it needs a fresh view.
-    pub(super) fn recovery_forgotten(&mut self, txn: TxnId) {
+    /// Ends the recovery of a transaction whose outcome was decided long ago and forgotten. It has no write
+    /// intents left, but it may have committed, so recoveries that waited for it need a fresh view.
+    pub(super) fn on_outcome_forgotten(&mut self, txn: TxnId) {
         if self.recoveries.remove(&txn).is_some() {
-            self.recovery_unblocked(txn, Outcome::Commit);
-            self.fence_resolved(txn, None);
+            self.unblock_recoveries(txn, TxnOutcome::Commit);
+            self.on_fenced_txn_resolved(txn, None);
         }
     }
 
-    pub(super) fn recovered(&mut self, txn: TxnId, outcome: Outcome) {
+    pub(super) fn finish_recovery(&mut self, txn: TxnId, outcome: TxnOutcome) {
         let Some(recovery) = self.recoveries.remove(&txn) else { return };
-        self.remember(txn, outcome);
-        self.out.push(Action::Broadcast(Request::Decide { txn, outcome, body: recovery.body.clone() }));
-        self.out.push(Action::Resolved(txn, outcome));
+        self.remember_outcome(txn, outcome);
+        self.out.push(CoordinatorAction::Broadcast(Request::Decide {
+            txn,
+            outcome,
+            body: recovery.body.clone(),
+        }));
+        self.out.push(CoordinatorAction::Resolved(txn, outcome));
         if self.open.contains_key(&txn) {
             self.decide_own(txn, outcome);
         }
-        self.recovery_unblocked(txn, outcome);
-        self.fence_resolved(txn, recovery.body.map(|body| (outcome, body)));
+        self.unblock_recoveries(txn, outcome);
+        self.on_fenced_txn_resolved(txn, recovery.body.map(|body| (outcome, body)));
     }
 
-    /// A transaction that others waited for is decided; its decision is on its way to every node.
-    pub(super) fn recovery_unblocked(&mut self, txn: TxnId, outcome: Outcome) {
+    /// Resumes the recoveries that waited for `txn`, whose decision has been broadcast.
+    pub(super) fn unblock_recoveries(&mut self, txn: TxnId, outcome: TxnOutcome) {
         let waiting: Vec<TxnId> = self
             .recoveries
             .iter()
-            .filter(|(_, recovery)| matches!(&recovery.step, Step::Conflicts { on, .. } if on.contains(&txn)))
+            .filter(|(_, recovery)| matches!(&recovery.phase, RecoveryPhase::Conflicts { on, .. } if on.contains(&txn)))
             .map(|(id, _)| *id)
             .collect();
         for id in waiting {
             let Some(recovery) = self.recoveries.get_mut(&id) else { continue };
-            let Step::Conflicts { ballot, on } = &mut recovery.step else { continue };
+            let RecoveryPhase::Conflicts { ballot, on } = &mut recovery.phase else { continue };
             let ballot = *ballot;
             on.retain(|other| *other != txn);
             let clear = on.is_empty();
-            // It may have written a slot that this one writes: only a fresh view tells.
-            if outcome == Outcome::Commit {
+            // A committed transaction may have filled a version slot that this one writes. Only a fresh view
+            // can show that.
+            if outcome == TxnOutcome::Commit {
                 self.prepare(id);
             } else if clear {
-                self.propose_at(id, ballot, Outcome::Commit);
+                self.send_accept(id, ballot, TxnOutcome::Commit);
             }
         }
         for (id, recovery) in &mut self.recoveries {
-            let Step::Accept { blocked, .. } = &mut recovery.step else { continue };
+            let RecoveryPhase::Accept { blocked, .. } = &mut recovery.phase else { continue };
             let before = blocked.len();
             blocked.retain(|other| *other != txn);
             if blocked.len() < before {
-                self.out.extend(recovery.request(*id).map(Action::Broadcast));
+                self.out.extend(recovery.request(*id).map(CoordinatorAction::Broadcast));
             }
         }
     }
@@ -322,16 +346,18 @@ impl Coordinator {
         let due: Vec<TxnId> = self.recoveries.keys().copied().collect();
         for txn in due {
             let Some(recovery) = self.recoveries.get_mut(&txn) else { continue };
-            match &mut recovery.step {
-                Step::Wait { until } if *until <= now => self.prepare(txn),
-                Step::Prepare { sent, .. } | Step::Accept { sent, .. }
+            match &mut recovery.phase {
+                RecoveryPhase::Wait { until } if *until <= now => self.prepare(txn),
+                RecoveryPhase::Prepare { sent, .. } | RecoveryPhase::Accept { sent, .. }
                     if now.saturating_sub(*sent) >= RESEND_MS =>
                 {
                     *sent = now;
-                    self.out.extend(recovery.request(txn).map(Action::Broadcast));
+                    self.out.extend(recovery.request(txn).map(CoordinatorAction::Broadcast));
                 }
-                Step::Prepare { .. } => self.look_at_promises(txn),
-                Step::Wait { .. } | Step::Conflicts { .. } | Step::Accept { .. } => {}
+                RecoveryPhase::Prepare { .. } => self.evaluate_promises(txn),
+                RecoveryPhase::Wait { .. }
+                | RecoveryPhase::Conflicts { .. }
+                | RecoveryPhase::Accept { .. } => {}
             }
         }
     }

@@ -1,185 +1,193 @@
-//! Who waits for which proposal, when a lost proposal is made again, and what to answer when none can be decided.
+//! Pending commits: their timeouts, their retries, and the errors returned when they cannot be decided.
 //!
-//! A proposal that was refused only because undecided rivals stood in its way is proposed again, as a new
-//! transaction, once they are out of the way: by then either one of them has committed and the proposal is
-//! stale, a conflict for good, or the slots are free. So two that refuse each other do not both fail.
+//! A proposal that was rejected only because of conflicts with undecided transactions is retried as a new
+//! transaction. By then either one of them has committed, so the proposal is stale and fails with a conflict,
+//! or the version slots are free. Two transactions that block each other therefore do not both fail.
 
 use std::collections::BTreeMap;
 
-use super::{Action, Answer, Askers, Level, Machine, SLOW_MS};
-use crate::coordinator::{Finish, Millis, Proposal};
-use crate::ids::{StorageId, TxnId, Vector};
-use crate::quorum::{Mode, Quorum};
+use super::{InstanceAction, InstanceStateMachine, LogLevel, ReplyHandles, SLOW_MS, SessionResponse};
+use crate::coordinator::{Millis, Proposal, ProposalResult};
+use crate::ids::{StorageId, TxnId, VersionVector};
+use crate::quorum::{ClusterMode, Quorum};
 use crate::txn::frees_space;
 
-/// How often a proposal is made in all.
+/// Maximum number of times a commit is proposed.
 const ATTEMPTS_MAX: u32 = 12;
-/// How soon a commit that finds no write quorum of storage nodes looks again.
-const PARKED_MS: Millis = 50;
-/// Transactions of this instance that may be without an outcome: further commits fail at once. More than that
-/// are never asked for by as many sessions as there may be; but those whose client gave up count as well.
+/// Retry delay for a commit while no write quorum of storage nodes is connected.
+const NO_QUORUM_RETRY_MS: Millis = 50;
+/// Maximum number of unfinished commits; further ones fail immediately. The session limit is lower, but
+/// commits whose clients have given up count too.
 const UNFINISHED_MAX: usize = 10_000;
-/// How long a storage node that said it can take nothing is believed; then a proposal tries again.
-const UNABLE_MS: Millis = 1_500;
-/// For how long a storage node has taken nothing when commits begin to fail at once: often it only lacks an outcome
-/// that is about to come.
-const LASTING_MS: Millis = 500;
-/// While too many are, one proposal a second finds out whether they still are; the others fail at once.
+/// How long a storage node's refusal of proposals is assumed to hold before proposals are tried again.
+const UNABLE_EXPIRY_MS: Millis = 1_500;
+/// How long storage nodes must have refused proposals before commits fail immediately. A brief refusal often
+/// only means that a decision is about to arrive.
+const FAIL_FAST_AFTER_MS: Millis = 500;
+/// While too many nodes refuse proposals, one commit per interval is sent as a probe and the others fail
+/// immediately.
 const UNABLE_PROBE_MS: Millis = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitError {
-    /// Another transaction won; this one is aborted for good.
+    /// The transaction lost a conflict and is definitely aborted.
     #[error("conflict: {0}")]
     Conflict(String),
-    /// It was not proposed, or is aborted for good, for want of a quorum or of space.
+    /// The transaction was not proposed or is definitely aborted, for lack of a quorum or of disk space.
     #[error("{0}")]
     Unavailable(String),
-    /// The outcome could not be learnt in time; it may be either.
+    /// The outcome was not learned in time. The transaction may or may not have committed.
     #[error("outcome unknown: {0}")]
     Unknown(String),
-    /// This instance may not write (any more): nothing happened and nothing will.
-    #[error("the seat is lost")]
+    /// This instance is not, or no longer, a writer. The transaction did not commit and never will.
+    #[error("this instance no longer has the writer role")]
     Fenced,
 }
 
-pub(super) struct Waiting<C> {
+pub(super) struct PendingCommit<C> {
     proposal: Proposal,
-    asker: C,
+    requester: C,
     deadline: Millis,
     attempts: u32,
-    /// Since when it waits, and when that is worth a word.
+    /// When the commit was submitted. `slow_at` is when to log it as slow.
     since: Millis,
     slow_at: Millis,
 }
 
-/// Commits without an outcome.
-pub(super) struct Commits<C> {
+/// Commits that have no outcome yet.
+pub(super) struct PendingCommits<C> {
     timeout: Millis,
     next: u64,
-    /// Given to the coordinator, by ticket.
-    pub(super) proposed: BTreeMap<u64, Waiting<C>>,
-    /// Not proposed now: for want of a quorum, or until a pause is over.
-    pub(super) parked: Vec<(Millis, Waiting<C>)>,
-    /// How many refused proposals have been parked to be made again.
-    pub(super) again: u64,
+    /// Commits submitted to the coordinator, by ticket.
+    pub(super) proposed: BTreeMap<u64, PendingCommit<C>>,
+    /// Commits waiting for a write quorum or a retry backoff, each with the time of its next attempt.
+    pub(super) parked: Vec<(Millis, PendingCommit<C>)>,
+    /// Number of rejected proposals that were scheduled for a retry.
+    pub(super) reproposals: u64,
 }
 
-impl<C> Commits<C> {
-    pub(super) fn new(timeout: Millis) -> Commits<C> {
-        Commits { timeout, next: 0, proposed: BTreeMap::new(), parked: Vec::new(), again: 0 }
+impl<C> PendingCommits<C> {
+    pub(super) fn new(timeout: Millis) -> PendingCommits<C> {
+        PendingCommits { timeout, next: 0, proposed: BTreeMap::new(), parked: Vec::new(), reproposals: 0 }
     }
-    fn ticket(&mut self, mut waiting: Waiting<C>) -> Proposal {
+    fn assign_ticket(&mut self, mut waiting: PendingCommit<C>) -> Proposal {
         self.next += 1;
         waiting.attempts += 1;
         let proposal = Proposal { ticket: self.next, ..waiting.proposal.clone() };
         self.proposed.insert(self.next, waiting);
         proposal
     }
-    /// What each commit without an outcome depends on.
-    pub(super) fn deps(&self) -> impl Iterator<Item = &Vector> {
+    /// Returns the dependency vector of each pending commit.
+    pub(super) fn deps(&self) -> impl Iterator<Item = &VersionVector> {
         let parked = self.parked.iter().map(|(_, waiting)| waiting);
         self.proposed.values().chain(parked).map(|waiting| &waiting.proposal.deps)
     }
-    /// More of a large transaction has reached a storage node: it is not waited for in vain.
-    pub(super) fn progress(&mut self, ticket: u64, now: Millis) {
+    /// Restarts the commit's timeout after its upload has made progress.
+    pub(super) fn extend_deadline(&mut self, ticket: u64, now: Millis) {
         if let Some(waiting) = self.proposed.get_mut(&ticket) {
             waiting.deadline = now + self.timeout;
         }
     }
-    /// Those who have waited for too long, with the ticket of what the coordinator has.
+    /// Removes the commits that have timed out. Returns their requesters, with the ticket of those that the
+    /// coordinator has.
     fn expire(&mut self, now: Millis) -> Vec<(Option<u64>, C)> {
-        let late = |waiting: &Waiting<C>| waiting.deadline <= now;
+        let late = |waiting: &PendingCommit<C>| waiting.deadline <= now;
         let proposed = self.proposed.extract_if(.., |_, waiting| late(waiting));
-        let proposed = proposed.map(|(ticket, waiting)| (Some(ticket), waiting.asker));
+        let proposed = proposed.map(|(ticket, waiting)| (Some(ticket), waiting.requester));
         let parked = self.parked.extract_if(.., |(_, waiting)| late(waiting));
-        proposed.chain(parked.map(|(_, waiting)| (None, waiting.asker))).collect()
+        proposed.chain(parked.map(|(_, waiting)| (None, waiting.requester))).collect()
     }
 }
 
-/// What storage nodes have said of why they can do nothing.
-pub(super) struct Refusals {
-    /// The last reason of any.
+/// The reasons that storage nodes have given for refusing requests.
+pub(super) struct NodeRefusals {
+    /// The most recent reason from any node.
     pub(super) last: Option<String>,
-    /// Which take no proposals.
-    unable: Vec<Option<Unable>>,
-    /// When a proposal may try again although too many take none.
+    /// Per node, its current refusal of proposals.
+    unable: Vec<Option<NodeRefusal>>,
+    /// When the next probe may be proposed while too many nodes refuse.
     probe_at: Millis,
 }
 
-struct Unable {
+struct NodeRefusal {
     since: Millis,
-    /// When it said so last.
+    /// When the node last refused.
     at: Millis,
     reason: String,
 }
 
-impl Unable {
-    fn is_believed(&self, now: Millis) -> bool {
-        now.saturating_sub(self.at) < UNABLE_MS
+impl NodeRefusal {
+    fn is_recent(&self, now: Millis) -> bool {
+        now.saturating_sub(self.at) < UNABLE_EXPIRY_MS
     }
 }
 
-impl Refusals {
-    pub(super) fn new(quorum: Quorum) -> Refusals {
-        Refusals { last: None, unable: (0..quorum.nodes()).map(|_| None).collect(), probe_at: 0 }
+impl NodeRefusals {
+    pub(super) fn new(quorum: Quorum) -> NodeRefusals {
+        NodeRefusals { last: None, unable: (0..quorum.nodes()).map(|_| None).collect(), probe_at: 0 }
     }
-    /// A storage node votes.
-    pub(super) fn able(&mut self, node: StorageId) {
+    /// Clears a node's refusal after it has voted.
+    pub(super) fn mark_able(&mut self, node: StorageId) {
         self.unable[usize::from(node.0)] = None;
     }
-    /// A storage node takes no proposals. True if the reason is news.
+    /// Records that a node refuses proposals. Returns whether the reason differs from the previous one.
     pub(super) fn unable(&mut self, node: StorageId, reason: &str, now: Millis) -> bool {
         let before = self.unable[usize::from(node.0)].take();
-        let since = before.filter(|before| before.is_believed(now)).map_or(now, |before| before.since);
-        self.unable[usize::from(node.0)] = Some(Unable { since, at: now, reason: reason.to_owned() });
+        let since = before.filter(|before| before.is_recent(now)).map_or(now, |before| before.since);
+        self.unable[usize::from(node.0)] = Some(NodeRefusal { since, at: now, reason: reason.to_owned() });
         self.last.replace(reason.to_owned()).as_deref() != Some(reason)
     }
 }
 
-impl<A: Askers> Machine<A> {
-    pub(super) fn commit(&mut self, proposal: Proposal, asker: A::Commit, out: &mut Vec<Action<A>>) {
+impl<A: ReplyHandles> InstanceStateMachine<A> {
+    pub(super) fn commit(
+        &mut self,
+        proposal: Proposal,
+        requester: A::Commit,
+        out: &mut Vec<InstanceAction<A>>,
+    ) {
         let (in_flight, parked) = (self.coordinator.in_flight(), self.commits.parked.len());
         if in_flight + parked >= UNFINISHED_MAX {
             let reason = format!(
-                "{in_flight} transactions of this instance wait for their outcome and {parked} to be proposed: \
-                 more than {UNFINISHED_MAX} are not taken; look at the storage nodes, and try again"
+                "too many unfinished commits on this instance ({in_flight} in flight, {parked} waiting, limit {UNFINISHED_MAX}); check the storage nodes and try again"
             );
-            return answer(asker, Err(CommitError::Unavailable(reason)), out);
+            return respond_to_commit(requester, Err(CommitError::Unavailable(reason)), out);
         }
         let (since, slow_at, deadline) = (self.now, self.now + SLOW_MS, self.now + self.commits.timeout);
-        self.propose(Waiting { proposal, asker, deadline, attempts: 0, since, slow_at }, out);
+        self.propose(PendingCommit { proposal, requester, deadline, attempts: 0, since, slow_at }, out);
     }
 
-    fn propose(&mut self, waiting: Waiting<A::Commit>, out: &mut Vec<Action<A>>) {
-        if self.seat().is_none() || self.closing_door() {
-            return answer(waiting.asker, Err(CommitError::Fenced), out);
+    fn propose(&mut self, waiting: PendingCommit<A::Commit>, out: &mut Vec<InstanceAction<A>>) {
+        if self.writer_slot().is_none() || self.is_draining() {
+            return respond_to_commit(waiting.requester, Err(CommitError::Fenced), out);
         }
         if self.coordinator.nodes_up() < self.config.quorum.write() {
-            return self.commits.parked.push((self.now + PARKED_MS, waiting));
+            return self.commits.parked.push((self.now + NO_QUORUM_RETRY_MS, waiting));
         }
-        if let Some(reason) = self.cannot_write(LASTING_MS)
+        if let Some(reason) = self.write_unavailable_reason(FAIL_FAST_AFTER_MS)
             && (waiting.attempts > 0 || !frees_space(&waiting.proposal.writes))
         {
             if waiting.attempts > 0 || self.now < self.refusals.probe_at {
-                return answer(waiting.asker, Err(CommitError::Unavailable(reason)), out);
+                return respond_to_commit(waiting.requester, Err(CommitError::Unavailable(reason)), out);
             }
             self.refusals.probe_at = self.now + UNABLE_PROBE_MS;
         }
-        let proposal = self.commits.ticket(waiting);
-        self.coordinate(out, |coordinator| coordinator.propose(proposal));
+        let proposal = self.commits.assign_ticket(waiting);
+        self.with_coordinator(out, |coordinator| coordinator.propose(proposal));
     }
 
-    /// Why no proposal can be decided at present although the storage nodes are connected: too many of them
-    /// have said for so long that they take none.
-    fn cannot_write(&self, lasting: Millis) -> Option<String> {
+    /// Returns an error message if too many connected storage nodes have refused proposals for at least
+    /// `min_duration`.
+    fn write_unavailable_reason(&self, min_duration: Millis) -> Option<String> {
         let now = self.now;
         let unable = |node: StorageId| {
-            let said = self.refusals.unable[usize::from(node.0)].as_ref();
-            said.filter(|said| said.is_believed(now) && now - said.since >= lasting).map(|said| &said.reason)
+            let refusal = self.refusals.unable[usize::from(node.0)].as_ref();
+            refusal
+                .filter(|refusal| refusal.is_recent(now) && now - refusal.since >= min_duration)
+                .map(|refusal| &refusal.reason)
         };
         let (mut able, mut first) = (0, None);
-        for node in self.links.counted(0) {
+        for node in self.links.live_nodes(0) {
             match unable(node) {
                 Some(reason) => first = first.or(Some(reason)),
                 None => able += 1,
@@ -187,46 +195,53 @@ impl<A: Askers> Machine<A> {
         }
         let (nodes, need) = (self.config.quorum.nodes(), self.config.quorum.write());
         let reason = first.filter(|_| able < need)?;
-        Some(format!("{able} of {nodes} storage nodes take writes and {need} are needed; {reason}"))
+        Some(format!("{able} of {nodes} storage nodes accept writes and {need} are needed; {reason}"))
     }
 
-    /// The coordinator is done with a proposal.
-    pub(super) fn finish(&mut self, ticket: u64, finish: Finish, out: &mut Vec<Action<A>>) {
+    /// Handles the result of a proposal by acknowledging, failing or retrying the commit.
+    pub(super) fn finish_commit(
+        &mut self,
+        ticket: u64,
+        finish: ProposalResult,
+        out: &mut Vec<InstanceAction<A>>,
+    ) {
         let Some(waiting) = self.commits.proposed.remove(&ticket) else { return };
-        let (stale, by) = match finish {
-            Finish::Committed(txn) if self.mode() == Mode::MultiMaster => {
-                self.unread.committed(txn, waiting.asker, self.now, waiting.deadline);
-                return self.tell_read(out);
+        let (stale, blockers) = match finish {
+            ProposalResult::Committed(txn) if self.mode() == ClusterMode::MultiMaster => {
+                self.awaiting_readers.on_committed(txn, waiting.requester, self.now, waiting.deadline);
+                return self.acknowledge_visible_commits(out);
             }
-            Finish::Committed(txn) => return answer(waiting.asker, Ok(txn), out),
-            Finish::NoSeat => return answer(waiting.asker, Err(CommitError::Fenced), out),
-            Finish::Aborted { stale, by } => (stale, by),
+            ProposalResult::Committed(txn) => return respond_to_commit(waiting.requester, Ok(txn), out),
+            ProposalResult::NoWriterSlot => {
+                return respond_to_commit(waiting.requester, Err(CommitError::Fenced), out);
+            }
+            ProposalResult::Aborted { stale, blockers } => (stale, blockers),
         };
         if !stale
-            && by.is_empty()
-            && let Some(reason) = self.cannot_write(0)
+            && blockers.is_empty()
+            && let Some(reason) = self.write_unavailable_reason(0)
         {
-            return answer(waiting.asker, Err(CommitError::Unavailable(reason)), out);
+            return respond_to_commit(waiting.requester, Err(CommitError::Unavailable(reason)), out);
         }
         if stale || waiting.attempts >= ATTEMPTS_MAX || self.now >= waiting.deadline {
-            let detail = match by.first() {
+            let detail = match blockers.first() {
                 _ if stale => "a row was changed by another transaction".to_owned(),
-                Some(by) => format!("transaction {by} stood in the way"),
-                None => "the vote was lost".to_owned(),
+                Some(blockers) => format!("blocked by the concurrent transaction {blockers}"),
+                None => "too few storage nodes accepted the transaction".to_owned(),
             };
-            answer(waiting.asker, Err(CommitError::Conflict(detail)), out);
+            respond_to_commit(waiting.requester, Err(CommitError::Conflict(detail)), out);
         } else {
             let pause = 1 + self.jitter() % (2 << waiting.attempts.min(5));
-            self.commits.again += 1;
+            self.commits.reproposals += 1;
             self.commits.parked.push((self.now + pause, waiting));
         }
         let own = self.coordinator.stream();
-        for txn in by.into_iter().filter(|txn| Some(txn.stream()) != own) {
+        for txn in blockers.into_iter().filter(|txn| Some(txn.stream()) != own) {
             self.resolve(txn, out);
         }
     }
 
-    pub(super) fn mind_commits(&mut self, out: &mut Vec<Action<A>>) {
+    pub(super) fn poll_commits(&mut self, out: &mut Vec<InstanceAction<A>>) {
         let now = self.now;
         let due: Vec<_> = self.commits.parked.extract_if(.., |(at, _)| *at <= now).collect();
         for (_, waiting) in due {
@@ -238,31 +253,37 @@ impl<A: Askers> Machine<A> {
             (slow, longest) = (slow + 1, longest.max(now - waiting.since));
         }
         if slow > 0 {
-            let under_way = self.coordinator.describe();
-            let details = format!("{slow}, for {} s at most; {under_way}", longest / 1000);
-            out.push(Action::Log(Level::Warn, "commits take long", details));
+            let in_progress = self.coordinator.describe();
+            let details =
+                format!("{slow} commits, the oldest waiting for {} s; {in_progress}", longest / 1000);
+            out.push(InstanceAction::Log(LogLevel::Warn, "commits are slow", details));
         }
-        for (ticket, asker) in self.commits.expire(now) {
-            let reason = self.undecided();
-            // What was never proposed has failed.
-            let unsure =
-                ticket.is_some_and(|ticket| self.coordinate(out, |coordinator| coordinator.abandon(ticket)));
+        for (ticket, requester) in self.commits.expire(now) {
+            let reason = self.timeout_reason();
+            // A commit that was never proposed has definitely failed.
+            let unsure = ticket
+                .is_some_and(|ticket| self.with_coordinator(out, |coordinator| coordinator.abandon(ticket)));
             let error = if unsure { CommitError::Unknown(reason) } else { CommitError::Unavailable(reason) };
-            answer(asker, Err(error), out);
+            respond_to_commit(requester, Err(error), out);
         }
     }
 
-    /// Why a commit has found no outcome in time.
-    fn undecided(&self) -> String {
+    /// Returns the error message for a commit that timed out.
+    fn timeout_reason(&self) -> String {
         let (up, need) = (self.coordinator.nodes_up(), self.config.quorum.write());
-        let what = if up < need { "no write quorum" } else { "the storage nodes' vote is not decided" };
+        let cause = if up < need { "no write quorum" } else { "the storage nodes' vote is not decided" };
         let last = self.refusals.last.as_ref();
-        let unable = last.map_or(String::new(), |reason| format!("; a storage node says: {reason}"));
+        let unable =
+            last.map_or(String::new(), |reason| format!("; last error from a storage node: {reason}"));
         let nodes = self.config.quorum.nodes();
-        format!("{what}: {up} of {nodes} storage nodes are connected and {need} are needed{unable}")
+        format!("{cause}: {up} of {nodes} storage nodes are connected and {need} are needed{unable}")
     }
 }
 
-fn answer<A: Askers>(asker: A::Commit, result: Result<TxnId, CommitError>, out: &mut Vec<Action<A>>) {
-    out.push(Action::Answer(Answer::Commit(asker, result)));
+fn respond_to_commit<A: ReplyHandles>(
+    requester: A::Commit,
+    result: Result<TxnId, CommitError>,
+    out: &mut Vec<InstanceAction<A>>,
+) {
+    out.push(InstanceAction::Respond(SessionResponse::Commit(requester, result)));
 }

@@ -4,27 +4,27 @@ use bytes::Bytes;
 
 use super::*;
 use crate::election::{FIRST_WAIT_MS, LEASE_MS};
-use crate::fixtures::{Garbage, instance, quorum};
-use crate::ids::{Position, Seq};
-use crate::links::BEAT_MS;
+use crate::fixtures::{Fuzzer, instance, quorum};
+use crate::ids::{Seq, StreamPosition};
+use crate::links::HEARTBEAT_MS;
 use crate::txn::Write;
-use crate::wire::{SeatInfo, Vote};
+use crate::wire::{Vote, WriterSlotInfo};
 
 const ALL: [StorageId; 3] = [StorageId(0), StorageId(1), StorageId(2)];
 const TIMEOUT_MS: Millis = 20_000;
 
-/// Sessions are numbered.
-struct Sessions;
+/// Identifies sessions by number.
+struct TestSessions;
 
-impl Askers for Sessions {
+impl ReplyHandles for TestSessions {
     type Commit = u32;
-    type Present = u32;
-    type Rows = u32;
-    type HandOver = u32;
+    type ReadIndex = u32;
+    type BlockRead = u32;
+    type StepDown = u32;
 }
 
 /// How storage nodes answer a proposal.
-type Votes = fn(TxnId) -> Option<Reply>;
+type VotePolicy = fn(TxnId) -> Option<Reply>;
 
 fn accept(txn: TxnId) -> Option<Reply> {
     Some(Reply::Voted { txn, vote: Vote::Accept })
@@ -33,57 +33,74 @@ fn full(txn: TxnId) -> Option<Reply> {
     Some(Reply::Unable { txn, reason: "the disk is full".to_owned() })
 }
 fn locked(txn: TxnId) -> Option<Reply> {
-    Some(Reply::Voted { txn, vote: Vote::Locked { by: TxnId { seat: Seat(9), ..txn } } })
+    Some(Reply::Voted { txn, vote: Vote::Locked { by: TxnId { writer_slot: WriterSlot(9), ..txn } } })
 }
 
-/// An instance of a new volume whose three storage nodes answer at once, and everything that it did.
-struct Volume {
-    machine: Machine<Sessions>,
+/// An instance on a new volume whose three storage nodes respond immediately. It records all actions.
+struct InstanceHarness {
+    machine: InstanceStateMachine<TestSessions>,
     now: Millis,
-    votes: Votes,
-    /// They answer heartbeats.
-    hear: bool,
-    did: Vec<Action<Sessions>>,
+    votes: VotePolicy,
+    /// Whether the storage nodes answer heartbeats.
+    answer_heartbeats: bool,
+    actions: Vec<InstanceAction<TestSessions>>,
 }
 
-impl Volume {
-    fn new(mode: Mode) -> Volume {
+impl InstanceHarness {
+    fn new(mode: ClusterMode) -> InstanceHarness {
         let quorum = quorum(ALL.len(), mode);
-        let (run, name, ordinal) = (RunId(5), "shop-0".to_owned(), 0);
+        let (incarnation, name, ordinal) = (Incarnation(5), "shop-0".to_owned(), 0);
         let (commit_timeout, read_timeout) = (TIMEOUT_MS, TIMEOUT_MS);
-        let machine = Machine::new(Config { run, name, ordinal, quorum, commit_timeout, read_timeout });
-        let mut volume = Volume { machine, now: 1_000, votes: accept, hear: true, did: Vec::new() };
+        let machine = InstanceStateMachine::new(StateMachineConfig {
+            incarnation,
+            name,
+            ordinal,
+            quorum,
+            commit_timeout,
+            read_timeout,
+        });
+        let mut volume = InstanceHarness {
+            machine,
+            now: 1_000,
+            votes: accept,
+            answer_heartbeats: true,
+            actions: Vec::new(),
+        };
         for node in ALL {
-            volume.happens(Event::Up { node, near: false });
-            volume.happens(Event::Said(
+            volume.deliver(InstanceEvent::NodeUp { node, near: false });
+            volume.deliver(InstanceEvent::NodeReply(
                 node,
-                Reply::Topology { seats: Vec::new(), instances: vec![instance(0, 1, run)] },
+                Reply::Topology { writer_slots: Vec::new(), instances: vec![instance(0, 1, incarnation)] },
             ));
         }
         volume
     }
-    fn writer(mode: Mode) -> Volume {
-        let mut volume = Volume::new(mode);
-        volume.pass(FIRST_WAIT_MS + 50);
-        assert!(volume.machine.seat().is_some(), "{}", volume.machine.describe());
-        volume.did.clear();
+    fn writer(mode: ClusterMode) -> InstanceHarness {
+        let mut volume = InstanceHarness::new(mode);
+        volume.advance_time(FIRST_WAIT_MS + 50);
+        assert!(volume.machine.writer_slot().is_some(), "{}", volume.machine.describe());
+        volume.actions.clear();
         volume
     }
     fn answer(&self, request: &Request) -> Option<Reply> {
         match request {
-            Request::Heartbeat { beat, .. } => self.hear.then_some(Reply::Beat { beat: *beat, lease: 1 }),
-            Request::Fence { seat, epoch, ballot, .. } => {
-                let (seat, epoch, ballot) = (*seat, *epoch, *ballot);
-                let (settled, older, closings) = (Vec::new(), Vec::new(), Vec::new());
-                Some(Reply::FenceOk { seat, epoch, ballot, settled, older, closings })
+            Request::Heartbeat { beat, .. } => {
+                self.answer_heartbeats.then_some(Reply::Beat { beat: *beat, lease: 1 })
             }
-            Request::Activate(closing) => {
-                Some(Reply::ActivateOk { seat: closing.seat, epoch: closing.epoch, ballot: closing.ballot })
+            Request::Fence { writer_slot, epoch, ballot, .. } => {
+                let (writer_slot, epoch, ballot) = (*writer_slot, *epoch, *ballot);
+                let (settled, older, closures) = (Vec::new(), Vec::new(), Vec::new());
+                Some(Reply::FenceOk { writer_slot, epoch, ballot, settled, older, closures })
             }
-            Request::Activated(closing) => {
-                let to = Position { epoch: closing.epoch, seq: Seq(0) };
-                let items = vec![FeedItem::Advance { seat: closing.seat, to }];
-                Some(Reply::Feed { items, low: Vector::new() })
+            Request::Activate(closure) => Some(Reply::ActivateOk {
+                writer_slot: closure.writer_slot,
+                epoch: closure.epoch,
+                ballot: closure.ballot,
+            }),
+            Request::Activated(closure) => {
+                let to = StreamPosition { epoch: closure.epoch, seq: Seq(0) };
+                let items = vec![FeedItem::Advance { writer_slot: closure.writer_slot, to }];
+                Some(Reply::Feed { items, low: VersionVector::new() })
             }
             Request::Subscribe { number, .. } => Some(Reply::Subscribed { number: *number }),
             Request::Propose(txn) => (self.votes)(txn.id),
@@ -93,162 +110,175 @@ impl Volume {
             _ => None,
         }
     }
-    /// Something happens, and all that follows from what storage nodes answer.
-    fn happens(&mut self, event: Event<Sessions>) {
+    /// Delivers an event, followed by all storage node replies that it causes.
+    fn deliver(&mut self, event: InstanceEvent<TestSessions>) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {
-            let from = self.did.len();
-            self.machine.step(event, Duration::from_millis(self.now), &mut self.did);
-            for action in &self.did[from..] {
+            let from = self.actions.len();
+            self.machine.step(event, Duration::from_millis(self.now), &mut self.actions);
+            for action in &self.actions[from..] {
                 let (nodes, request) = match action {
-                    Action::Send(node, request) => (std::slice::from_ref(node), request),
-                    Action::Broadcast(request) => (&ALL[..], request),
+                    InstanceAction::Send(node, request) => (std::slice::from_ref(node), request),
+                    InstanceAction::Broadcast(request) => (&ALL[..], request),
                     _ => continue,
                 };
-                let said = |node: &StorageId| Some(Event::Said(*node, self.answer(request)?));
-                events.extend(nodes.iter().filter_map(said));
+                let reply_from =
+                    |node: &StorageId| Some(InstanceEvent::NodeReply(*node, self.answer(request)?));
+                events.extend(nodes.iter().filter_map(reply_from));
             }
         }
     }
-    fn pass(&mut self, milliseconds: Millis) {
+    fn advance_time(&mut self, milliseconds: Millis) {
         let end = self.now + milliseconds;
         while self.now < end {
             self.now += 5;
-            self.happens(Event::Turn { low: Vector::new() });
+            self.deliver(InstanceEvent::EndOfBatch { low: VersionVector::new() });
         }
     }
     fn commit(&mut self, session: u32) {
         let write = Write { key: Bytes::from_static(b"k"), base: None, value: Some(Bytes::new()) };
         let deps = self.machine.applied().clone();
         let proposal = Proposal { ticket: 0, deps, writes: vec![write], checks: Vec::new(), bulk: None };
-        self.happens(Event::Asked(Ask::Commit(proposal, session)));
+        self.deliver(InstanceEvent::Request(SessionRequest::Commit(proposal, session)));
     }
-    fn hand_over(&mut self, for_good: bool) {
-        self.happens(Event::Asked(Ask::HandOver { for_good, asker: 0 }));
+    fn step_down(&mut self, permanent: bool) {
+        self.deliver(InstanceEvent::Request(SessionRequest::StepDown { permanent, requester: 0 }));
     }
-    /// How the session's commit ended, if it has.
+    /// Returns the result of the session's commit, if it has finished.
     fn outcome(&self, session: u32) -> Option<&Result<TxnId, CommitError>> {
-        self.did.iter().find_map(|action| match action {
-            Action::Answer(Answer::Commit(of, result)) if *of == session => Some(result),
+        self.actions.iter().find_map(|action| match action {
+            InstanceAction::Respond(SessionResponse::Commit(of, result)) if *of == session => Some(result),
             _ => None,
         })
     }
-    fn place(&self, wanted: impl Fn(&Action<Sessions>) -> bool) -> Option<usize> {
-        self.did.iter().position(wanted)
+    fn position_of(&self, predicate: impl Fn(&InstanceAction<TestSessions>) -> bool) -> Option<usize> {
+        self.actions.iter().position(predicate)
     }
-    fn handed_over(&self) -> bool {
-        self.place(|action| matches!(action, Action::Answer(Answer::HandOver(_)))).is_some()
+    fn has_stepped_down(&self) -> bool {
+        self.position_of(|action| matches!(action, InstanceAction::Respond(SessionResponse::StepDown(_))))
+            .is_some()
     }
 }
 
 #[test]
-fn a_commit_is_applied_before_it_is_answered() {
-    for mode in [Mode::SingleMaster, Mode::MultiMaster] {
-        let mut volume = Volume::writer(mode);
+fn commit_is_applied_before_it_is_acknowledged() {
+    for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
+        let mut volume = InstanceHarness::writer(mode);
         volume.commit(1);
-        volume.pass(20);
+        volume.advance_time(20);
         assert!(matches!(volume.outcome(1), Some(Ok(_))));
-        let applied = volume.place(|action| matches!(action, Action::Apply(_)));
-        let answered = volume.place(|action| matches!(action, Action::Answer(_)));
+        let applied = volume.position_of(|action| matches!(action, InstanceAction::Apply(_)));
+        let answered = volume.position_of(|action| matches!(action, InstanceAction::Respond(_)));
         assert!(applied.is_some() && applied < answered);
     }
 }
 
 #[test]
-fn the_seat_is_handed_over_once_what_was_begun_is_decided_and_others_have_heard_of_it() {
-    let mut volume = Volume::writer(Mode::SingleMaster);
+fn step_down_completes_after_commits_drain_and_nodes_confirm() {
+    let mut volume = InstanceHarness::writer(ClusterMode::SingleMaster);
     volume.votes = |_| None;
     volume.commit(1);
-    volume.hand_over(false);
+    volume.step_down(false);
     volume.commit(2);
     assert_eq!(volume.outcome(2), Some(&Err(CommitError::Fenced)), "nothing new is begun");
-    volume.pass(100);
-    assert!(volume.machine.seat().is_some(), "the first one is undecided");
-    (volume.votes, volume.hear) = (accept, false);
-    volume.pass(1_000);
+    volume.advance_time(100);
+    assert!(volume.machine.writer_slot().is_some(), "the first one is undecided");
+    (volume.votes, volume.answer_heartbeats) = (accept, false);
+    volume.advance_time(1_000);
     assert!(matches!(volume.outcome(1), Some(Ok(_))), "it was asked again");
-    assert!(volume.machine.seat().is_none() && volume.handed_over(), "nobody hears: it ends all the same");
-    let mut volume = Volume::writer(Mode::SingleMaster);
-    volume.hear = false;
-    volume.hand_over(false);
-    volume.pass(100);
-    assert!(volume.machine.seat().is_none() && !volume.handed_over());
-    volume.hear = true;
-    volume.pass(BEAT_MS);
-    assert!(volume.handed_over());
+    assert!(
+        volume.machine.writer_slot().is_none() && volume.has_stepped_down(),
+        "the step-down completes without confirmation"
+    );
+    let mut volume = InstanceHarness::writer(ClusterMode::SingleMaster);
+    volume.answer_heartbeats = false;
+    volume.step_down(false);
+    volume.advance_time(100);
+    assert!(volume.machine.writer_slot().is_none() && !volume.has_stepped_down());
+    volume.answer_heartbeats = true;
+    volume.advance_time(HEARTBEAT_MS);
+    assert!(volume.has_stepped_down());
 }
 
-/// As long as on Aurora, where somebody wants it so. Storage nodes forget who has left after ten seconds.
+/// The delay can be as long as Aurora's, although storage nodes forget a departed instance after ten seconds.
 #[test]
-fn a_failover_lasts_as_long_as_it_is_told_to_and_its_length_is_known_afterwards() {
-    let other = RunId(9);
+fn failover_takes_the_configured_delay_and_reports_its_duration() {
+    let other = Incarnation(9);
     for (least, most) in [(0, 0), (12_000, 12_000), (2_000, 3_000)] {
-        let mut volume = Volume::new(Mode::SingleMaster);
-        volume.machine.pause_failovers(least, most);
-        let topology = |volume: &mut Volume, active, others: &[InstanceInfo]| {
-            let seat = SeatInfo { seat: WRITER_SEAT, epoch: Epoch(1), run: other, active };
-            let instances = [&[instance(0, 1, RunId(5))], others].concat();
+        let mut volume = InstanceHarness::new(ClusterMode::SingleMaster);
+        volume.machine.set_failover_delay(least, most);
+        let topology = |volume: &mut InstanceHarness, active, others: &[InstanceInfo]| {
+            let writer_slot = WriterSlotInfo {
+                writer_slot: SINGLE_MASTER_SLOT,
+                epoch: Epoch(1),
+                incarnation: other,
+                active,
+            };
+            let instances = [&[instance(0, 1, Incarnation(5))], others].concat();
             for node in ALL {
                 let instances = instances.clone();
-                volume.happens(Event::Said(node, Reply::Topology { seats: vec![seat], instances }));
+                volume.deliver(InstanceEvent::NodeReply(
+                    node,
+                    Reply::Topology { writer_slots: vec![writer_slot], instances },
+                ));
             }
         };
-        let writer = InstanceInfo { role: Role::Writer, ..instance(1, 1, other) };
+        let writer = InstanceInfo { role: InstanceRole::Writer, ..instance(1, 1, other) };
         topology(&mut volume, true, std::slice::from_ref(&writer));
-        volume.pass(5_000);
-        assert_eq!(volume.machine.seat(), None, "there is a writer");
+        volume.advance_time(5_000);
+        assert_eq!(volume.machine.writer_slot(), None, "there is a writer");
         topology(&mut volume, false, &[InstanceInfo { connected: false, ..writer }]);
-        volume.pass(least.saturating_sub(10).clamp(5, 11_000));
-        assert!(volume.machine.seat().is_none() || least == 0, "too early");
+        volume.advance_time(least.saturating_sub(10).clamp(5, 11_000));
+        assert!(volume.machine.writer_slot().is_none() || least == 0, "too early");
         topology(&mut volume, false, &[]);
-        volume.pass(most + 100);
+        volume.advance_time(most + 100);
         let takeover = volume.machine.status().takeover.expect("it writes");
         assert_eq!(takeover.from.as_deref(), Some("shop-1"));
         assert!((least..=most + 50).contains(&takeover.milliseconds), "{takeover:?}");
     }
 }
 
-/// Nobody waits for a writer that was there before all was started anew.
+/// There is no delay for a writer that existed before the whole cluster restarted.
 #[test]
-fn a_cluster_that_starts_is_not_held_up() {
-    let mut volume = Volume::new(Mode::SingleMaster);
-    volume.machine.pause_failovers(10_000, 10_000);
-    volume.pass(FIRST_WAIT_MS + 50);
-    assert!(volume.machine.seat().is_some());
+fn failover_delay_does_not_apply_at_cluster_start() {
+    let mut volume = InstanceHarness::new(ClusterMode::SingleMaster);
+    volume.machine.set_failover_delay(10_000, 10_000);
+    volume.advance_time(FIRST_WAIT_MS + 50);
+    assert!(volume.machine.writer_slot().is_some());
 }
 
 #[test]
-fn a_seat_that_is_given_up_for_good_while_it_is_taken_is_not_opened() {
-    let mut volume = Volume::new(Mode::MultiMaster);
-    volume.hand_over(true);
-    volume.pass(10_000);
-    assert!(volume.handed_over() && volume.machine.seat().is_none());
+fn permanent_step_down_cancels_an_acquisition_in_progress() {
+    let mut volume = InstanceHarness::new(ClusterMode::MultiMaster);
+    volume.step_down(true);
+    volume.advance_time(10_000);
+    assert!(volume.has_stepped_down() && volume.machine.writer_slot().is_none());
 }
 
 #[test]
-fn a_commit_that_rivals_stood_in_the_way_of_is_proposed_again() {
-    let mut volume = Volume::writer(Mode::MultiMaster);
+fn commit_blocked_by_undecided_transactions_is_retried() {
+    let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
     volume.votes = locked;
     volume.commit(1);
-    assert_eq!((volume.outcome(1), volume.machine.proposed_again()), (None, 1));
+    assert_eq!((volume.outcome(1), volume.machine.reproposal_count()), (None, 1));
     volume.votes = accept;
-    volume.pass(100);
+    volume.advance_time(100);
     assert!(matches!(volume.outcome(1), Some(Ok(_))));
     volume.votes = locked;
     volume.commit(2);
-    volume.pass(5_000);
+    volume.advance_time(5_000);
     assert!(matches!(volume.outcome(2), Some(Err(CommitError::Conflict(_)))), "but not for ever");
 }
 
 #[test]
-fn full_storage_nodes_are_tried_by_one_commit_a_second_and_the_others_fail_at_once() {
-    let mut volume = Volume::writer(Mode::SingleMaster);
+fn full_disks_get_one_probe_per_second_and_other_commits_fail_fast() {
+    let mut volume = InstanceHarness::writer(ClusterMode::SingleMaster);
     volume.votes = full;
     volume.commit(1);
-    let tried = |volume: &Volume, session| volume.outcome(session).is_none();
-    volume.pass(400);
-    assert!(tried(&volume, 1), "it may be over in a moment");
-    volume.pass(200);
+    let tried = |volume: &InstanceHarness, session| volume.outcome(session).is_none();
+    volume.advance_time(400);
+    assert!(tried(&volume, 1), "the refusal may be brief");
+    volume.advance_time(200);
     volume.commit(2);
     assert!(tried(&volume, 2), "one finds out");
     volume.commit(3);
@@ -256,12 +286,12 @@ fn full_storage_nodes_are_tried_by_one_commit_a_second_and_the_others_fail_at_on
         panic!("it cannot be written")
     };
     assert!(reason.contains("0 of 3") && reason.contains("the disk is full"), "{reason}");
-    volume.pass(1_000);
+    volume.advance_time(1_000);
     volume.commit(4);
     assert!(tried(&volume, 4));
     volume.votes = accept;
-    volume.pass(2_000);
-    // They wait for what was begun before them, but all are proposed.
+    volume.advance_time(2_000);
+    // The commits wait for earlier ones, but all are proposed.
     for session in 5..8 {
         volume.commit(session);
         assert!(tried(&volume, session));
@@ -269,15 +299,15 @@ fn full_storage_nodes_are_tried_by_one_commit_a_second_and_the_others_fail_at_on
 }
 
 #[test]
-fn storage_nodes_that_take_nothing_for_a_moment_fail_no_commit() {
-    let mut volume = Volume::writer(Mode::MultiMaster);
+fn brief_refusal_by_storage_nodes_fails_no_commit() {
+    let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
     volume.votes = full;
     volume.commit(1);
     volume.commit(2);
-    volume.pass(100);
+    volume.advance_time(100);
     volume.votes = accept;
     volume.commit(3);
-    volume.pass(1_000);
+    volume.advance_time(1_000);
     for session in 1..4 {
         assert!(matches!(volume.outcome(session), Some(Ok(_))), "{:?}", volume.outcome(session));
     }
@@ -285,63 +315,72 @@ fn storage_nodes_that_take_nothing_for_a_moment_fail_no_commit() {
 
 #[test]
 fn commits_beyond_the_limit_are_refused_with_a_reason() {
-    let mut volume = Volume::writer(Mode::SingleMaster);
+    let mut volume = InstanceHarness::writer(ClusterMode::SingleMaster);
     volume.votes = |_| None;
     (0..10_000).for_each(|session| volume.commit(session));
-    assert!(volume.place(|action| matches!(action, Action::Answer(_))).is_none());
+    assert!(volume.position_of(|action| matches!(action, InstanceAction::Respond(_))).is_none());
     volume.commit(10_000);
     let Some(Err(CommitError::Unavailable(reason))) = volume.outcome(10_000) else { panic!("too many") };
     assert!(reason.contains("10000") && reason.contains("try again"), "{reason}");
 }
 
 #[test]
-fn a_commit_without_an_outcome_is_unknown_and_one_that_was_never_proposed_has_failed() {
-    let mut volume = Volume::writer(Mode::MultiMaster);
+fn timed_out_commit_is_unknown_only_if_it_was_proposed() {
+    let mut volume = InstanceHarness::writer(ClusterMode::MultiMaster);
     volume.votes = |_| None;
     volume.commit(1);
-    volume.happens(Event::Down(ALL[0]));
-    volume.happens(Event::Down(ALL[1]));
+    volume.deliver(InstanceEvent::NodeDown(ALL[0]));
+    volume.deliver(InstanceEvent::NodeDown(ALL[1]));
     volume.commit(2);
-    volume.pass(TIMEOUT_MS - 100);
+    volume.advance_time(TIMEOUT_MS - 100);
     assert!(volume.outcome(1).is_none() && volume.outcome(2).is_none());
-    volume.pass(100);
+    volume.advance_time(100);
     assert!(matches!(volume.outcome(1), Some(Err(CommitError::Unknown(_)))));
-    let Some(Err(CommitError::Unavailable(reason))) = volume.outcome(2) else { panic!("nobody was asked") };
+    let Some(Err(CommitError::Unavailable(reason))) = volume.outcome(2) else {
+        panic!("nothing was proposed")
+    };
     assert!(reason.contains("1 of 3 storage nodes are connected and 2 are needed"), "{reason}");
 }
 
-/// Whoever reads after the seat is lost must find that out, not a lease that is needed no more.
+/// A read after the writer slot is lost must see the loss before it sees that no lease is required.
 #[test]
-fn a_lease_ends_before_its_connection_and_after_the_seat() {
-    let mut volume = Volume::writer(Mode::SingleMaster);
+fn lease_is_withdrawn_before_disconnect_and_lifted_after_slot_loss() {
+    let mut volume = InstanceHarness::writer(ClusterMode::SingleMaster);
     let until = volume.machine.reads_until;
     assert!(until > volume.now && until <= volume.now + LEASE_MS);
-    volume.happens(Event::Down(ALL[0]));
+    volume.deliver(InstanceEvent::NodeDown(ALL[0]));
     assert!(volume.machine.reads_until > volume.now, "two are a read quorum");
-    volume.happens(Event::Down(ALL[1]));
-    let struck = volume.place(|action| matches!(action, Action::ReadsUntil(0)));
-    let closed = volume.place(|action| matches!(action, Action::Close(node) if *node == ALL[1]));
+    volume.deliver(InstanceEvent::NodeDown(ALL[1]));
+    let struck = volume.position_of(|action| matches!(action, InstanceAction::ReadsUntil(0)));
+    let closed =
+        volume.position_of(|action| matches!(action, InstanceAction::Close(node) if *node == ALL[1]));
     assert!(struck.is_some() && struck < closed);
-    volume.happens(Event::Said(
+    volume.deliver(InstanceEvent::NodeReply(
         ALL[2],
-        Reply::Index { id: 0, committed: Vector::new(), pending: Vec::new(), current: false, lease: 0 },
+        Reply::Index {
+            id: 0,
+            committed: VersionVector::new(),
+            pending: Vec::new(),
+            current: false,
+            lease: 0,
+        },
     ));
-    let lost = volume.place(|action| matches!(action, Action::Seat(None)));
-    let free = volume.place(|action| matches!(action, Action::ReadsUntil(Millis::MAX)));
+    let lost = volume.position_of(|action| matches!(action, InstanceAction::WriterSlot(None)));
+    let free = volume.position_of(|action| matches!(action, InstanceAction::ReadsUntil(Millis::MAX)));
     assert!(lost.is_some() && lost < free);
 }
 
 #[test]
-fn no_message_that_can_be_read_ends_an_instance() {
+fn random_messages_do_not_crash_an_instance() {
     for seed in 1..300 {
-        for mode in [Mode::SingleMaster, Mode::MultiMaster] {
-            let (mut garbage, mut volume) = (Garbage::new(seed), Volume::writer(mode));
+        for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
+            let (mut garbage, mut volume) = (Fuzzer::new(seed), InstanceHarness::writer(mode));
             for session in 0..100 {
                 let node = StorageId(garbage.below(ALL.len() as u64) as u8);
-                volume.happens(Event::Said(node, garbage.message(41)));
+                volume.deliver(InstanceEvent::NodeReply(node, garbage.message(41)));
                 if garbage.below(4) == 0 {
                     volume.commit(session);
-                    volume.pass(garbage.below(100));
+                    volume.advance_time(garbage.below(100));
                 }
             }
         }

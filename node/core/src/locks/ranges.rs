@@ -1,30 +1,30 @@
-//! Ranges of keys: those that an owner keeps others from inserting into, and those in which it has inserted.
+//! Key ranges for gap locking: the gaps that an owner has locked, and the keys that it has inserted.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use crate::ids::Key;
 
-/// Of more keys than this only the first and the last of each index are remembered: a large transaction has millions, and
-/// whoever locks a range looks through them.
+/// Beyond this many inserted keys, only the first and last key of each index are kept. A large transaction
+/// has millions, and every range lock scans them.
 const KEYS_MAX: usize = 256;
-/// Keys that differ in their first bytes are of different tables or indexes.
+/// Length of the key prefix that identifies the table and index.
 const PREFIX_BYTES: usize = 6;
 
-/// From the first key to before the second; `None`: to the end.
-pub type Span<'a> = (&'a Key, Option<&'a Key>);
+/// A half-open key range. An end of `None` means unbounded.
+pub type KeySpan<'a> = (&'a Key, Option<&'a Key>);
 
-fn holds((start, end): Span<'_>, key: &Key) -> bool {
+fn contains((start, end): KeySpan<'_>, key: &Key) -> bool {
     start <= key && end.is_none_or(|end| key < end)
 }
 
-/// What an owner keeps others from inserting into: ranges that do not touch each other, by their starts.
+/// An owner's gap locks, as disjoint ranges indexed by start key.
 #[derive(Debug, Default)]
-pub(super) struct Kept(BTreeMap<Key, Option<Key>>);
+pub(super) struct GapLocks(BTreeMap<Key, Option<Key>>);
 
-impl Kept {
-    /// Those that the range meets or goes on from become one with it.
-    pub(super) fn add(&mut self, (start, end): Span<'_>) {
+impl GapLocks {
+    /// Adds a range, merging it with overlapping and adjacent ones.
+    pub(super) fn add(&mut self, (start, end): KeySpan<'_>) {
         let (mut start, mut end) = (start.clone(), end.cloned());
         loop {
             let up_to = end.as_deref().map_or(Bound::Unbounded, Bound::Included);
@@ -39,25 +39,25 @@ impl Kept {
         }
         self.0.insert(start, end);
     }
-    pub(super) fn holds(&self, key: &Key) -> bool {
+    pub(super) fn contains(&self, key: &Key) -> bool {
         let last = self.0.range::<[u8], _>((Bound::Unbounded, Bound::Included(&key[..]))).next_back();
-        last.is_some_and(|(start, end)| holds((start, end.as_ref()), key))
+        last.is_some_and(|(start, end)| contains((start, end.as_ref()), key))
     }
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }
 }
 
-/// Where an owner has inserted.
+/// The keys that an owner has inserted.
 #[derive(Debug, Default)]
-pub(super) struct Inserted {
-    /// Until there are too many.
+pub(super) struct InsertedKeys {
+    /// The exact keys, until there are more than `KEYS_MAX`.
     keys: Vec<Key>,
-    /// Then: the first and the last key of each index.
+    /// The first and last inserted key of each index, once `keys` has overflowed.
     spans: BTreeMap<Key, (Key, Key)>,
 }
 
-impl Inserted {
+impl InsertedKeys {
     pub(super) fn add(&mut self, key: &Key) {
         if self.spans.is_empty() && self.keys.len() < KEYS_MAX {
             return self.keys.push(key.clone());
@@ -76,10 +76,10 @@ impl Inserted {
             None => _ = self.spans.insert(Key::copy_from_slice(prefix), (key.clone(), key.clone())),
         }
     }
-    /// Whether any of it may lie in a range.
-    pub(super) fn meets(&self, range: Span<'_>) -> bool {
+    /// Returns whether any inserted key may lie in the range.
+    pub(super) fn may_overlap(&self, range: KeySpan<'_>) -> bool {
         let mut spans = self.spans.values();
-        self.keys.iter().any(|key| holds(range, key))
+        self.keys.iter().any(|key| contains(range, key))
             || spans.any(|(first, last)| range.0 <= last && range.1.is_none_or(|end| first < end))
     }
 }
@@ -96,16 +96,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ranges_that_become_one_hold_what_each_of_them_held(
+        fn merged_ranges_cover_the_same_keys(
             ranges in proptest::collection::vec((0..40_u16, 1..9_u16, proptest::bool::weighted(0.05)), 0..12)
         ) {
-            let mut kept = Kept::default();
+            let mut kept = GapLocks::default();
             for &(start, length, endless) in &ranges {
                 kept.add((&key(start), Some(&key(start + length)).filter(|_| !endless)));
             }
             for n in 0..60 {
                 let within = |&(start, length, endless): &(u16, u16, bool)| n >= start && (endless || n < start + length);
-                prop_assert_eq!(kept.holds(&key(n)), ranges.iter().any(within), "{}", n);
+                prop_assert_eq!(kept.contains(&key(n)), ranges.iter().any(within), "{}", n);
             }
             let ends: Vec<_> = kept.0.iter().collect();
             prop_assert!(ends.windows(2).all(|two| two[0].1.as_ref().is_some_and(|end| end < two[1].0)));
@@ -113,15 +113,17 @@ mod tests {
     }
 
     #[test]
-    fn of_many_keys_the_first_and_the_last_are_remembered() {
-        let mut inserted = Inserted::default();
+    fn many_inserted_keys_collapse_to_their_first_and_last() {
+        let mut inserted = InsertedKeys::default();
         for n in [9, 5] {
             inserted.add(&key(n));
         }
-        assert!(inserted.meets((&key(5), Some(&key(6)))) && !inserted.meets((&key(6), Some(&key(9)))));
+        assert!(
+            inserted.may_overlap((&key(5), Some(&key(6)))) && !inserted.may_overlap((&key(6), Some(&key(9))))
+        );
         (100..500).for_each(|n| inserted.add(&key(n)));
-        assert!(inserted.meets((&key(6), Some(&key(9)))), "it is between the first and the last");
-        assert!(!inserted.meets((&key(500), None)) && !inserted.meets((&key(0), Some(&key(5)))));
+        assert!(inserted.may_overlap((&key(6), Some(&key(9)))), "it is between the first and the last");
+        assert!(!inserted.may_overlap((&key(500), None)) && !inserted.may_overlap((&key(0), Some(&key(5)))));
         assert_eq!(inserted.keys.len(), 0);
     }
 }

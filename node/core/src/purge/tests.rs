@@ -3,70 +3,71 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::*;
-use crate::acceptor::{Acceptor, Action, Rows};
+use crate::acceptor::{Acceptor, AcceptorAction, RowLookup};
 use crate::fixtures::{quorum, txn, up_to};
-use crate::ids::{Epoch, Key, RecordId, Seat, Seq};
-use crate::membership::Generation;
-use crate::quorum::Mode;
+use crate::ids::{BulkPayloadId, Epoch, Key, Seq, WriterSlot};
+use crate::membership::DiskGeneration;
+use crate::quorum::ClusterMode;
 use crate::txn::{SharedTxn, Txn};
 use crate::wire::{Reply, Request, Vote};
 
-/// Rows with at most one version, of whatever key.
+/// A row store that returns the same version for every key.
 struct OneRow {
-    latest: Option<Ver>,
-    purged: Vector,
+    latest: Option<KeyVersion>,
+    purged: VersionVector,
 }
 
-impl Rows for OneRow {
-    fn latest(&mut self, _: &Key, _: &Vector) -> Option<Ver> {
+impl RowLookup for OneRow {
+    fn latest_version(&mut self, _: &Key, _: &VersionVector) -> Option<KeyVersion> {
         self.latest
     }
-    fn held(&mut self, _: RecordId) -> u64 {
+    fn payload_bytes_stored(&mut self, _: BulkPayloadId) -> u64 {
         0
     }
-    fn whole(&mut self, _: &SharedTxn) -> Option<SharedTxn> {
+    fn load_large_txn(&mut self, _: &SharedTxn) -> Option<SharedTxn> {
         None
     }
-    fn purged(&mut self) -> Vector {
+    fn purge_horizon(&mut self) -> VersionVector {
         self.purged.clone()
     }
 }
 
-/// The key was created by transaction 1 of seat 0 and deleted by transaction 2.
-fn tombstone() -> Ver {
-    Ver { height: Height(2), txn: txn(0, 2) }
+/// Returns the tombstone of a key that writer slot 0 created in transaction 1 and deleted in transaction 2.
+fn tombstone() -> KeyVersion {
+    KeyVersion { height: Height(2), txn: txn(0, 2) }
 }
 
-/// A seat's first transaction, which has seen so much of seat 0. Without a base it uses the floor.
-fn writer(seat: u16, seen: u64, base: Option<Ver>) -> Txn {
+/// Returns a writer slot's first transaction, which has seen slot 0 up to `observed`. Without a base it uses
+/// the floor.
+fn writer(writer_slot: u16, observed: u64, base: Option<KeyVersion>) -> Txn {
     let mut writes = vec![Write { key: Bytes::from_static(b"k"), base, value: Some(Bytes::new()) }];
-    base_on_floor(&mut writes, &mut [], &up_to(0, seen));
-    Txn { id: txn(seat, 1), deps: up_to(0, seen), writes, ..Txn::default() }
+    base_on_floor(&mut writes, &mut [], &up_to(0, observed));
+    Txn { id: txn(writer_slot, 1), deps: up_to(0, observed), writes, ..Txn::default() }
 }
 
-fn checker(seat: u16, seen: u64, base: Option<Ver>) -> Txn {
-    let mut txn = writer(seat, seen, base);
-    txn.checks = txn.writes.drain(..).map(|Write { key, base, .. }| Check { key, base }).collect();
+fn checker(writer_slot: u16, observed: u64, base: Option<KeyVersion>) -> Txn {
+    let mut txn = writer(writer_slot, observed, base);
+    txn.checks = txn.writes.drain(..).map(|Write { key, base, .. }| ReadCheck { key, base }).collect();
     txn
 }
 
-/// The votes of one storage node on the transactions, in this order.
-fn votes<const N: usize>(latest: Option<Ver>, purged: u64, txns: [Txn; N]) -> [Vote; N] {
-    let mut acceptor = Acceptor::new(quorum(3, Mode::MultiMaster));
-    let purged = if purged == 0 { Vector::new() } else { up_to(0, purged) };
+/// Returns one storage node's votes on the transactions, proposed in order.
+fn votes<const N: usize>(latest: Option<KeyVersion>, purged: u64, txns: [Txn; N]) -> [Vote; N] {
+    let mut acceptor = Acceptor::new(quorum(3, ClusterMode::MultiMaster));
+    let purged = if purged == 0 { VersionVector::new() } else { up_to(0, purged) };
     let mut rows = OneRow { latest, purged };
     txns.map(|txn| {
         let mut out = Vec::new();
         acceptor.handle(Request::Propose(Arc::new(txn)), &mut rows, &mut out);
         match out.pop() {
-            Some(Action::Reply(Reply::Voted { vote, .. })) => vote,
+            Some(AcceptorAction::Reply(Reply::Voted { vote, .. })) => vote,
             other => panic!("no vote: {other:?}"),
         }
     })
 }
 
 #[test]
-fn writers_that_found_a_tombstone_or_nothing_exclude_each_other() {
+fn writers_based_on_a_tombstone_and_on_a_floor_conflict() {
     let expected = [Vote::Accept, Vote::Locked { by: txn(1, 1) }];
     for (first, second) in [(None, Some(tombstone())), (Some(tombstone()), None), (None, None)] {
         for (latest, purged) in [(Some(tombstone()), 0), (None, 2)] {
@@ -80,14 +81,14 @@ fn writers_that_found_a_tombstone_or_nothing_exclude_each_other() {
 }
 
 #[test]
-fn a_floor_is_overtaken_by_an_unseen_version_however_low_that_is() {
-    let unseen = Some(Ver { height: Height(3), txn: txn(3, 1) });
+fn floor_is_stale_against_any_unseen_version() {
+    let unseen = Some(KeyVersion { height: Height(3), txn: txn(3, 1) });
     assert_eq!(votes(unseen, 0, [writer(1, 2, None), checker(2, 2, None)]), [Vote::Stale, Vote::Stale]);
 }
 
 #[test]
 fn a_writer_that_has_not_seen_a_purged_deletion_is_stale() {
-    let live = Some(Ver { height: Height(1), txn: txn(0, 1) });
+    let live = Some(KeyVersion { height: Height(1), txn: txn(0, 1) });
     assert_eq!(votes(None, 2, [writer(1, 1, live), writer(2, 2, None)]), [Vote::Stale, Vote::Accept]);
 }
 
@@ -95,8 +96,8 @@ fn a_writer_that_has_not_seen_a_purged_deletion_is_stale() {
 fn the_floor_grows_with_every_transaction_and_every_epoch() {
     let mut deps = up_to(0, 1_000_000);
     let mut before = floor(&deps).height;
-    for (seat, epoch, seq) in [(0, 1, 1_000_001), (1, 1, 1), (0, 2, 0), (1, 1, 2), (15, 9, 1)] {
-        deps.advance(Seat(seat), Position { epoch: Epoch(epoch), seq: Seq(seq) });
+    for (writer_slot, epoch, seq) in [(0, 1, 1_000_001), (1, 1, 1), (0, 2, 0), (1, 1, 2), (15, 9, 1)] {
+        deps.advance(WriterSlot(writer_slot), StreamPosition { epoch: Epoch(epoch), seq: Seq(seq) });
         let height = floor(&deps).height;
         assert!(height.0 > before.0 + 1, "{deps}");
         assert!(is_above_floor(Height(height.0 + 1), &deps) && !is_above_floor(Height(before.0 + 2), &deps));
@@ -105,17 +106,17 @@ fn the_floor_grows_with_every_transaction_and_every_epoch() {
 }
 
 #[test]
-fn a_node_advances_only_when_every_peer_is_level_under_the_same_generations() {
+fn stage_advances_only_when_all_peers_match_under_equal_generations() {
     let status = |stage| PurgeStatus { stage, ..PurgeStatus::default() };
     let mut peers = PeerStatuses::new(3);
-    peers.set(StorageId(1), Some(status(Stage::Active)));
-    assert_eq!(peers.next_stage(&status(Stage::Inactive)), None, "one peer may run an earlier release");
-    peers.set(StorageId(2), Some(status(Stage::Inactive)));
-    assert_eq!(peers.next_stage(&status(Stage::Inactive)), Some(Stage::Prepared));
-    assert_eq!(peers.next_stage(&status(Stage::Prepared)), None, "one peer can still be rolled back");
-    let generations = Generations::default().with(StorageId(1), Generation { number: 1, disk: 7 });
-    peers.set(StorageId(2), Some(PurgeStatus { generations, ..status(Stage::Prepared) }));
-    assert_eq!(peers.next_stage(&status(Stage::Prepared)), None, "the first status is of a lost disk");
-    peers.set(StorageId(2), Some(status(Stage::Prepared)));
-    assert_eq!(peers.next_stage(&status(Stage::Prepared)), Some(Stage::Active));
+    peers.set(StorageId(1), Some(status(PurgeStage::Active)));
+    assert_eq!(peers.next_stage(&status(PurgeStage::Inactive)), None, "one peer may run an earlier release");
+    peers.set(StorageId(2), Some(status(PurgeStage::Inactive)));
+    assert_eq!(peers.next_stage(&status(PurgeStage::Inactive)), Some(PurgeStage::Prepared));
+    assert_eq!(peers.next_stage(&status(PurgeStage::Prepared)), None, "one peer can still be rolled back");
+    let generations = DiskGenerations::default().with(StorageId(1), DiskGeneration { number: 1, disk: 7 });
+    peers.set(StorageId(2), Some(PurgeStatus { generations, ..status(PurgeStage::Prepared) }));
+    assert_eq!(peers.next_stage(&status(PurgeStage::Prepared)), None, "the first status is of a lost disk");
+    peers.set(StorageId(2), Some(status(PurgeStage::Prepared)));
+    assert_eq!(peers.next_stage(&status(PurgeStage::Prepared)), Some(PurgeStage::Active));
 }

@@ -1,7 +1,7 @@
-//! Messages between instances and storage nodes, bytes and values.
+//! The wire protocol between instances and storage nodes.
 //!
-//! A *frame* is what the carrier (a TCP connection) moves: one version byte, then any number of messages.
-//! Decoding never panics: bytes come from the network or from a disk. `codec` holds the rules for bytes,
+//! The transport (a TCP connection) carries *frames*: one version byte, then any number of messages. Decoding
+//! never panics, because the bytes come from the network or a disk. `codec` defines the encoding and
 //! `message` the messages.
 
 mod codec;
@@ -11,6 +11,6 @@ mod message;
 #[cfg(test)]
 mod tests;
 
-pub use codec::{DecodeError, Encoded, Reader, Wire, Writer, write_without_value};
+pub use codec::{DecodeError, EncodeOnce, Wire, WireReader, WireWriter, read_write_header};
 pub(crate) use codec::{wire_enum, wire_struct};
 pub use message::*;

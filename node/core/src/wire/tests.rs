@@ -4,29 +4,41 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::{Ballot, Epoch, Height, Outcome, RunId, Seat, Seq, TxnId, Vector, Ver};
-use crate::txn::{Check, Txn, Write};
+use crate::ids::{
+    Ballot, Epoch, Height, Incarnation, KeyVersion, Seq, TxnId, TxnOutcome, VersionVector, WriterSlot,
+};
+use crate::txn::{ReadCheck, Txn, Write};
 
 fn sample() -> Vec<Request> {
-    let id = TxnId { seat: Seat(3), epoch: Epoch(2), seq: Seq(300) };
-    let base = Some(Ver { height: Height(7), txn: id });
-    let mut deps = Vector::new();
-    deps.advance(id.seat, id.position());
+    let id = TxnId { writer_slot: WriterSlot(3), epoch: Epoch(2), seq: Seq(300) };
+    let base = Some(KeyVersion { height: Height(7), txn: id });
+    let mut deps = VersionVector::new();
+    deps.advance(id.writer_slot, id.position());
     let key = Bytes::from_static(b"key");
     let writes = vec![Write { key: key.clone(), base, value: Some(Bytes::from_static(b"value")) }];
-    let txn =
-        Arc::new(Txn { id, deps: deps.clone(), writes, checks: vec![Check { key, base: None }], bulk: None });
-    let ballot = Ballot { round: 2, proposer: RunId(u64::MAX) };
+    let txn = Arc::new(Txn {
+        id,
+        deps: deps.clone(),
+        writes,
+        checks: vec![ReadCheck { key, base: None }],
+        bulk: None,
+    });
+    let ballot = Ballot { round: 2, proposer: Incarnation(u64::MAX) };
     vec![
         Request::Hello {
-            peer: Peer::Instance { name: "shop-0".into(), ordinal: 0, tier: 15, run: RunId(1) },
+            peer: PeerIdentity::Instance {
+                name: "shop-0".into(),
+                ordinal: 0,
+                tier: 15,
+                incarnation: Incarnation(1),
+            },
             cluster: "shop".into(),
         },
         Request::Propose(txn.clone()),
-        Request::Accept { txn: id, ballot, value: Outcome::Commit, body: Some(txn) },
+        Request::Accept { txn: id, ballot, value: TxnOutcome::Commit, body: Some(txn) },
         Request::Heartbeat {
             beat: 9,
-            role: Role::Writer,
+            role: InstanceRole::Writer,
             epoch: Epoch(3),
             applied: deps.clone(),
             low: deps,
@@ -37,12 +49,12 @@ fn sample() -> Vec<Request> {
 
 fn frame_of<M: Wire>(messages: &[M]) -> Bytes {
     let mut out = BytesMut::from(&[WIRE_VERSION][..]);
-    messages.iter().for_each(|message| message.put(&mut Writer::of_version(&mut out, WIRE_VERSION)));
+    messages.iter().for_each(|message| message.put(&mut WireWriter::with_version(&mut out, WIRE_VERSION)));
     out.freeze()
 }
 
 #[test]
-fn a_frame_gives_back_what_was_put_in_and_a_part_of_it_less_or_an_error() {
+fn frame_round_trips_and_truncation_yields_a_prefix_or_an_error() {
     let frame = frame_of(&sample());
     for len in 0..frame.len() {
         if let Ok(messages) = decode_frame::<Request>(frame.slice(..len)) {
@@ -53,7 +65,7 @@ fn a_frame_gives_back_what_was_put_in_and_a_part_of_it_less_or_an_error() {
 }
 
 #[test]
-fn a_frame_of_another_version_is_refused_and_why_names_both_and_what_to_do() {
+fn unsupported_version_error_names_both_versions_and_the_remedy() {
     let error = decode_frame::<Request>(Bytes::from_static(&[9])).expect_err("another version");
     assert_eq!(error, DecodeError::Version { version: 9 });
     let said = error.to_string();
@@ -63,19 +75,19 @@ fn a_frame_of_another_version_is_refused_and_why_names_both_and_what_to_do() {
 }
 
 #[test]
-fn a_refusal_is_read_in_every_version() {
+fn refusal_is_decodable_in_every_version() {
     let refused = Reply::Refused { reason: "not you".to_owned() };
     let frame = frame_of(&[refused]);
-    // But for the version these bytes must be the same in all versions.
+    // Apart from the version byte, these bytes must be the same in all versions.
     assert_eq!(&frame[1..], b"\x02\x07not you");
     for version in [0, WIRE_VERSION, WIRE_VERSION + 1, 255] {
         let mut frame = frame.to_vec();
         frame[0] = version;
-        assert_eq!(refusal(&Bytes::from(frame)).as_deref(), Some("not you"));
+        assert_eq!(decode_refusal(&Bytes::from(frame)).as_deref(), Some("not you"));
     }
-    assert_eq!(refusal(&frame_of(&[Reply::Beat { beat: 1, lease: 0 }])), None);
+    assert_eq!(decode_refusal(&frame_of(&[Reply::Beat { beat: 1, lease: 0 }])), None);
     for len in 0..frame.len() {
-        assert_eq!(refusal(&frame.slice(..len)), None);
+        assert_eq!(decode_refusal(&frame.slice(..len)), None);
     }
 }
 

@@ -1,31 +1,32 @@
-//! Reads from storage that are under way, so that those who miss the same rows wait for one of them.
+//! Deduplicates storage reads: sessions that miss the same rows in the cache share one fetch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use node_core::cache::{Cache, FetchId, Gap, InstallError};
-use node_core::wire::{Block, ReadBlock};
+use node_core::cache::{Cache, CacheGap, FetchId, InstallError};
+use node_core::wire::{BlockRequest, RowBlock};
 use node_locks::{Condvar, Mutex};
-use node_sql::store::StoreError;
+use node_sql::row_store::StoreError;
 
 use super::{Engine, KILL_POLL};
 use crate::volume_api::Volume;
 
-/// Why a transaction that was under way at a reset is given up.
-pub(super) const HISTORY_GONE: &str = "the history that the transaction reads is gone";
+/// The error for a transaction that was open during a feed reset.
+pub(super) const HISTORY_GONE: &str = "the row versions that the transaction reads are no longer available";
 
-/// A fetch under way, and how it ended.
+/// A fetch in progress, and its result once it has finished.
 #[derive(Debug)]
-struct Slot {
-    gap: Gap,
+struct InFlightFetch {
+    gap: CacheGap,
     reverse: bool,
-    ended: Mutex<Option<Result<(), StoreError>>>,
+    outcome: Mutex<Option<Result<(), StoreError>>>,
     wake: Condvar,
 }
 
-impl Slot {
-    /// Whether the answer will surely, or (`near`) very likely, have the gap's first key.
-    fn serves(&self, gap: &Gap, reverse: bool, near: bool) -> bool {
+impl InFlightFetch {
+    /// Returns whether the response will certainly include the gap's first key or, if `near` is set, very
+    /// probably will.
+    fn covers(&self, gap: &CacheGap, reverse: bool, near: bool) -> bool {
         if self.reverse != reverse {
             return false;
         }
@@ -35,132 +36,134 @@ impl Slot {
         if self.gap.start == gap.start {
             return true;
         }
-        // How far the answer will reach is not known. Keys of one length that differ only in their last
-        // byte are neighbours, for instance consecutive integers.
+        // The extent of the response is not known yet. Keys of equal length that differ only in their last
+        // byte, such as consecutive integers, are probably in the same block.
         let (mine, other) = (&self.gap.start, &gap.start);
         let Some(prefix) = other.len().checked_sub(1) else { return false };
         near && mine.len() == other.len() && mine[..prefix] == other[..prefix] && self.gap.contains(other)
     }
 
     fn wait(&self, killed: &AtomicBool) -> Result<(), StoreError> {
-        let mut ended = self.ended.lock();
+        let mut outcome = self.outcome.lock();
         loop {
-            if let Some(result) = &*ended {
+            if let Some(result) = &*outcome {
                 return result.clone();
             }
             if killed.load(Ordering::Relaxed) {
                 return Err(StoreError::Killed);
             }
-            ended = self.wake.wait_for(ended, KILL_POLL).0;
+            outcome = self.wake.wait_for(outcome, KILL_POLL).0;
         }
     }
 }
 
-/// All fetches under way.
 #[derive(Debug, Default)]
-pub(super) struct Fetches {
-    slots: Mutex<Vec<Arc<Slot>>>,
+pub(super) struct InFlightFetches {
+    entries: Mutex<Vec<Arc<InFlightFetch>>>,
 }
 
-/// What came of a miss.
+/// The result of handling a cache miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fetched {
-    /// The answer was installed by the caller, and `read` has been called with the cache that has it.
+pub(super) enum FetchOutcome {
+    /// The caller installed the response, and `read` was called with the updated cache.
     Read,
-    /// Somebody else's answer may be there now: look again.
-    Again,
+    /// Another session's fetch may have filled the gap, so repeat the lookup.
+    Retry,
 }
 
-/// How a session reads from the volume.
+/// The context in which a session reads from the volume.
 #[derive(Clone, Copy)]
-pub(super) struct Io<'a> {
+pub(super) struct ReadContext<'a> {
     pub(super) volume: &'a dyn Volume,
     pub(super) killed: &'a AtomicBool,
-    /// `Engine::resets` when its snapshot was taken or its first lock, if it has any: they end with a reset.
+    /// The value of `Engine::resets` when the transaction took its snapshot or first lock, if it has either.
+    /// A reset invalidates both.
     pub(super) resets: Option<u64>,
 }
 
-/// The one who carries a fetch. Whatever happens, those who wait for it are told.
-struct Leader<'a> {
+/// Held by the session that performs a fetch. Dropping it wakes the waiters, whatever the outcome.
+struct FetchGuard<'a> {
     engine: &'a Engine,
-    slot: Arc<Slot>,
+    in_flight: Arc<InFlightFetch>,
     id: FetchId,
     result: Result<(), StoreError>,
 }
 
-impl Drop for Leader<'_> {
+impl Drop for FetchGuard<'_> {
     fn drop(&mut self) {
         if self.result.is_err() {
-            self.engine.cache.write().abandon(self.id);
+            self.engine.cache.write().abandon_fetch(self.id);
         }
-        self.engine.fetches.slots.lock().retain(|slot| !Arc::ptr_eq(slot, &self.slot));
-        *self.slot.ended.lock() = Some(self.result.clone());
-        self.slot.wake.notify_all();
+        self.engine.fetches.entries.lock().retain(|in_flight| !Arc::ptr_eq(in_flight, &self.in_flight));
+        *self.in_flight.outcome.lock() = Some(self.result.clone());
+        self.in_flight.wake.notify_all();
     }
 }
 
 impl Engine {
-    /// Fills a gap from storage, or waits for somebody who does. `waited` is the caller's memory of having
-    /// waited for a fetch that only might have what it needs: it does so once.
+    /// Fills a cache gap from storage, or waits for another session that is doing so. `waited` records that
+    /// the caller has already waited for a fetch that only probably covers the gap, which it does at most
+    /// once.
     pub(super) fn fetch(
         &self,
-        io: Io<'_>,
-        gap: Gap,
+        io: ReadContext<'_>,
+        gap: CacheGap,
         reverse: bool,
         bytes_max: u32,
         waited: &mut bool,
         read: &mut dyn FnMut(&Cache),
-    ) -> Result<Fetched, StoreError> {
+    ) -> Result<FetchOutcome, StoreError> {
         if io.resets.is_some_and(|resets| resets != self.resets.load(Ordering::SeqCst)) {
-            // Storage no longer keeps what the snapshot sees.
+            // Storage no longer keeps the versions that the snapshot needs.
             return Err(StoreError::Conflict { detail: HISTORY_GONE.into() });
         }
-        // Taken first: every snapshot that will read the answer covers it.
-        let from = (*self.snapshots.low()).clone();
-        let mut slots = self.fetches.slots.lock();
-        if let Some(slot) = slots.iter().find(|slot| slot.serves(&gap, reverse, !*waited)).cloned() {
-            drop(slots);
+        // Take the low-water mark first, so that every snapshot that reads the response covers it.
+        let from = (*self.snapshots.low_water_mark()).clone();
+        let mut entries = self.fetches.entries.lock();
+        if let Some(in_flight) =
+            entries.iter().find(|in_flight| in_flight.covers(&gap, reverse, !*waited)).cloned()
+        {
+            drop(entries);
             *waited = true;
-            return slot.wait(io.killed).map(|()| Fetched::Again);
+            return in_flight.wait(io.killed).map(|()| FetchOutcome::Retry);
         }
         let Some((id, at_least)) = self.cache.write().begin_fetch(gap.clone(), reverse) else {
-            return Ok(Fetched::Again);
+            return Ok(FetchOutcome::Retry);
         };
-        let slot = Slot { gap, reverse, ended: Mutex::new(None), wake: Condvar::new() };
-        let slot = Arc::new(slot);
-        slots.push(slot.clone());
-        drop(slots);
+        let in_flight = InFlightFetch { gap, reverse, outcome: Mutex::new(None), wake: Condvar::new() };
+        let in_flight = Arc::new(in_flight);
+        entries.push(in_flight.clone());
+        drop(entries);
         let died = StoreError::Unavailable { reason: "the fetch of the rows was abandoned".into() };
-        let mut leader = Leader { engine: self, slot: slot.clone(), id, result: Err(died) };
-        self.fetched.fetch_add(1, Ordering::Relaxed);
-        let (start, end) = (slot.gap.start.clone(), slot.gap.end.clone());
-        let request = ReadBlock { id: 0, start, end, reverse, bytes_max, from, newest: false, at_least };
-        let result = io.volume.read_block(request).and_then(|block| self.install(id, block, read));
-        leader.result = result.clone().map(|_| ());
+        let mut guard = FetchGuard { engine: self, in_flight: in_flight.clone(), id, result: Err(died) };
+        self.fetch_count.fetch_add(1, Ordering::Relaxed);
+        let (start, end) = (in_flight.gap.start.clone(), in_flight.gap.end.clone());
+        let request = BlockRequest { id: 0, start, end, reverse, bytes_max, from, newest: false, at_least };
+        let result = io.volume.read_block(request).and_then(|block| self.install_block(id, block, read));
+        guard.result = result.clone().map(|_| ());
         result
     }
 
-    fn install(
+    fn install_block(
         &self,
         id: FetchId,
-        mut block: Block,
+        mut block: RowBlock,
         read: &mut dyn FnMut(&Cache),
-    ) -> Result<Fetched, StoreError> {
-        Cache::detach(&mut block);
+    ) -> Result<FetchOutcome, StoreError> {
+        Cache::detach_large_values(&mut block);
         let horizon = self.snapshots.horizon();
-        let fetched = self.change_cache(|cache| {
+        let fetched = self.update_cache(|cache| {
             let installed = cache.install(id, block, &horizon);
             if installed.is_ok() {
-                // Read before anything can be evicted, so that every fetch is of use however small the
-                // cache is.
+                // Read before evicting, so that every fetch makes progress however small the cache is.
                 read(cache);
-                cache.evict(self.cache_room());
+                cache.evict(self.cache_budget());
             }
             installed
         });
         match fetched {
-            Ok(()) => Ok(Fetched::Read),
-            Err(InstallError::Void) => Ok(Fetched::Again),
+            Ok(()) => Ok(FetchOutcome::Read),
+            Err(InstallError::Invalidated) => Ok(FetchOutcome::Retry),
             Err(error) => Err(StoreError::Unavailable { reason: error.to_string() }),
         }
     }

@@ -1,80 +1,82 @@
-//! The cache, the locks and the transactions of an instance.
+//! An instance's transaction engine: its cache, locks and transactions.
 //!
-//! [`Engine`] is what the volume thread feeds; [`EngineStore`] is what `node-sql` reads and writes through.
-//! The store knows the volume, the engine does not: so the volume thread may own the engine.
+//! The volume thread feeds the [`Engine`], and `node-sql` reads and writes through [`EngineStore`]. Only
+//! `EngineStore` references the volume, so the volume thread can own the engine.
 //!
-//! Locks are taken in this order, and none is held across a fetch, a wait for a row lock or a call to the
-//! volume: fetches under way, cache, then one of snapshots, row locks, one transaction's cell. Only the table of prepared
-//! transactions is held meanwhile, and comes before all of them.
+//! Lock order: in-flight fetches, the cache, then one of snapshots, row locks, or a transaction's inbox. None
+//! of these is held across a fetch, a row lock wait or a call to the volume. Only the table of prepared
+//! transactions is, and it comes before all of them.
 
 mod conflicts;
 mod fetches;
+mod lock_manager;
 mod locking;
 mod overlay;
 mod prepared;
 mod reads;
+mod row_estimates;
 mod sequences;
 mod snapshots;
 mod store;
-mod surveys;
 mod txn;
-mod waits;
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use node_core::cache::{Cache, CacheStats, Fed};
-use node_core::ids::{Key, Seat, Vector};
-use node_core::quorum::Mode;
+use node_core::cache::{ApplyOutcome, Cache, CacheStats};
+use node_core::ids::{Key, VersionVector, WriterSlot};
+use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
 use node_core::wire::FeedItem;
 use node_locks::{Mutex, RwLock, large};
 
-pub use self::conflicts::Conflict;
-use self::conflicts::Conflicts;
-use self::fetches::Fetches;
-use self::prepared::Prepared;
-use self::sequences::Sequences;
-use self::snapshots::Snapshots;
-use self::surveys::Surveys;
-use self::waits::{FENCED, RESET, Waits};
+use self::conflicts::ConflictLog;
+pub use self::conflicts::WriteConflict;
+use self::fetches::InFlightFetches;
+use self::lock_manager::{FENCED, LockManager, RESET};
+use self::prepared::PreparedTxns;
+use self::row_estimates::RangeSampleCache;
+use self::sequences::AutoIncrementCounters;
+use self::snapshots::SnapshotRegistry;
 
 pub use self::store::EngineStore;
 
-/// The feed is applied this many transactions at a time, so that readers get in between.
-const BATCH: usize = 32;
-/// So many halves of what it counted takes a transaction when it commits: it is there as it was changed, and as it goes to
-/// the storage nodes. Measured with rows of a kilobyte.
-pub(crate) const COMMIT_HALVES: usize = 5;
-/// How often a waiter looks at its kill flag, which nobody announces.
+/// The feed is applied in batches of this many transactions, so that readers can run in between.
+const APPLY_BATCH_TXNS: usize = 32;
+/// A committing transaction uses this many halves of its counted memory (2.5 times), because both its write
+/// set and the encoded proposal exist. Measured with 1 kB rows.
+pub(crate) const COMMIT_MEMORY_HALVES: usize = 5;
+/// How often a waiting session polls its kill flag, which has no notification.
 pub(crate) const KILL_POLL: Duration = Duration::from_millis(50);
 
-/// What an engine is told at its start.
+/// The engine's startup configuration.
 #[derive(Clone, Copy, Debug)]
 pub struct EngineConfig {
-    pub mode: Mode,
-    /// The instance's ordinal: fixes its AUTO_INCREMENT values in multi-master mode.
+    pub mode: ClusterMode,
+    /// The instance's ordinal, which determines its AUTO_INCREMENT offset in multi-master mode.
     pub ordinal: u16,
     pub cache_bytes: usize,
-    /// Memory for cached rows, open transactions and large values together: the cache gives up what the others take.
+    /// Total memory for cached rows, open transactions and large values. The cache shrinks as the others
+    /// grow.
     pub memory_bytes: usize,
-    /// Memory for what all open transactions have changed and locked: beyond it a statement fails.
+    /// Memory for the writes and locks of all open transactions. A statement that exceeds it fails.
     pub transactions_bytes: usize,
-    /// How long a read waits for a writer's lapsed lease, or for the feed to reach what it has read from storage.
+    /// How long a read waits for the writer lease to be renewed, or for the feed to reach a version read from
+    /// storage.
     pub lease_wait: Duration,
 }
 
 impl EngineConfig {
-    /// A configuration with usual limits.
-    pub fn new(mode: Mode, ordinal: u16, cache_bytes: usize) -> EngineConfig {
+    /// Creates a configuration with default limits.
+    pub fn new(mode: ClusterMode, ordinal: u16, cache_bytes: usize) -> EngineConfig {
         let lease_wait = Duration::from_secs(5);
         let (memory_bytes, transactions_bytes) = (usize::MAX, usize::MAX);
         EngineConfig { mode, ordinal, cache_bytes, memory_bytes, transactions_bytes, lease_wait }
     }
 }
 
-/// What an engine is doing, for metrics and status pages.
+/// Engine statistics for metrics and status pages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
     pub cache: CacheStats,
@@ -89,73 +91,75 @@ pub struct EngineStats {
 pub struct Engine {
     config: EngineConfig,
     cache: RwLock<Cache>,
-    /// [`Cache::changes`], for those who do not hold the cache.
+    /// A copy of [`Cache::change_count`] that can be read without locking the cache.
     changes: AtomicU64,
-    fetches: Fetches,
-    snapshots: Snapshots,
-    waits: Waits,
-    sequences: Sequences,
-    /// The seat + 1; 0 without one.
-    seat: AtomicU32,
-    /// How often the instance has got one.
+    fetches: InFlightFetches,
+    snapshots: SnapshotRegistry,
+    lock_manager: LockManager,
+    sequences: AutoIncrementCounters,
+    /// The held writer slot plus 1, or 0 if none is held.
+    writer_slot: AtomicU32,
+    /// How many times this instance has acquired a writer slot.
     term: AtomicU64,
-    prepared: Prepared,
-    /// Resets that may have lost changes, since the start.
+    prepared: PreparedTxns,
+    /// Increases with every feed reset that may have skipped changes.
     resets: AtomicU64,
     catalog_version: AtomicU64,
-    /// A change of the catalog is being published, and `catalog_version` does not count it yet.
+    /// Set while a catalog change is being published and `catalog_version` does not include it yet.
     publishing_catalog: AtomicBool,
-    /// One thread at a time changes what is applied.
+    /// Serializes changes to the applied position.
     applying: Mutex<()>,
-    /// First and last keys of own transactions whose outcome was unknown when they gave up their locks.
-    unawaited: Mutex<HashSet<(Key, Key)>>,
-    /// About what open transactions take in memory.
+    /// The first and last keys of this instance's transactions that released their locks with an unknown
+    /// outcome.
+    in_doubt: Mutex<HashSet<(Key, Key)>>,
+    /// Approximate memory used by open transactions.
     transactions_bytes: AtomicUsize,
-    fetched: AtomicU64,
-    conflicts: Conflicts,
-    surveys: Surveys,
+    fetch_count: AtomicU64,
+    conflicts: ConflictLog,
+    row_estimates: RangeSampleCache,
 }
 
 impl Engine {
-    /// An engine with an empty cache; a reader until told otherwise.
+    /// Creates an engine with an empty cache. It is read-only until it is given a writer slot.
     pub fn new(config: EngineConfig) -> Engine {
         let (increment, offset) = match config.mode {
-            Mode::SingleMaster => (1, 1),
-            Mode::MultiMaster => (16, u64::from(config.ordinal) + 1),
+            ClusterMode::SingleMaster => (1, 1),
+            ClusterMode::MultiMaster => (16, u64::from(config.ordinal) + 1),
         };
         Engine {
             config,
-            cache: RwLock::new(Cache::new(Vector::new())),
+            cache: RwLock::new(Cache::new(VersionVector::new())),
             changes: AtomicU64::new(0),
-            fetches: Fetches::default(),
-            snapshots: Snapshots::default(),
-            waits: Waits::default(),
-            sequences: Sequences::new(increment, offset),
-            seat: AtomicU32::new(0),
+            fetches: InFlightFetches::default(),
+            snapshots: SnapshotRegistry::default(),
+            lock_manager: LockManager::default(),
+            sequences: AutoIncrementCounters::new(increment, offset),
+            writer_slot: AtomicU32::new(0),
             term: AtomicU64::new(0),
-            prepared: Prepared::default(),
+            prepared: PreparedTxns::default(),
             resets: AtomicU64::new(0),
             catalog_version: AtomicU64::new(1),
             publishing_catalog: AtomicBool::new(false),
             applying: Mutex::new(()),
-            unawaited: Mutex::default(),
+            in_doubt: Mutex::default(),
             transactions_bytes: AtomicUsize::new(0),
-            fetched: AtomicU64::new(0),
-            conflicts: Conflicts::default(),
-            surveys: Surveys::default(),
+            fetch_count: AtomicU64::new(0),
+            conflicts: ConflictLog::default(),
+            row_estimates: RangeSampleCache::default(),
         }
     }
 
-    /// Applies decided history, in an order in which it can be applied, this instance's own commits
-    /// included. What has been applied before is skipped.
+    /// Applies feed items in order, including this instance's own commits. Items that were already applied
+    /// are skipped.
     pub fn apply(&self, items: &[FeedItem]) {
         let _one = self.applying.lock();
-        for batch in items.chunks(BATCH) {
+        for batch in items.chunks(APPLY_BATCH_TXNS) {
             self.apply_batch(batch);
         }
     }
 
-    /// Grows whenever a row of the catalog has changed. A caller that has seen the new row in a snapshot gets the new version.
+    /// Returns a counter that increases with every catalog change. A caller that has seen the new row in a
+    /// snapshot gets the new version.
     pub(crate) fn catalog_version(&self) -> u64 {
         while self.publishing_catalog.load(Ordering::Acquire) {
             std::thread::yield_now();
@@ -163,62 +167,66 @@ impl Engine {
         self.catalog_version.load(Ordering::Acquire)
     }
 
-    /// What open transactions take, and will while they commit.
-    fn transactions(&self) -> usize {
-        self.transactions_bytes.load(Ordering::Relaxed).saturating_mul(COMMIT_HALVES) / 2
+    /// Returns the memory that open transactions will use at their peak, during commit.
+    fn transaction_memory(&self) -> usize {
+        self.transactions_bytes.load(Ordering::Relaxed).saturating_mul(COMMIT_MEMORY_HALVES) / 2
     }
 
-    /// How much the cache may take at present.
-    fn cache_room(&self) -> usize {
-        self.cache_room_beside(large::held())
+    /// Returns how much memory the cache may use now.
+    fn cache_budget(&self) -> usize {
+        self.cache_budget_with(large::reserved_bytes())
     }
 
-    fn cache_room_beside(&self, large_values: usize) -> usize {
-        let others = self.transactions().saturating_add(large_values);
+    fn cache_budget_with(&self, large_values: usize) -> usize {
+        let others = self.transaction_memory().saturating_add(large_values);
         self.config.cache_bytes.min(self.config.memory_bytes.saturating_sub(others))
     }
 
-    /// Open transactions have grown by so much: has the cache make room for it, and says whether there is enough.
-    fn transactions_grow(&self, by: usize) -> bool {
+    /// Accounts for `by` more bytes of transaction memory and shrinks the cache. Returns whether the total is
+    /// within the limits.
+    fn reserve_transaction_memory(&self, by: usize) -> bool {
         let all = self.transactions_bytes.fetch_add(by, Ordering::Relaxed) + by;
-        self.shrink_cache(self.cache_room());
-        let values = large::held();
-        let beside = || self.transactions().saturating_add(values) <= self.config.memory_bytes;
+        self.shrink_cache(self.cache_budget());
+        let values = large::reserved_bytes();
+        let beside = || self.transaction_memory().saturating_add(values) <= self.config.memory_bytes;
         all <= self.config.transactions_bytes && (values == 0 || beside())
     }
 
-    /// Has the cache make room for large values that take so much, and says how much they may take.
-    pub(crate) fn room_for_large_values(&self, wanted: usize) -> usize {
-        // The cache keeps an eighth.
-        let room = (self.config.memory_bytes / 8 * 7).saturating_sub(self.transactions());
-        if wanted <= room {
-            self.shrink_cache(self.cache_room_beside(wanted));
+    /// Shrinks the cache to fit `needed` bytes of large values, and returns the memory limit for large
+    /// values.
+    pub(crate) fn free_memory_for_large_values(&self, needed: usize) -> usize {
+        // Leave an eighth of the memory for the cache.
+        let budget = (self.config.memory_bytes / 8 * 7).saturating_sub(self.transaction_memory());
+        if needed <= budget {
+            self.shrink_cache(self.cache_budget_with(needed));
         }
-        room
+        budget
     }
 
-    fn shrink_cache(&self, room: usize) {
-        if room < self.config.cache_bytes && self.cache.read().stats().bytes > room {
-            self.change_cache(|cache| cache.evict(room));
+    fn shrink_cache(&self, budget: usize) {
+        if budget < self.config.cache_bytes && self.cache.read().stats().bytes > budget {
+            self.update_cache(|cache| cache.evict(budget));
         }
     }
 
     fn apply_batch(&self, batch: &[FeedItem]) {
         let horizon = self.snapshots.horizon();
         let mut new = Vec::with_capacity(batch.len());
-        let applied = self.change_cache(|cache| {
+        let applied = self.update_cache(|cache| {
             for item in batch {
-                if let (Fed::New, FeedItem::Commit(txn)) = (cache.feed(item, &horizon), item) {
+                if let (ApplyOutcome::Applied, FeedItem::Commit(txn)) =
+                    (cache.apply_feed_item(item, &horizon), item)
+                {
                     new.push(txn);
                 }
             }
-            cache.evict(self.cache_room());
-            // Before anybody can read the new rows: who holds one row and then reads another of the same
-            // commit must learn of its doom with that read.
-            for txn in new.iter().filter(|txn| self.is_foreign(txn) || self.was_unawaited(txn)) {
-                self.waits.changed(txn.writes.iter().map(|write| (&write.key, write.height())));
-                txn.bulk.iter().for_each(|bulk| self.waits.changed_within(&bulk.ranges));
-                self.waits.checked(txn);
+            cache.evict(self.cache_budget());
+            // Notify lock holders before the new rows become readable. A transaction that has locked one row
+            // and then reads another row of the same commit must learn with that read that it is doomed.
+            for txn in new.iter().filter(|txn| self.is_from_other_writer(txn) || self.take_in_doubt(txn)) {
+                self.lock_manager.notify_changed(txn.writes.iter().map(|write| (&write.key, write.height())));
+                txn.bulk.iter().for_each(|bulk| self.lock_manager.notify_ranges_changed(&bulk.ranges));
+                self.lock_manager.notify_checked(txn);
             }
             cache.applied().clone()
         });
@@ -229,28 +237,30 @@ impl Engine {
         }
         self.publishing_catalog.store(true, Ordering::SeqCst);
         self.snapshots.publish(&applied);
-        // After publication: who sees the new version also sees the new rows.
+        // Increment after publishing, so that a session that sees the new version also sees the new rows.
         self.catalog_version.fetch_add(1, Ordering::Release);
         self.publishing_catalog.store(false, Ordering::Release);
     }
 
-    /// The history between what has been applied and the vector is not to be had any more: drops every
-    /// cached row and goes on from there. Open transactions that may have missed a change are doomed.
-    pub fn reset(&self, at: &Vector) {
+    /// Drops all cached rows and continues from `at`, because the history up to there is no longer available.
+    /// Open transactions that may have missed a change are doomed.
+    pub fn reset(&self, at: &VersionVector) {
         let _one = self.applying.lock();
         let missed = !self.snapshots.published().covers(at);
         if missed {
-            // Before the cache changes: a read that finds new rows under an old snapshot must see this.
+            // Increment before the cache changes, so that a read that finds new rows under an old snapshot
+            // detects the reset.
             self.resets.fetch_add(1, Ordering::SeqCst);
         }
-        let applied = self.change_cache(|cache| {
+        let applied = self.update_cache(|cache| {
             cache.reset(at);
             cache.applied().clone()
         });
         if missed {
-            self.waits.tell_all(RESET);
-            self.snapshots.restart(&applied);
-            // Once more, for whoever has looked at the count since and still got a snapshot of before.
+            self.lock_manager.notify_all(RESET);
+            self.snapshots.reset(&applied);
+            // Increment again, for transactions that read the counter in between and still got an old
+            // snapshot.
             self.resets.fetch_add(1, Ordering::SeqCst);
         } else {
             self.snapshots.publish(&applied);
@@ -258,90 +268,94 @@ impl Engine {
         self.catalog_version.fetch_add(1, Ordering::Release);
     }
 
-    /// The volume purges tombstones, and the cache may.
+    /// Enables tombstone purging in the cache, once the volume purges.
     pub fn begin_purging(&self) {
         if !self.cache.read().is_purging() {
             self.cache.write().begin_purging();
         }
     }
 
-    /// Removes some of the cached rows that are deleted for every snapshot. `low` is [`Engine::low`].
-    pub fn purge(&self, low: &Vector) {
+    /// Removes some of the cached rows that are deleted in every snapshot. `low` is
+    /// [`Engine::low_water_mark`].
+    pub fn purge(&self, low: &VersionVector) {
         if self.cache.read().may_purge(low) {
             self.cache.write().purge(low);
         }
     }
 
-    /// What has been applied; a snapshot taken now.
-    pub fn applied(&self) -> Vector {
+    /// Returns the applied vector, which a new snapshot would get.
+    pub fn applied(&self) -> VersionVector {
         (*self.snapshots.published()).clone()
     }
 
-    /// The oldest open snapshot, or what has been applied: storage must keep what it sees.
-    pub fn low(&self) -> Vector {
-        (*self.snapshots.low()).clone()
+    /// Returns the oldest open snapshot, or the applied vector if none is open. Storage must keep the
+    /// versions visible there.
+    pub fn low_water_mark(&self) -> VersionVector {
+        (*self.snapshots.low_water_mark()).clone()
     }
 
-    /// From which seat the instance may write; without one it follows. A new writer begins with AUTO_INCREMENT values
-    /// read anew.
-    pub fn set_seat(&self, seat: Option<Seat>) {
+    /// Sets the writer slot, or makes the instance read-only with `None`. AUTO_INCREMENT counters are
+    /// reloaded afterwards.
+    pub fn set_writer_slot(&self, writer_slot: Option<WriterSlot>) {
         self.sequences.clear();
-        self.term.fetch_add(u64::from(seat.is_some()), Ordering::SeqCst);
-        self.seat.store(seat.map_or(0, |seat| u32::from(seat.0) + 1), Ordering::SeqCst);
+        self.term.fetch_add(u64::from(writer_slot.is_some()), Ordering::SeqCst);
+        self.writer_slot
+            .store(writer_slot.map_or(0, |writer_slot| u32::from(writer_slot.0) + 1), Ordering::SeqCst);
     }
 
-    /// The seat is lost: the instance is a reader, every open transaction with locks or changes is doomed,
-    /// and who waits for a lock wakes up.
+    /// Makes the instance read-only after it has lost its writer slot. Open transactions with locks or writes
+    /// are doomed, and lock waiters are woken.
     pub fn fence(&self) {
-        self.set_seat(None);
-        self.waits.tell_all(FENCED);
+        self.set_writer_slot(None);
+        self.lock_manager.notify_all(FENCED);
     }
 
     pub fn stats(&self) -> EngineStats {
-        let (locked_keys, lock_waiters) = self.waits.counts();
+        let (locked_keys, lock_waiters) = self.lock_manager.counts();
         EngineStats {
             cache: self.cache.read().stats(),
             snapshots: self.snapshots.len(),
             locked_keys,
             lock_waiters,
-            fetches: self.fetched.load(Ordering::Relaxed),
+            fetches: self.fetch_count.load(Ordering::Relaxed),
         }
     }
 
-    /// Whether another instance may have written it while transactions here had locks. Of what an own one writes it has
-    /// the locks itself.
-    fn is_foreign(&self, txn: &Txn) -> bool {
-        self.config.mode == Mode::MultiMaster
-            && self.seat.load(Ordering::SeqCst) != u32::from(txn.id.seat.0) + 1
+    /// Returns whether the transaction comes from another instance, and so may have written keys that are
+    /// locked here. This instance's own transactions hold the locks on what they write.
+    fn is_from_other_writer(&self, txn: &Txn) -> bool {
+        self.config.mode == ClusterMode::MultiMaster
+            && self.writer_slot.load(Ordering::SeqCst) != u32::from(txn.id.writer_slot.0) + 1
     }
 
-    /// Whether it is an own transaction that had given up its locks before it was committed.
-    fn was_unawaited(&self, txn: &Txn) -> bool {
-        let mut unawaited = self.unawaited.lock();
-        if unawaited.is_empty() {
+    /// Returns whether this is a local transaction that released its locks before it committed, and stops
+    /// tracking it.
+    fn take_in_doubt(&self, txn: &Txn) -> bool {
+        let mut in_doubt = self.in_doubt.lock();
+        if in_doubt.is_empty() {
             return false;
         }
         let (first, last) = match &txn.bulk {
             Some(bulk) => (bulk.ranges.first().map(|of| &of.first), bulk.ranges.last().map(|of| &of.last)),
             None => (txn.writes.first().map(|of| &of.key), txn.writes.last().map(|of| &of.key)),
         };
-        first.zip(last).is_some_and(|(first, last)| unawaited.remove(&(first.clone(), last.clone())))
+        first.zip(last).is_some_and(|(first, last)| in_doubt.remove(&(first.clone(), last.clone())))
     }
 
     fn is_writer(&self) -> bool {
-        self.seat.load(Ordering::Acquire) != 0
+        self.writer_slot.load(Ordering::Acquire) != 0
     }
 
-    /// Changes the cache and says so to those who look at `changes`.
-    fn change_cache<R>(&self, change: impl FnOnce(&mut Cache) -> R) -> R {
+    /// Modifies the cache and publishes its new change count in `changes`.
+    fn update_cache<R>(&self, change: impl FnOnce(&mut Cache) -> R) -> R {
         let mut cache = self.cache.write();
         let result = change(&mut cache);
-        self.changes.store(cache.changes(), Ordering::Release);
+        self.changes.store(cache.change_count(), Ordering::Release);
         result
     }
 }
 
-/// Table id 0 is the catalog's.
+/// Returns whether the key belongs to the catalog, which has table id 0.
 fn is_catalog(key: &[u8]) -> bool {
     key.starts_with(&[0; 4])
 }

@@ -1,65 +1,66 @@
-//! A transaction's own changes, and how to undo them.
+//! A transaction's uncommitted writes and their undo log.
 
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 
 use bytes::Bytes;
 use node_core::ids::Key;
-use node_sql::store::Mark;
+use node_sql::row_store::Savepoint;
 
-/// The newest of the transaction's own values by key; `None` is a deletion.
+/// The transaction's latest uncommitted value for each key. `None` is a deletion.
 #[derive(Debug, Default)]
-pub(super) struct Overlay {
+pub(super) struct WriteSet {
     rows: BTreeMap<Key, Option<Bytes>>,
-    /// What each change replaced, in order: `None`, nothing of ours.
+    /// The value that each write replaced, in order. The outer `None` means that the transaction had not
+    /// written the key.
     undo: Vec<(Key, Option<Option<Bytes>>)>,
     bytes: usize,
     /// Bytes of the keys of `rows`.
     key_bytes: usize,
 }
 
-impl Overlay {
+impl WriteSet {
     pub(super) fn set(&mut self, key: Key, value: Option<Bytes>) {
-        self.bytes += cost(&key, &value);
+        self.bytes += write_bytes(&key, &value);
         let before = self.rows.insert(key.clone(), value);
         if before.is_none() {
             self.key_bytes += key.len();
         }
         self.undo.push((key, before));
     }
-    /// How many keys are changed, and their bytes.
-    pub(super) fn keys(&self) -> (usize, usize) {
+    /// Returns the number of written keys and their total length.
+    pub(super) fn key_stats(&self) -> (usize, usize) {
         (self.rows.len(), self.key_bytes)
     }
-    /// The own value of a key: `None` if the transaction has not changed it.
+    /// Returns the key's uncommitted value, or `None` if the transaction has not written it.
     pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
         if self.rows.is_empty() { None } else { self.rows.get(key) }
     }
-    /// Own values in a range.
+    /// Returns the uncommitted values in a key range.
     pub(super) fn range(&self, start: &[u8], end: Option<&[u8]>) -> btree_map::Range<'_, Key, Option<Bytes>> {
         let end = match end {
-            // The map refuses ranges that end before they start.
+            // `BTreeMap::range` panics if the range ends before it starts.
             Some(end) if end <= start => Bound::Excluded(start),
             Some(end) => Bound::Excluded(end),
             None => Bound::Unbounded,
         };
         self.rows.range::<[u8], _>((Bound::Included(start), end))
     }
-    /// Keys and values of all changes, those included that later ones have replaced: they are kept until the
-    /// transaction ends, for savepoints.
+    /// Returns the key and value bytes of all writes. Overwritten values count too, because they are kept for
+    /// savepoints.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
-    /// Where the undo log is now.
-    pub(super) fn mark(&self) -> Mark {
-        Mark(self.undo.len())
+    /// Returns the current position in the undo log.
+    pub(super) fn savepoint(&self) -> Savepoint {
+        Savepoint(self.undo.len())
     }
-    /// Undoes what has been changed since.
-    pub(super) fn undo_to(&mut self, mark: Mark) {
-        while self.undo.len() > mark.0 {
+    /// Undoes all writes made after the savepoint.
+    pub(super) fn undo_to(&mut self, savepoint: Savepoint) {
+        while self.undo.len() > savepoint.0 {
             let Some((key, before)) = self.undo.pop() else { return };
             let after = match before {
                 Some(value) => self.rows.insert(key.clone(), value),
@@ -68,10 +69,10 @@ impl Overlay {
                     self.rows.remove(&key)
                 }
             };
-            self.bytes -= after.map_or(0, |value| cost(&key, &value));
+            self.bytes -= after.map_or(0, |value| write_bytes(&key, &value));
         }
     }
-    /// Takes all changes, in key order.
+    /// Removes and returns all writes, in key order.
     pub(super) fn take(&mut self) -> BTreeMap<Key, Option<Bytes>> {
         self.undo.clear();
         (self.bytes, self.key_bytes) = (0, 0);
@@ -79,8 +80,8 @@ impl Overlay {
     }
 }
 
-/// What a change adds to [`Overlay::bytes`].
-pub(super) fn cost(key: &Key, value: &Option<Bytes>) -> usize {
+/// Returns the size that a write adds to [`WriteSet::bytes`].
+pub(super) fn write_bytes(key: &Key, value: &Option<Bytes>) -> usize {
     key.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
@@ -89,22 +90,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn undoing_to_a_mark_restores_what_was_there_and_what_it_cost() {
-        let mut overlay = Overlay::default();
+    fn rollback_to_a_savepoint_restores_values_and_size() {
+        let mut overlay = WriteSet::default();
         let (a, b) = (Key::from_static(b"a"), Key::from_static(b"b"));
         overlay.set(a.clone(), Some(Bytes::from_static(b"1")));
-        let (mark, bytes, keys) = (overlay.mark(), overlay.bytes(), overlay.keys());
-        assert_eq!((bytes, keys), (2, (1, 1)));
+        let (savepoint, bytes, key_stats) = (overlay.savepoint(), overlay.bytes(), overlay.key_stats());
+        assert_eq!((bytes, key_stats), (2, (1, 1)));
         overlay.set(a.clone(), Some(Bytes::from_static(b"22")));
         overlay.set(b.clone(), None);
         overlay.set(a.clone(), None);
         assert_eq!(overlay.get(b"b"), Some(&None));
-        assert_eq!((overlay.bytes(), overlay.keys()), (7, (2, 2)));
-        overlay.undo_to(mark);
+        assert_eq!((overlay.bytes(), overlay.key_stats()), (7, (2, 2)));
+        overlay.undo_to(savepoint);
         assert_eq!(overlay.get(b"a"), Some(&Some(Bytes::from_static(b"1"))));
         assert_eq!(overlay.get(b"b"), None);
-        assert_eq!((overlay.bytes(), overlay.keys()), (bytes, keys));
-        overlay.undo_to(Mark(0));
+        assert_eq!((overlay.bytes(), overlay.key_stats()), (bytes, key_stats));
+        overlay.undo_to(Savepoint(0));
         assert!(overlay.is_empty() && overlay.bytes() == 0);
         assert_eq!(overlay.range(b"b", Some(b"a")).count(), 0);
     }

@@ -1,11 +1,13 @@
-//! Transactions that are prepared (XA), in single-master mode: what they change lies as rows of a hidden table until they are
-//! committed or rolled back, and what they have locked stays locked.
+//! Prepared (XA) transactions in single-master mode. Their writes are stored as rows of a hidden table, and
+//! their locks stay held, until they are committed or rolled back.
 //!
-//! The rows are the transaction. Committing it writes what they say and deletes them, in one transaction; of the prepared one
-//! itself only the locks are kept. A new writer locks again what the rows name before anybody else gets a lock from it.
+//! Those rows are the durable state; only the locks are kept in memory. Committing applies the stored writes
+//! and deletes the rows in one transaction. A new writer reacquires the locks before it grants any other
+//! lock.
 //!
-//! A multi-master cluster prepares nothing, but it can be a clone of a volume with prepared transactions. Then every instance
-//! takes their locks, and releases them when it finds that another instance has ended the transaction.
+//! A multi-master cluster cannot prepare transactions, but it can be a clone of a volume that has some. Every
+//! instance then takes their locks, and releases them when it finds that another instance has ended the
+//! transaction.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,62 +15,67 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use node_core::ids::Key;
-use node_core::locks::{LockMode, Owner};
-use node_core::quorum::Mode;
+use node_core::locks::{LockMode, LockOwner};
+use node_core::quorum::ClusterMode;
 use node_core::storable::KEY_BYTES_MAX;
 use node_locks::Mutex;
-use node_sql::store::{HIDDEN_COUNTER, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions};
+use node_sql::row_store::{HIDDEN_ROW_COUNTER_FLAG, KeyRange, ReadMode, StoreError, StoreTxn, TxnOptions};
 
 use super::is_catalog;
+use super::lock_manager::TxnInbox;
 use super::store::EngineStore;
 use super::txn::EngineTxn;
-use super::waits::Cell;
 
-/// The hidden table has a number that no other gets. Its one index has the names, the other the changes by name and key.
-const NAMES: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
-const CHANGES: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 2];
-/// What is to become of a key; a value follows if it is written.
+/// The hidden table has a reserved id. One index holds the transaction names, and the other holds the changes
+/// by name and key.
+const NAMES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 1];
+const CHANGES_PREFIX: [u8; 6] = [0xff, 0xff, 0xff, 0xfe, 0, 2];
+/// The first byte of a change row gives its kind. `WRITTEN` is followed by the value.
 const DELETED: u8 = 0;
 const WRITTEN: u8 = 1;
-/// It has only to stay as it is: the definition of a table.
+/// The key is only locked and must stay unchanged, such as a table definition.
 const LOCKED: u8 = 2;
-/// Not a key but the number of a counter, and its value: the next writer must not give out what is prepared with.
-const COUNTED: u8 = 3;
-/// A key that has no room behind the name: its length, itself and what is to become of it follow. Its row has a number in the
-/// place of it, behind that of a table that there is not.
-const LONG: u8 = 4;
+/// The row holds an AUTO_INCREMENT counter's id and value, so that the next writer does not reuse the
+/// prepared values.
+const COUNTER: u8 = 3;
+/// The key is too long to follow the name in the row's key. The value then holds the key's length, the key
+/// and the change, and the row's key is `NO_TABLE` followed by a sequence number.
+const LONG_KEY: u8 = 4;
 const NO_TABLE: [u8; 4] = [u8::MAX; 4];
 
 /// The locks of a prepared transaction.
 #[derive(Debug)]
-struct Locks {
-    whose: (Owner, Arc<Cell>),
-    /// It may have been committed or rolled back: the answer has not come.
-    ended: bool,
+struct PreparedLocks {
+    owner: (LockOwner, Arc<TxnInbox>),
+    /// Whether a commit or rollback was attempted and its outcome is unknown.
+    maybe_ended: bool,
 }
 
 /// The locks of all prepared transactions.
 #[derive(Debug, Default)]
-pub(super) struct Prepared {
-    /// For which term of this instance as writer they are complete.
+pub(super) struct PreparedTxns {
+    /// The writer term of this instance for which the locks have been restored.
     term: AtomicU64,
-    /// Multi-master: some are locked here, and another instance may end them at any time.
+    /// Whether this multi-master instance holds locks of inherited transactions, which another instance may
+    /// end at any time.
     inherited: AtomicBool,
-    /// The first lock of all: it is held while the rows are read, so that both say the same.
-    locked: Mutex<HashMap<Bytes, Locks>>,
+    /// The locks by transaction name. This mutex is first in the lock order, and is held while the rows are
+    /// read so that both stay consistent.
+    locked: Mutex<HashMap<Bytes, PreparedLocks>>,
 }
 
 fn name_key(name: &[u8]) -> Key {
-    [&NAMES[..], name].concat().into()
+    [&NAMES_PREFIX[..], name].concat().into()
 }
 
-/// Names are short, see `node_sql::xa`.
+/// Returns the key prefix of a transaction's change rows. The name's length fits in one byte (see
+/// `node_sql::xa`).
 fn changes_prefix(name: &[u8]) -> Vec<u8> {
-    [&CHANGES[..], &[name.len() as u8], name].concat()
+    [&CHANGES_PREFIX[..], &[name.len() as u8], name].concat()
 }
 
-/// Everything that begins so. No prefix in here is at the end of all keys.
-fn beginning_with(mut prefix: Vec<u8>) -> KeyRange {
+/// Returns the range of keys that start with `prefix`, which must not consist only of 0xff bytes.
+fn prefix_range(mut prefix: Vec<u8>) -> KeyRange {
     let start = Key::copy_from_slice(&prefix);
     while prefix.last() == Some(&u8::MAX) {
         prefix.pop();
@@ -79,55 +86,57 @@ fn beginning_with(mut prefix: Vec<u8>) -> KeyRange {
     KeyRange { start, end: Some(prefix.into()) }
 }
 
-/// See [`LONG`].
-fn long_key(change: &Bytes) -> Option<(Key, Bytes)> {
-    let rest = change.strip_prefix(&[LONG])?;
+/// Splits a [`LONG_KEY`] value into its key and change. Returns `None` for other values.
+fn decode_long_key(change: &Bytes) -> Option<(Key, Bytes)> {
+    let rest = change.strip_prefix(&[LONG_KEY])?;
     let end = 3 + usize::from(u16::from_be_bytes(*rest.first_chunk()?));
     (end <= change.len()).then(|| (change.slice(3..end), change.slice(end..)))
 }
 
-/// The rows that say what a prepared transaction does.
-struct Changes {
+/// Encodes a prepared transaction's changes as rows of the hidden table.
+struct ChangeRowEncoder {
     prefix: Vec<u8>,
     long: u32,
 }
 
-impl Changes {
+impl ChangeRowEncoder {
     fn row(&mut self, key: &Key, change: Bytes) -> (Key, Bytes) {
         if self.prefix.len() + key.len() <= KEY_BYTES_MAX {
             return ([&self.prefix[..], key].concat().into(), change);
         }
         self.long += 1;
-        let length = u16::try_from(key.len()).expect("the store takes no longer key").to_be_bytes();
+        let length =
+            u16::try_from(key.len()).expect("the row store limits key lengths to 16 bits").to_be_bytes();
         let row = [&self.prefix[..], &NO_TABLE, &self.long.to_be_bytes()].concat();
-        (row.into(), [&[LONG], &length[..], key, &change].concat().into())
+        (row.into(), [&[LONG_KEY], &length[..], key, &change].concat().into())
     }
 }
 
 impl EngineTxn {
     fn scan_all(&mut self, prefix: Vec<u8>) -> Result<Vec<(Key, Bytes)>, StoreError> {
-        self.scan(&beginning_with(prefix), false, usize::MAX, ReadMode::Present)
+        self.scan(&prefix_range(prefix), false, usize::MAX, ReadMode::Latest)
     }
 
     fn prepared_names(&mut self) -> Result<Vec<Bytes>, StoreError> {
-        let rows = self.scan_all(NAMES.to_vec())?;
-        Ok(rows.into_iter().map(|(key, _)| key.slice(NAMES.len()..)).collect())
+        let rows = self.scan_all(NAMES_PREFIX.to_vec())?;
+        Ok(rows.into_iter().map(|(key, _)| key.slice(NAMES_PREFIX.len()..)).collect())
     }
 
-    /// What a prepared transaction does to each key: that, and the row that says so.
+    /// Returns a prepared transaction's changes as (key, change, key of the hidden row).
     fn prepared_changes(&mut self, name: &[u8]) -> Result<Vec<(Key, Bytes, Key)>, StoreError> {
         let prefix = changes_prefix(name);
         let length = prefix.len();
         let rows = self.scan_all(prefix)?;
-        let told = |(row, change): (Key, Bytes)| match long_key(&change) {
+        let decode = |(row, change): (Key, Bytes)| match decode_long_key(&change) {
             Some((key, change)) => (key, change, row),
             None => (row.slice(length..), change, row),
         };
-        Ok(rows.into_iter().map(told).collect())
+        Ok(rows.into_iter().map(decode).collect())
     }
 
-    /// Whether what is prepared has its locks; a new writer has to see to it before it grants the first one.
-    pub(super) fn knows_prepared(&self) -> bool {
+    /// Returns whether the locks of prepared transactions are up to date. A new writer must restore them
+    /// before it grants any lock.
+    pub(super) fn are_prepared_locks_current(&self) -> bool {
         let term = self.engine.term.load(Ordering::Acquire);
         let prepared = &self.engine.prepared;
         prepared.term.load(Ordering::Acquire) == term && !prepared.inherited.load(Ordering::Acquire)
@@ -136,17 +145,17 @@ impl EngineTxn {
     pub(super) fn lock_prepared(&mut self) -> Result<(), StoreError> {
         let engine = self.engine.clone();
         let mut locked = engine.prepared.locked.lock();
-        if self.knows_prepared() {
+        if self.are_prepared_locks_current() {
             return Ok(());
         }
         let term = engine.term.load(Ordering::Acquire);
-        let multi_master = engine.config.mode == Mode::MultiMaster;
+        let multi_master = engine.config.mode == ClusterMode::MultiMaster;
         let another = || EngineTxn::new(engine.clone(), self.volume.clone(), self.options.clone());
         let mut reader = another();
         let names = reader.prepared_names()?;
-        // A single writer's locks are those of an earlier term.
+        // In single-master mode, all existing locks date from an earlier writer term.
         let outdated = locked.extract_if(|name, _| !multi_master || !names.contains(name));
-        outdated.for_each(|(_, locks)| engine.waits.release(locks.whose.0));
+        outdated.for_each(|(_, locks)| engine.lock_manager.release(locks.owner.0));
         engine.prepared.inherited.store(multi_master && !names.is_empty(), Ordering::Release);
         if engine.prepared.term.load(Ordering::Acquire) == term {
             return Ok(());
@@ -157,9 +166,9 @@ impl EngineTxn {
             }
             let mut txn = another();
             for (key, change, _) in reader.prepared_changes(&name)? {
-                if let ([COUNTED, value @ ..], Ok(counter)) = (&change[..], key[..].try_into()) {
+                if let ([COUNTER, value @ ..], Ok(counter)) = (&change[..], key[..].try_into()) {
                     let value = value.try_into().map_or(0, u64::from_be_bytes);
-                    engine.sequences.at_least(u32::from_be_bytes(counter), value);
+                    engine.sequences.advance_to(u32::from_be_bytes(counter), value);
                     continue;
                 }
                 let mode = match change.first() {
@@ -169,31 +178,32 @@ impl EngineTxn {
                 };
                 txn.acquire(&key, mode, txn.options.lock_wait)?;
             }
-            locked.insert(name, txn.keep_locks(false));
+            locked.insert(name, txn.detach_locks(false));
         }
         engine.prepared.term.store(term, Ordering::Release);
         Ok(())
     }
 
-    /// Lets the locks outlive the transaction.
-    fn keep_locks(&mut self, ended: bool) -> Locks {
-        let whose = self.owner.take().unwrap_or_else(|| self.engine.waits.register(self.options.connection));
-        Locks { whose, ended }
+    /// Detaches the transaction's locks so that they outlive it.
+    fn detach_locks(&mut self, ended: bool) -> PreparedLocks {
+        let owner =
+            self.owner.take().unwrap_or_else(|| self.engine.lock_manager.register(self.options.connection));
+        PreparedLocks { owner, maybe_ended: ended }
     }
 
     pub(super) fn prepare_as(&mut self, name: &[u8]) -> Result<(), StoreError> {
-        self.alive()?;
-        self.before_lock()?;
-        // That it is prepared is written down also for one that only reads.
+        self.ensure_active()?;
+        self.prepare_to_lock()?;
+        // The prepared state is written even for a read-only transaction.
         let options = TxnOptions { read_only: false, ..self.options.clone() };
         let mut rows = EngineTxn::new(self.engine.clone(), self.volume.clone(), options);
         rows.put(name_key(name), Bytes::new())?;
-        let mut changes = Changes { prefix: changes_prefix(name), long: 0 };
-        let mut say = |key: &Key, change: Bytes| {
+        let mut changes = ChangeRowEncoder { prefix: changes_prefix(name), long: 0 };
+        let mut put_change = |key: &Key, change: Bytes| {
             let (row, change) = changes.row(key, change);
             rows.put(row, change)
         };
-        for (key, value) in self.overlay.range(&[], None) {
+        for (key, value) in self.write_set.range(&[], None) {
             let change = match value {
                 None => Bytes::from_static(&[DELETED]),
                 Some(value) => {
@@ -203,34 +213,35 @@ impl EngineTxn {
                     change.freeze()
                 }
             };
-            say(key, change)?;
+            put_change(key, change)?;
         }
-        for key in self.held.keys().filter(|key| is_catalog(key) && self.overlay.get(key).is_none()) {
-            say(key, Bytes::from_static(&[LOCKED]))?;
+        for key in self.locked.keys().filter(|key| is_catalog(key) && self.write_set.get(key).is_none()) {
+            put_change(key, Bytes::from_static(&[LOCKED]))?;
         }
         let mut tables: Vec<[u8; 4]> =
-            self.overlay.range(&[], None).filter_map(|(key, _)| key.first_chunk().copied()).collect();
+            self.write_set.range(&[], None).filter_map(|(key, _)| key.first_chunk().copied()).collect();
         tables.dedup();
         for table in tables.into_iter().map(u32::from_be_bytes) {
-            for counter in [table, table | HIDDEN_COUNTER] {
+            for counter in [table, table | HIDDEN_ROW_COUNTER_FLAG] {
                 let Some(last) = self.engine.sequences.last(counter) else { continue };
-                let value = [&[COUNTED], &last.to_be_bytes()[..]].concat();
-                say(&Key::copy_from_slice(&counter.to_be_bytes()), value.into())?;
+                let value = [&[COUNTER], &last.to_be_bytes()[..]].concat();
+                put_change(&Key::copy_from_slice(&counter.to_be_bytes()), value.into())?;
             }
         }
         let outcome = rows.try_commit();
-        // If that is not known, it may be there.
+        // With an unknown outcome the transaction may be prepared, so keep its locks.
         if matches!(outcome, Ok(()) | Err(StoreError::OutcomeUnknown { .. })) {
-            let locks = self.keep_locks(false);
+            let locks = self.detach_locks(false);
             self.engine.prepared.locked.lock().insert(Bytes::copy_from_slice(name), locks);
         }
         outcome
     }
 
-    /// Does what the rows say, or not, and deletes them. False: there are none.
+    /// Applies the stored changes if `commit` is set, and deletes their rows. Returns false if no such
+    /// transaction is prepared.
     fn end_prepared(&mut self, name: &[u8], commit: bool) -> Result<bool, StoreError> {
         let marker = name_key(name);
-        if self.get(&marker, ReadMode::Present)?.is_none() {
+        if self.get(&marker, ReadMode::Latest)?.is_none() {
             return Ok(false);
         }
         for (key, change, row) in self.prepared_changes(name)? {
@@ -252,9 +263,9 @@ impl EngineStore {
         let mut txn = self.txn(options);
         let mut locked = self.engine.prepared.locked.lock();
         let mut names = txn.prepared_names()?;
-        let over = locked.extract_if(|name, locks| locks.ended && !names.contains(name));
-        over.for_each(|(_, locks)| self.engine.waits.release(locks.whose.0));
-        // Of the others nobody knows whether they are prepared: whoever asks has to end them.
+        let over = locked.extract_if(|name, locks| locks.maybe_ended && !names.contains(name));
+        over.for_each(|(_, locks)| self.engine.lock_manager.release(locks.owner.0));
+        // Also list transactions whose prepare had an unknown outcome, so that the caller can end them.
         let unsure: Vec<Bytes> = locked.keys().filter(|name| !names.contains(name)).cloned().collect();
         names.extend(unsure);
         Ok(names)
@@ -268,17 +279,18 @@ impl EngineStore {
         options: TxnOptions,
     ) -> Result<bool, StoreError> {
         let mut txn = self.txn(options);
-        txn.before_lock()?;
+        txn.prepare_to_lock()?;
         let prepared = &self.engine.prepared;
         let Some(locks) = prepared.locked.lock().remove(name) else { return Ok(false) };
-        txn.owner = Some(locks.whose);
+        txn.owner = Some(locks.owner);
         let ended = txn.end_prepared(name, commit);
         if let Err(error) = &ended {
             if txn.owner.is_some() {
-                let locks = txn.keep_locks(matches!(error, StoreError::OutcomeUnknown { .. }));
+                let locks = txn.detach_locks(matches!(error, StoreError::OutcomeUnknown { .. }));
                 prepared.locked.lock().insert(Bytes::copy_from_slice(name), locks);
             } else {
-                // They went with the transaction, and have to be had again before anybody else gets them.
+                // The locks were released with the failed transaction. Force them to be restored before any
+                // other lock is granted.
                 prepared.term.store(0, Ordering::Release);
             }
         }
@@ -288,18 +300,18 @@ impl EngineStore {
 
 #[cfg(test)]
 mod tests {
-    use super::super::reads::successor;
+    use super::super::reads::next_key;
     use super::*;
 
     #[test]
-    fn the_changes_of_one_name_are_not_those_of_a_longer_one() {
-        let range = beginning_with(changes_prefix(b"ab"));
+    fn change_prefix_of_a_name_excludes_longer_names() {
+        let range = prefix_range(changes_prefix(b"ab"));
         let within = |name: &[u8]| {
             let key = Key::from([&changes_prefix(name)[..], b"key"].concat());
             range.start <= key && range.end.as_ref().is_some_and(|end| key < *end)
         };
         assert!(within(b"ab") && !within(b"a") && !within(b"abc") && !within(b"ac"));
-        let last = beginning_with(changes_prefix(&[0xff, 0xff]));
-        assert!(last.end.is_some_and(|end| end > successor(&last.start)));
+        let last = prefix_range(changes_prefix(&[0xff, 0xff]));
+        assert!(last.end.is_some_and(|end| end > next_key(&last.start)));
     }
 }

@@ -1,77 +1,77 @@
-//! Reading committed rows: from the cache, or through it from storage.
+//! Reads of committed rows, served from the cache and fetched from storage on a miss.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use node_core::cache::{Cache, Gap, Lookup, ScanEnd, View};
+use node_core::cache::{Cache, CacheGap, CacheLookup, ReadView, ScanEnd};
 use node_core::ids::Key;
-use node_core::quorum::Mode;
+use node_core::quorum::ClusterMode;
 use node_core::wire::RowVersion;
-use node_sql::store::StoreError;
+use node_sql::row_store::StoreError;
 
 use super::Engine;
-use super::fetches::{Fetched, Io};
+use super::fetches::{FetchOutcome, ReadContext};
 
-/// A point read that misses fetches about this much.
+/// Approximate fetch size when a point read misses the cache.
 const POINT_BYTES: u32 = 8 << 10;
-/// A scan that misses begins with this much, and doubles it with every miss of the statement.
+/// Initial fetch size when a scan misses the cache. It doubles with every miss in the statement.
 pub(super) const SCAN_BYTES: u32 = 16 << 10;
 const SCAN_BYTES_MAX: u32 = 256 << 10;
-/// A scan lets go of the cache after so many rows, so that it does not keep out who changes it.
-const ROWS_AT_ONCE: usize = 256;
-const VISITS_AT_ONCE: usize = 1024;
-/// How often a read that waits for the lease asks again.
+/// A scan releases the cache lock after this many rows, so that it does not block updates.
+const BATCH_ROWS: usize = 256;
+const BATCH_VISITS: usize = 1024;
+/// Polling interval of a read that waits for the writer lease.
 const LEASE_POLL: Duration = Duration::from_millis(5);
 
-/// What a scan is to find.
+/// The range, direction, row limit and read view of a scan.
 #[derive(Clone, Copy)]
-pub(super) struct Wanted<'a> {
+pub(super) struct ScanRequest<'a> {
     pub(super) start: &'a Key,
     pub(super) end: Option<&'a Key>,
     pub(super) reverse: bool,
     pub(super) limit: usize,
-    pub(super) seen: View<'a>,
+    pub(super) view: ReadView<'a>,
 }
 
-/// Live rows of a range.
-pub(super) struct Found {
+/// The live rows that a scan found.
+pub(super) struct ScanResult {
     pub(super) rows: Vec<(Key, RowVersion)>,
-    /// Nothing is left of the range.
+    /// Whether the scan reached the end of its range.
     pub(super) exhausted: bool,
-    /// [`Cache::changes`] when the first of them was read.
+    /// [`Cache::change_count`] when the scan started.
     pub(super) changes: u64,
 }
 
-/// A scan on its way through the cache.
-struct Walk<'a> {
-    wanted: Wanted<'a>,
+/// A scan's remaining range and the rows collected so far.
+struct ScanCursor<'a> {
+    request: ScanRequest<'a>,
     start: Key,
     end: Option<Key>,
     rows: Vec<(Key, RowVersion)>,
 }
 
-impl Walk<'_> {
+impl ScanCursor<'_> {
     fn step(&mut self, cache: &Cache) -> ScanEnd {
-        let Walk { wanted, start, end, rows } = self;
-        let full = wanted.limit.min(rows.len() + ROWS_AT_ONCE);
+        let ScanCursor { request, start, end, rows } = self;
+        let full = request.limit.min(rows.len() + BATCH_ROWS);
         let mut visits = 0;
         let mut last = None;
-        let ended = cache.scan(start, end.as_deref(), wanted.reverse, wanted.seen, &mut |key, version| {
+        let ended = cache.scan(start, end.as_deref(), request.reverse, request.view, &mut |key, version| {
             visits += 1;
             if version.value.is_some() {
                 rows.push((key.clone(), version.clone()));
             }
-            if rows.len() < full && visits < VISITS_AT_ONCE {
+            if rows.len() < full && visits < BATCH_VISITS {
                 return true;
             }
             last = Some(key.clone());
             false
         });
         match (&ended, last) {
-            (ScanEnd::Stopped, Some(key)) if wanted.reverse => *end = Some(key),
-            (ScanEnd::Stopped, Some(key)) => *start = successor(&key),
-            (ScanEnd::Gap(gap), _) if wanted.reverse => *end = gap.end.clone(),
+            (ScanEnd::Stopped, Some(key)) if request.reverse => *end = Some(key),
+            (ScanEnd::Stopped, Some(key)) => *start = next_key(&key),
+            (ScanEnd::Gap(gap), _) if request.reverse => *end = gap.end.clone(),
             (ScanEnd::Gap(gap), _) => *start = gap.start.clone(),
             _ => {}
         }
@@ -80,79 +80,80 @@ impl Walk<'_> {
 }
 
 impl Engine {
-    /// The version that is seen of a key; it may be a tombstone.
+    /// Returns the key's visible version, which may be a tombstone.
     pub(super) fn read_point(
         &self,
-        io: Io<'_>,
+        io: ReadContext<'_>,
         key: &Key,
-        seen: View<'_>,
+        view: ReadView<'_>,
     ) -> Result<Option<RowVersion>, StoreError> {
-        let look = |cache: &Cache| match cache.get(key, seen) {
-            Lookup::Hit(version) => Ok(version.cloned()),
-            Lookup::Miss(gap) => Err(gap),
+        let lookup = |cache: &Cache| match cache.get(key, view) {
+            CacheLookup::Hit(version) => Ok(version.cloned()),
+            CacheLookup::Miss(gap) => Err(gap),
         };
         let mut waited = false;
         loop {
-            // The guard must be gone before the fetch.
-            let looked = look(&self.cache.read());
-            let mut gap = match looked {
+            // The cache guard must be dropped before the fetch.
+            let result = lookup(&self.cache.read());
+            let mut gap = match result {
                 Ok(version) => return Ok(version),
                 Err(gap) => gap,
             };
             clip_to_table(&mut gap, key, false);
             let mut found = None;
             let fetched = self.fetch(io, gap, false, POINT_BYTES, &mut waited, &mut |cache| {
-                found = look(cache).ok();
+                found = lookup(cache).ok();
             })?;
-            if let (Fetched::Read, Some(version)) = (fetched, found) {
+            if let (FetchOutcome::Read, Some(version)) = (fetched, found) {
                 return Ok(version);
             }
         }
     }
 
-    /// Live rows of a range, at most as many as wanted.
+    /// Returns the live rows of a range, up to the request's limit.
     pub(super) fn read_range(
         &self,
-        io: Io<'_>,
-        wanted: Wanted<'_>,
+        io: ReadContext<'_>,
+        request: ScanRequest<'_>,
         prefetch: &mut u32,
-    ) -> Result<Found, StoreError> {
-        let (start, end) = (wanted.start.clone(), wanted.end.cloned());
-        let mut walk = Walk { wanted, start, end, rows: Vec::new() };
+    ) -> Result<ScanResult, StoreError> {
+        let (start, end) = (request.start.clone(), request.end.cloned());
+        let mut cursor = ScanCursor { request, start, end, rows: Vec::new() };
         let changes = self.changes.load(Ordering::Acquire);
-        let most = u32::try_from(self.config.cache_bytes / 16).unwrap_or(u32::MAX);
+        let max_bytes = u32::try_from(self.config.cache_bytes / 16).unwrap_or(u32::MAX);
         let mut waited = false;
         loop {
-            let mut ended = walk.step(&self.cache.read());
+            let mut ended = cursor.step(&self.cache.read());
             while let ScanEnd::Gap(mut gap) = ended {
-                clip_to_table(&mut gap, wanted.start, wanted.reverse);
-                let bytes = (*prefetch).min(most).max(POINT_BYTES);
+                clip_to_table(&mut gap, request.start, request.reverse);
+                let bytes = (*prefetch).min(max_bytes).max(POINT_BYTES);
                 let mut next = None;
-                let fetched = self.fetch(io, gap, wanted.reverse, bytes, &mut waited, &mut |cache| {
-                    next = Some(walk.step(cache));
+                let fetched = self.fetch(io, gap, request.reverse, bytes, &mut waited, &mut |cache| {
+                    next = Some(cursor.step(cache));
                 })?;
                 *prefetch = (*prefetch * 2).min(SCAN_BYTES_MAX);
-                waited &= fetched == Fetched::Again;
+                waited &= fetched == FetchOutcome::Retry;
                 ended = next.unwrap_or(ScanEnd::Stopped);
             }
-            if ended == ScanEnd::Exhausted || walk.rows.len() >= wanted.limit {
+            if ended == ScanEnd::Exhausted || cursor.rows.len() >= request.limit {
                 let exhausted = ended == ScanEnd::Exhausted;
-                return Ok(Found { rows: walk.rows, exhausted, changes });
+                return Ok(ScanResult { rows: cursor.rows, exhausted, changes });
             }
         }
     }
 
-    /// Returns once what has been read was the present: a single-master writer asks its lease. To be
-    /// called after the snapshot was taken or the row was read.
-    pub(super) fn await_lease(&self, io: Io<'_>) -> Result<(), StoreError> {
-        let needed = || self.config.mode == Mode::SingleMaster && self.is_writer();
+    /// Waits until the single-master writer has a valid lease, which proves that what it just read was
+    /// current. Call this after taking the snapshot or reading the row.
+    pub(super) fn await_lease(&self, io: ReadContext<'_>) -> Result<(), StoreError> {
+        let needed = || self.config.mode == ClusterMode::SingleMaster && self.is_writer();
         if !needed() {
             return Ok(());
         }
         let deadline = Instant::now() + self.config.lease_wait;
         loop {
-            // In this order: who loses the seat is a reader before the lease stops to matter.
-            let valid = io.volume.lease_valid();
+            // Read the lease first: an instance that loses its writer slot becomes a reader before the lease
+            // requirement is lifted.
+            let valid = io.volume.is_lease_valid();
             if !needed() {
                 return Err(StoreError::ReadOnly);
             }
@@ -171,17 +172,17 @@ impl Engine {
     }
 }
 
-/// The first key after this one.
-pub(super) fn successor(key: &Key) -> Key {
+/// Returns the smallest key that is greater than `key`.
+pub(super) fn next_key(key: &Key) -> Key {
     let mut next = BytesMut::with_capacity(key.len() + 1);
     next.extend_from_slice(key);
     next.put_u8(0);
     next.freeze()
 }
 
-/// Keeps a fetch within the table (the first four bytes) that the range begins in, as long as the scan is
-/// there: what lies beyond is hardly wanted.
-fn clip_to_table(gap: &mut Gap, start: &Key, reverse: bool) {
+/// Limits a fetch to the table (the first four key bytes) in which the scan started, while the scan is in
+/// that table. Rows beyond it are rarely needed.
+fn clip_to_table(gap: &mut CacheGap, start: &Key, reverse: bool) {
     let Some(table) = start.first_chunk::<4>() else { return };
     if reverse {
         if gap.start[..] < table[..] {

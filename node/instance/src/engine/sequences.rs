@@ -1,41 +1,43 @@
-//! AUTO_INCREMENT values.
+//! In-memory AUTO_INCREMENT counters.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use node_locks::Mutex;
-use node_sql::store::StoreError;
+use node_sql::row_store::StoreError;
 
 #[derive(Debug, Default)]
-struct Sequence {
-    /// The largest value given out or seen.
+struct AutoIncrementCounter {
+    /// The largest value allocated or observed.
     last: u64,
-    /// Whether the rows have been asked for their largest value.
+    /// Whether the largest value in use has been loaded from the table.
     loaded: bool,
-    /// How often the table had been renumbered when these began. Unknown while only prepared transactions have said any.
-    since: Option<u64>,
+    /// How many times the table had been renumbered when this counter started. `None` while only prepared
+    /// transactions have set the counter.
+    renumber_count: Option<u64>,
 }
 
-/// The AUTO_INCREMENT values of all tables.
+/// The AUTO_INCREMENT counters of all tables.
 #[derive(Debug)]
-pub(super) struct Sequences {
+pub(super) struct AutoIncrementCounters {
     increment: u64,
     offset: u64,
-    tables: Mutex<HashMap<u32, Arc<Mutex<Sequence>>>>,
+    tables: Mutex<HashMap<u32, Arc<Mutex<AutoIncrementCounter>>>>,
 }
 
-impl Sequences {
-    /// Values `offset`, `offset + increment` and so on.
-    pub(super) fn new(increment: u64, offset: u64) -> Sequences {
-        Sequences { increment, offset, tables: Mutex::default() }
+impl AutoIncrementCounters {
+    /// Creates counters that yield `offset`, `offset + increment` and so on.
+    pub(super) fn new(increment: u64, offset: u64) -> AutoIncrementCounters {
+        AutoIncrementCounters { increment, offset, tables: Mutex::default() }
     }
 
-    /// Increment and offset.
+    /// Returns the increment and the offset.
     pub(super) fn step(&self) -> (u64, u64) {
         (self.increment, self.offset)
     }
 
-    /// Reserves values; the first one comes back. Only callers of the same table wait for `last_used`.
+    /// Reserves `count` values and returns the first. While `last_used` runs, only callers for the same table
+    /// are blocked.
     pub(super) fn reserve(
         &self,
         table: u32,
@@ -53,15 +55,15 @@ impl Sequences {
         Ok(first)
     }
 
-    /// The largest value that was given out or seen, once somebody has asked for one.
+    /// Returns the largest value allocated or observed, or `None` if the counter is not loaded.
     pub(super) fn last(&self, table: u32) -> Option<u64> {
         let known = self.tables.lock().get(&table).cloned()?;
         let sequence = known.lock();
         sequence.loaded.then_some(sequence.last)
     }
 
-    /// The values that were reserved last are given out again, unless others have come since.
-    pub(super) fn take_back(&self, table: u32, first: u64, count: u64) {
+    /// Makes reserved values available again, unless later ones have been reserved since.
+    pub(super) fn unreserve(&self, table: u32, first: u64, count: u64) {
         let table = self.table(table);
         let mut sequence = table.lock();
         if sequence.last == first.saturating_add(count.saturating_sub(1).saturating_mul(self.increment)) {
@@ -69,33 +71,34 @@ impl Sequences {
         }
     }
 
-    /// Later values are above this one.
-    pub(super) fn at_least(&self, table: u32, value: u64) {
+    /// Ensures that future values are above `value`.
+    pub(super) fn advance_to(&self, table: u32, value: u64) {
         let table = self.table(table);
         let mut sequence = table.lock();
         sequence.last = sequence.last.max(value);
     }
 
-    /// Forgets the values that were given out before the table had been renumbered so often.
-    pub(super) fn since(&self, table: u32, renumbered: u64) {
+    /// Resets the counter if it started before the table's `renumbered`th renumbering.
+    pub(super) fn reset_if_renumbered(&self, table: u32, renumbered: u64) {
         let table = self.table(table);
         let mut sequence = table.lock();
-        if *sequence.since.get_or_insert(renumbered) < renumbered {
-            *sequence = Sequence { since: Some(renumbered), ..Sequence::default() };
+        if *sequence.renumber_count.get_or_insert(renumbered) < renumbered {
+            *sequence =
+                AutoIncrementCounter { renumber_count: Some(renumbered), ..AutoIncrementCounter::default() };
         }
     }
 
-    /// Forgets all tables: another instance may have given out values meanwhile.
+    /// Drops all counters, because another instance may have allocated values in the meantime.
     pub(super) fn clear(&self) {
         self.tables.lock().clear();
     }
 
-    fn table(&self, table: u32) -> Arc<Mutex<Sequence>> {
+    fn table(&self, table: u32) -> Arc<Mutex<AutoIncrementCounter>> {
         self.tables.lock().entry(table).or_default().clone()
     }
 
-    /// The smallest value of ours above `last`; the largest number there is once they run out, which no
-    /// column takes twice.
+    /// Returns this instance's smallest value above `last`. On overflow it returns `u64::MAX`, which no
+    /// column accepts twice.
     fn next_after(&self, last: u64) -> u64 {
         if last < self.offset {
             return self.offset;
@@ -111,7 +114,7 @@ mod tests {
 
     #[test]
     fn values_follow_the_largest_one_in_use() {
-        let sequences = Sequences::new(1, 1);
+        let sequences = AutoIncrementCounters::new(1, 1);
         let mut asked = 0;
         let mut last_used = || {
             asked += 1;
@@ -119,12 +122,12 @@ mod tests {
         };
         assert_eq!(sequences.reserve(7, 3, &mut last_used), Ok(42));
         assert_eq!(sequences.reserve(7, 1, &mut last_used), Ok(45));
-        sequences.at_least(7, 100);
-        sequences.at_least(7, 50);
+        sequences.advance_to(7, 100);
+        sequences.advance_to(7, 50);
         assert_eq!(sequences.reserve(7, 1, &mut last_used), Ok(101));
-        sequences.take_back(7, 42, 3);
+        sequences.unreserve(7, 42, 3);
         assert_eq!(sequences.reserve(7, 2, &mut last_used), Ok(102));
-        sequences.take_back(7, 102, 2);
+        sequences.unreserve(7, 102, 2);
         assert_eq!(sequences.reserve(7, 1, &mut last_used), Ok(102));
         assert_eq!(asked, 1);
         sequences.clear();
@@ -132,32 +135,32 @@ mod tests {
     }
 
     #[test]
-    fn values_begin_anew_once_each_time_that_the_table_is_renumbered() {
-        let sequences = Sequences::new(1, 1);
-        // Of a prepared transaction, which stays.
-        sequences.at_least(7, 50);
+    fn counter_resets_once_per_renumbering() {
+        let sequences = AutoIncrementCounters::new(1, 1);
+        // A value from a prepared transaction survives.
+        sequences.advance_to(7, 50);
         for (renumbered, next) in [(3, 51), (3, 52), (4, 3), (3, 4), (4, 5)] {
-            sequences.since(7, renumbered);
+            sequences.reset_if_renumbered(7, renumbered);
             assert_eq!(sequences.reserve(7, 1, &mut || Ok(2)), Ok(next));
         }
     }
 
     #[test]
-    fn a_failed_question_is_asked_again() {
-        let sequences = Sequences::new(1, 1);
+    fn failed_counter_load_is_retried() {
+        let sequences = AutoIncrementCounters::new(1, 1);
         assert_eq!(sequences.reserve(1, 1, &mut || Err(StoreError::Killed)), Err(StoreError::Killed));
         assert_eq!(sequences.reserve(1, 1, &mut || Ok(0)), Ok(1));
     }
 
     #[test]
-    fn seats_of_multi_master_never_meet() {
-        let (a, b) = (Sequences::new(16, 1), Sequences::new(16, 2));
+    fn multi_master_writers_never_allocate_the_same_value() {
+        let (a, b) = (AutoIncrementCounters::new(16, 1), AutoIncrementCounters::new(16, 2));
         assert_eq!(a.reserve(1, 2, &mut || Ok(0)), Ok(1));
         assert_eq!(a.reserve(1, 1, &mut || Ok(0)), Ok(33));
         assert_eq!(b.reserve(1, 1, &mut || Ok(33)), Ok(34));
-        b.at_least(1, 1000);
+        b.advance_to(1, 1000);
         assert_eq!(b.reserve(1, 1, &mut || Ok(0)), Ok(1010));
-        b.at_least(1, u64::MAX - 3);
+        b.advance_to(1, u64::MAX - 3);
         assert_eq!(b.reserve(1, 1, &mut || Ok(0)), Ok(u64::MAX));
     }
 }

@@ -1,17 +1,19 @@
-//! The engine as `node-sql` sees it.
+//! Implements `node-sql`'s row store interface on top of the engine.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
-use node_core::quorum::Mode;
-use node_sql::store::{HIDDEN_COUNTER, KeyRange, OpenTransaction, Store, StoreError, StoreTxn, TxnOptions};
+use node_core::quorum::ClusterMode;
+use node_sql::row_store::{
+    HIDDEN_ROW_COUNTER_FLAG, KeyRange, OpenTransaction, RowStore, StoreError, StoreTxn, TxnOptions,
+};
 
 use super::Engine;
 use super::txn::EngineTxn;
 use crate::volume_api::Volume;
 
-/// An engine together with its volume: what sessions read and write through.
+/// An engine paired with its volume. SQL sessions read and write through it.
 #[derive(Clone)]
 pub struct EngineStore {
     pub(super) engine: Arc<Engine>,
@@ -28,35 +30,35 @@ impl EngineStore {
     }
 }
 
-impl Store for EngineStore {
+impl RowStore for EngineStore {
     fn begin(&self, options: TxnOptions) -> Box<dyn StoreTxn> {
         Box::new(self.txn(options))
     }
 
-    fn prepared(&self, options: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
+    fn prepared_transactions(&self, options: TxnOptions) -> Result<Vec<Bytes>, StoreError> {
         self.prepared_names(options)
     }
 
-    fn end_prepared(&self, name: &[u8], commit: bool, options: TxnOptions) -> Result<bool, StoreError> {
+    fn finish_prepared(&self, name: &[u8], commit: bool, options: TxnOptions) -> Result<bool, StoreError> {
         self.end_prepared_as(name, commit, options)
     }
 
     fn open_transactions(&self) -> Vec<OpenTransaction> {
-        self.engine.waits.list()
+        self.engine.lock_manager.list()
     }
 
-    fn writable(&self) -> bool {
+    fn is_writable(&self) -> bool {
         self.engine.is_writer()
     }
 
     fn barrier(&self, killed: &AtomicBool) -> Result<(), StoreError> {
         match self.engine.config.mode {
-            Mode::SingleMaster => Ok(()),
-            Mode::MultiMaster => self.volume.barrier(killed),
+            ClusterMode::SingleMaster => Ok(()),
+            ClusterMode::MultiMaster => self.volume.barrier(killed),
         }
     }
 
-    fn auto_increment(
+    fn reserve_auto_increment(
         &self,
         table: u32,
         count: u64,
@@ -66,24 +68,24 @@ impl Store for EngineStore {
             return Err(StoreError::ReadOnly);
         }
         // Other writers insert values too. Hidden row numbers cannot collide: no statement can choose one.
-        if self.engine.config.mode == Mode::MultiMaster && table & HIDDEN_COUNTER == 0 {
+        if self.engine.config.mode == ClusterMode::MultiMaster && table & HIDDEN_ROW_COUNTER_FLAG == 0 {
             let used = last_used()?;
-            self.engine.sequences.at_least(table, used);
+            self.engine.sequences.advance_to(table, used);
             return self.engine.sequences.reserve(table, count, &mut || Ok(used));
         }
         self.engine.sequences.reserve(table, count, last_used)
     }
 
-    fn auto_increment_at_least(&self, table: u32, value: u64) {
-        self.engine.sequences.at_least(table, value);
+    fn advance_auto_increment(&self, table: u32, value: u64) {
+        self.engine.sequences.advance_to(table, value);
     }
 
-    fn auto_increment_since(&self, table: u32, renumbered: Option<u64>) {
-        self.engine.sequences.since(table, renumbered.unwrap_or(0));
+    fn reset_auto_increment_if_altered(&self, table: u32, renumbered: Option<u64>) {
+        self.engine.sequences.reset_if_renumbered(table, renumbered.unwrap_or(0));
     }
 
-    fn auto_increment_back(&self, table: u32, first: u64, count: u64) {
-        self.engine.sequences.take_back(table, first, count);
+    fn release_auto_increment(&self, table: u32, first: u64, count: u64) {
+        self.engine.sequences.unreserve(table, first, count);
     }
 
     fn last_auto_increment(&self, table: u32) -> Option<u64> {
@@ -102,7 +104,7 @@ impl Store for EngineStore {
         self.engine.estimate_rows(range)
     }
 
-    fn some_keys(&self, range: &KeyRange) -> Vec<Bytes> {
-        self.engine.survey(range).keys.clone()
+    fn sample_keys(&self, range: &KeyRange) -> Vec<Bytes> {
+        self.engine.sample(range).keys.clone()
     }
 }

@@ -1,4 +1,4 @@
-//! A transaction: its snapshot, its own changes, and how it ends.
+//! A transaction's snapshot, reads, writes and commit.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -6,76 +6,76 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_core::cache::View;
-use node_core::held::{self, Held};
-use node_core::ids::{Height, Key, KeyMap, Position, TxnId, Vector, Ver};
-use node_core::locks::{LockMode, Owner, Span};
+use node_core::cache::ReadView;
+use node_core::ids::{Height, Key, KeyMap, KeyVersion, StreamPosition, TxnId, VersionVector};
+use node_core::locked_keys::{self, LockedKey};
+use node_core::locks::{KeySpan, LockMode, LockOwner};
 use node_core::purge;
-use node_core::quorum::Mode;
-use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, takes_key};
+use node_core::quorum::ClusterMode;
+use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX, is_key_storable};
 use node_core::txn::Write;
 use node_core::wire::RowVersion;
-use node_sql::store::{
-    Freshness, Isolation, KeyRange, LockWait, Mark, ReadMode, StoreError, StoreTxn, TxnOptions,
+use node_sql::row_store::{
+    Freshness, Isolation, KeyRange, LockWait, ReadMode, Savepoint, StoreError, StoreTxn, TxnOptions,
 };
 
-use super::conflicts::built_upon;
-use super::fetches::{HISTORY_GONE, Io};
-use super::overlay::{Overlay, cost};
-use super::reads::{Found, SCAN_BYTES, Wanted, successor};
-use super::snapshots::Snapshot;
-use super::waits::Cell;
+use super::conflicts::base_heights;
+use super::fetches::{HISTORY_GONE, ReadContext};
+use super::lock_manager::TxnInbox;
+use super::overlay::{WriteSet, write_bytes};
+use super::reads::{SCAN_BYTES, ScanRequest, ScanResult, next_key};
+use super::snapshots::OpenSnapshot;
 use super::{Engine, is_catalog};
 use crate::volume_api::{CommitError, Proposal, Volume};
 
-/// What a transaction that only reads the present or a snapshot never pays for is made on demand: its
-/// entry among the lock owners, its maps' memory.
+/// A transaction on the engine. Its lock owner and maps are allocated lazily, so that read-only transactions
+/// do not pay for them.
 pub(super) struct EngineTxn {
     pub(super) engine: Arc<Engine>,
     pub(super) volume: Arc<dyn Volume>,
     pub(super) options: TxnOptions,
-    snapshot: Option<Snapshot>,
-    /// What was there when the statement began to look for rows without locking them.
-    /// It is an open snapshot, so that the tombstone of a row that has moved since is not purged.
-    peeked: Option<Snapshot>,
-    /// The statement has made sure that everything acknowledged before it is applied.
+    snapshot: Option<OpenSnapshot>,
+    /// The state when the statement began searching for rows without locking them. It is an open snapshot, so
+    /// that the tombstone of a row that has moved since is not purged.
+    peeked: Option<OpenSnapshot>,
+    /// Whether this statement has already waited for all previously acknowledged commits to be applied.
     fresh: bool,
-    pub(super) overlay: Overlay,
-    /// Keys locked whose base version is known.
-    pub(super) held: KeyMap<Held>,
-    /// Heights that keys have been brought to that are locked and not among `held` yet.
-    pub(super) ahead: HashMap<Key, Height>,
-    pub(super) owner: Option<(Owner, Arc<Cell>)>,
-    /// Positions of all versions used: they may be ahead of what has been applied here.
-    pub(super) observed: Vector,
-    /// Versions of catalog rows as they were read: a check refers to them.
-    pub(super) catalog_reads: HashMap<Key, Option<Ver>>,
-    /// Some key of `held` has [`Held::write_intent`].
-    has_write_intents: bool,
-    /// Bytes of the keys of `held`.
-    pub(super) held_bytes: usize,
-    /// How many ranges others are kept from inserting into.
-    pub(super) ranges: usize,
-    /// Its part of `Engine::transactions_bytes`.
+    pub(super) write_set: WriteSet,
+    /// The locked keys whose base version is known.
+    pub(super) locked: KeyMap<LockedKey>,
+    /// New heights reported for keys that are locked but not yet recorded in `locked`.
+    pub(super) notified_heights: HashMap<Key, Height>,
+    pub(super) owner: Option<(LockOwner, Arc<TxnInbox>)>,
+    /// The positions of all versions read. They may be ahead of what this instance has applied.
+    pub(super) observed: VersionVector,
+    /// The versions of the catalog rows that were read, for read checks.
+    pub(super) catalog_reads: HashMap<Key, Option<KeyVersion>>,
+    /// Whether some key in `locked` has [`LockedKey::for_update`] set.
+    has_for_update_locks: bool,
+    /// Total length of the keys in `locked`.
+    pub(super) locked_key_bytes: usize,
+    /// Number of gap-locked ranges.
+    pub(super) gap_lock_count: usize,
+    /// This transaction's share of `Engine::transactions_bytes`.
     pub(super) memory: usize,
-    /// `Engine::resets` before anything was read.
+    /// The value of `Engine::resets` before the first read.
     resets: u64,
     prefetch: u32,
-    /// Why the transaction is over: everything of it has been rolled back.
+    /// The error that aborted the transaction, after which it is fully rolled back.
     ended: Option<StoreError>,
 }
 
-/// A row of a scan: the transaction's own, or a committed version.
-enum Source {
-    Own(Bytes),
+/// A scanned row: either this transaction's uncommitted value or a committed version.
+enum RowSource {
+    Uncommitted(Bytes),
     Committed(RowVersion),
 }
 
-struct Batch {
-    rows: Vec<(Key, Source)>,
-    /// Where the scan goes on: its new start, or its new end if it is reversed. `None`: nothing is left.
+struct ScanBatch {
+    rows: Vec<(Key, RowSource)>,
+    /// Where the scan continues: its new start, or its new end if reversed. `None` if the range is exhausted.
     next: Option<Key>,
-    /// [`Found::changes`].
+    /// See [`ScanResult::changes`].
     changes: u64,
 }
 
@@ -89,15 +89,15 @@ impl EngineTxn {
             snapshot: None,
             peeked: None,
             fresh: false,
-            overlay: Overlay::default(),
-            held: KeyMap::default(),
-            ahead: HashMap::new(),
+            write_set: WriteSet::default(),
+            locked: KeyMap::default(),
+            notified_heights: HashMap::new(),
             owner: None,
-            observed: Vector::new(),
+            observed: VersionVector::new(),
             catalog_reads: HashMap::new(),
-            has_write_intents: false,
-            held_bytes: 0,
-            ranges: 0,
+            has_for_update_locks: false,
+            locked_key_bytes: 0,
+            gap_lock_count: 0,
             memory: 0,
             resets,
             prefetch: SCAN_BYTES,
@@ -105,65 +105,65 @@ impl EngineTxn {
         }
     }
 
-    /// An error unless the transaction may go on. To be asked before it does anything, and after it has
-    /// read: rows read during a reset may be those of another time.
-    pub(super) fn alive(&mut self) -> Result<(), StoreError> {
-        if let Some(why) = &self.ended {
-            return Err(why.clone());
+    /// Returns an error if the transaction is aborted or doomed. Call this before every operation and after
+    /// every read, because rows read during a feed reset may be inconsistent.
+    pub(super) fn ensure_active(&mut self) -> Result<(), StoreError> {
+        if let Some(reason) = &self.ended {
+            return Err(reason.clone());
         }
-        if self.owner.as_ref().is_some_and(|(_, cell)| cell.news()) {
-            self.hear_news()?;
+        if self.owner.as_ref().is_some_and(|(_, inbox)| inbox.has_notifications()) {
+            self.process_notifications()?;
         }
         if self.resets != self.engine.resets.load(Ordering::SeqCst) {
             if self.snapshot.is_some() || self.owner.is_some() {
-                return Err(self.conflict(HISTORY_GONE.into()));
+                return Err(self.abort_with_conflict(HISTORY_GONE.into()));
             }
             self.resets = self.engine.resets.load(Ordering::SeqCst);
         }
         Ok(())
     }
 
-    /// Rolls the transaction back for good.
-    pub(super) fn end(&mut self, why: StoreError) -> StoreError {
-        self.let_go();
-        self.ended = Some(why.clone());
-        why
+    /// Rolls the transaction back and makes all further operations fail with `reason`.
+    pub(super) fn abort(&mut self, reason: StoreError) -> StoreError {
+        self.release_resources();
+        self.ended = Some(reason.clone());
+        reason
     }
 
-    pub(super) fn conflict(&mut self, detail: String) -> StoreError {
-        self.end(StoreError::Conflict { detail })
+    pub(super) fn abort_with_conflict(&mut self, detail: String) -> StoreError {
+        self.abort(StoreError::Conflict { detail })
     }
 
-    /// Gives up changes, locks and snapshot.
-    fn let_go(&mut self) {
-        self.overlay.take();
-        self.held.clear();
-        (self.held_bytes, self.ranges) = (0, 0);
-        self.ahead.clear();
+    /// Discards the writes and releases the locks and snapshots.
+    fn release_resources(&mut self) {
+        self.write_set.take();
+        self.locked.clear();
+        (self.locked_key_bytes, self.gap_lock_count) = (0, 0);
+        self.notified_heights.clear();
         self.end_peek();
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
         if let Some((owner, _)) = self.owner.take() {
-            self.engine.waits.release(owner);
+            self.engine.lock_manager.release(owner);
         }
         self.engine.transactions_bytes.fetch_sub(std::mem::take(&mut self.memory), Ordering::Relaxed);
     }
 
-    pub(super) fn io(&self) -> Io<'_> {
+    pub(super) fn read_context(&self) -> ReadContext<'_> {
         let bound = self.snapshot.is_some() || self.owner.is_some();
         let resets = bound.then_some(self.resets);
-        Io { volume: &*self.volume, killed: &self.options.killed, resets }
+        ReadContext { volume: &*self.volume, killed: &self.options.killed, resets }
     }
 
-    /// What was read, unless the transaction ended meanwhile: that is then the error.
+    /// Returns `read`, or the transaction's error if it was doomed in the meantime.
     fn unless_doomed<T>(&mut self, read: Result<T, StoreError>) -> Result<T, StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         read
     }
 
-    /// Once per statement, with global freshness: everything acknowledged before is applied.
-    fn refresh(&mut self) -> Result<(), StoreError> {
+    /// With global freshness, waits once per statement until all previously acknowledged commits are applied.
+    fn ensure_fresh(&mut self) -> Result<(), StoreError> {
         if self.fresh {
             return Ok(());
         }
@@ -174,17 +174,18 @@ impl EngineTxn {
         Ok(())
     }
 
-    /// The snapshot, taken now if there is none yet.
-    pub(super) fn snapshot(&mut self) -> Result<Arc<Vector>, StoreError> {
+    /// Returns the transaction's snapshot, taking it on first use.
+    pub(super) fn snapshot(&mut self) -> Result<Arc<VersionVector>, StoreError> {
         if let Some(snapshot) = &self.snapshot {
             return Ok(snapshot.vector.clone());
         }
-        self.refresh()?;
+        self.ensure_fresh()?;
         let snapshot = self.engine.snapshots.take();
         let vector = snapshot.vector.clone();
         self.snapshot = Some(snapshot);
-        // Only then: it is the present if nobody else could write until now.
-        if let Err(error) = self.engine.await_lease(self.io()) {
+        // Check the lease after taking the snapshot, which is current only if no other instance could write
+        // until now.
+        if let Err(error) = self.engine.await_lease(self.read_context()) {
             self.snapshot.take().into_iter().for_each(|snapshot| self.engine.snapshots.release(snapshot));
             return Err(error);
         }
@@ -195,118 +196,119 @@ impl EngineTxn {
         self.snapshot.is_some()
     }
 
-    /// Before a read of the present.
-    pub(super) fn before_present(&mut self) -> Result<(), StoreError> {
-        self.refresh()?;
+    /// Prepares a current read, which returns the newest committed version.
+    pub(super) fn before_current_read(&mut self) -> Result<(), StoreError> {
+        self.ensure_fresh()?;
         if self.options.snapshot_isolation {
             self.snapshot()?;
         }
         Ok(())
     }
 
-    /// After a read of the present.
-    pub(super) fn after_present(
+    /// Records the version that a current read returned, and checks the writer lease.
+    pub(super) fn after_current_read(
         &mut self,
         key: &Key,
         version: Option<&RowVersion>,
     ) -> Result<(), StoreError> {
         if let Some(version) = version {
-            self.observed.advance(version.ver.txn.seat, version.ver.txn.position());
+            self.observed.advance(version.ver.txn.writer_slot, version.ver.txn.position());
         }
-        self.note_catalog(key, version);
-        self.engine.await_lease(self.io())
+        self.record_catalog_read(key, version);
+        self.engine.await_lease(self.read_context())
     }
 
-    fn note_catalog(&mut self, key: &Key, version: Option<&RowVersion>) {
+    fn record_catalog_read(&mut self, key: &Key, version: Option<&RowVersion>) {
         if is_catalog(key) {
-            self.catalog_reads.insert(key.clone(), version.and_then(live));
+            self.catalog_reads.insert(key.clone(), version.and_then(live_version));
         }
     }
 
     pub(super) fn read_newest(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
-        let version = self.engine.read_point(self.io(), key, View::Newest);
+        let version = self.engine.read_point(self.read_context(), key, ReadView::Newest);
         let version = self.unless_doomed(version)?;
-        self.after_present(key, version.as_ref())?;
-        self.alive()?;
+        self.after_current_read(key, version.as_ref())?;
+        self.ensure_active()?;
         Ok(version)
     }
 
     pub(super) fn read_snapshot(&mut self, key: &Key) -> Result<Option<RowVersion>, StoreError> {
         let snapshot = self.snapshot()?;
-        let version = self.engine.read_point(self.io(), key, View::Snapshot(&snapshot));
+        let version = self.engine.read_point(self.read_context(), key, ReadView::Snapshot(&snapshot));
         let version = self.unless_doomed(version)?;
-        self.note_catalog(key, version.as_ref());
+        self.record_catalog_read(key, version.as_ref());
         Ok(version)
     }
 
-    /// Live rows between the positions, the transaction's own changes among them, in scan order: what
-    /// comes of at most `limit` committed rows.
-    fn batch(
+    /// Scans up to `limit` committed live rows and merges in the transaction's uncommitted writes, in scan
+    /// order.
+    fn scan_batch(
         &mut self,
         (start, end): (&Key, Option<&Key>),
         reverse: bool,
         limit: usize,
         mode: ReadMode,
-    ) -> Result<Batch, StoreError> {
+    ) -> Result<ScanBatch, StoreError> {
         let snapshot = match mode {
             ReadMode::Snapshot => Some(self.snapshot()?),
             _ => None,
         };
-        let seen = snapshot.as_deref().map_or(View::Newest, View::Snapshot);
-        let wanted = Wanted { start, end, reverse, limit, seen };
+        let view = snapshot.as_deref().map_or(ReadView::Newest, ReadView::Snapshot);
+        let request = ScanRequest { start, end, reverse, limit, view };
         let mut prefetch = self.prefetch;
-        let found = self.engine.read_range(self.io(), wanted, &mut prefetch);
+        let found = self.engine.read_range(self.read_context(), request, &mut prefetch);
         self.prefetch = prefetch;
-        let Found { rows, exhausted, changes } = self.unless_doomed(found)?;
+        let ScanResult { rows, exhausted, changes } = self.unless_doomed(found)?;
         let next = match rows.last() {
-            Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { successor(last) }),
+            Some((last, _)) if !exhausted => Some(if reverse { last.clone() } else { next_key(last) }),
             _ => None,
         };
-        let committed = rows.into_iter().map(|(key, version)| (key, Source::Committed(version)));
-        if self.overlay.is_empty() {
-            return Ok(Batch { rows: committed.collect(), next, changes });
+        let committed = rows.into_iter().map(|(key, version)| (key, RowSource::Committed(version)));
+        if self.write_set.is_empty() {
+            return Ok(ScanBatch { rows: committed.collect(), next, changes });
         }
-        // Own changes count as far as the committed rows reach.
-        let (from, to) = reached((start, end), reverse, next.as_ref());
-        let own = self.overlay.range(from, to.map(|to| &to[..]));
-        let own = own.map(|(key, value)| (key.clone(), value.clone().map(Source::Own)));
+        // Merge uncommitted writes only within the range that the committed rows cover.
+        let (from, to) = scanned_span((start, end), reverse, next.as_ref());
+        let own = self.write_set.range(from, to.map(|to| &to[..]));
+        let own = own.map(|(key, value)| (key.clone(), value.clone().map(RowSource::Uncommitted)));
         let rows = match reverse {
-            false => merge(committed, own, |a, b| a < b),
-            true => merge(committed, own.rev(), |a, b| a > b),
+            false => merge_uncommitted(committed, own, |a, b| a < b),
+            true => merge_uncommitted(committed, own.rev(), |a, b| a > b),
         };
-        Ok(Batch { rows, next, changes })
+        Ok(ScanBatch { rows, next, changes })
     }
 
-    /// The same for a read that locks: without what others have inserted and may roll back, and where the isolation level
-    /// says so nobody else inserts there until the transaction ends.
-    fn locking_batch(
+    /// Like `scan_batch`, for a locking read. It waits for other transactions' uncommitted inserts, and takes
+    /// a gap lock if the isolation level requires one.
+    fn locking_scan_batch(
         &mut self,
-        range: Span<'_>,
+        range: KeySpan<'_>,
         reverse: bool,
         limit: usize,
         mode: ReadMode,
-    ) -> Result<Batch, StoreError> {
-        // How far it reaches is known only then.
-        let batch = self.batch(range, reverse, limit, mode)?;
-        // What is in the catalog hangs on rows that are locked one by one.
+    ) -> Result<ScanBatch, StoreError> {
+        // Scan first, because that determines the range to lock.
+        let batch = self.scan_batch(range, reverse, limit, mode)?;
+        // The catalog is protected by individual row locks and needs no gap locks.
         if is_catalog(range.0) {
             return Ok(batch);
         }
-        let range = reached(range, reverse, batch.next.as_ref());
-        let wait = if mode == ReadMode::KeepAtOnce { Duration::ZERO } else { self.options.lock_wait };
-        self.enter(range, wait)?;
+        let range = scanned_span(range, reverse, batch.next.as_ref());
+        let wait = if mode == ReadMode::GapLockNoWait { Duration::ZERO } else { self.options.lock_wait };
+        self.lock_range(range, wait)?;
         if self.engine.changes.load(Ordering::Acquire) == batch.changes {
             return Ok(batch);
         }
-        let again = self.batch(range, reverse, limit, mode)?;
-        Ok(Batch { next: again.next.or(batch.next), ..again })
+        let rescanned = self.scan_batch(range, reverse, limit, mode)?;
+        Ok(ScanBatch { next: rescanned.next.or(batch.next), ..rescanned })
     }
 
-    /// The value of a row that a scan found, after locking it if the mode says so; `None`: it is gone.
-    fn scanned(
+    /// Returns a scanned row's value, locking the row first if the mode requires it. Returns `None` if it has
+    /// been deleted.
+    fn resolve_scanned_row(
         &mut self,
         key: &Key,
-        source: Source,
+        source: RowSource,
         mode: ReadMode,
         changes: u64,
     ) -> Result<Option<Bytes>, StoreError> {
@@ -316,35 +318,35 @@ impl EngineTxn {
             _ => None,
         };
         let version = match source {
-            Source::Own(value) => {
+            RowSource::Uncommitted(value) => {
                 if let Some(lock) = lock {
-                    self.hold(key, lock, true, self.options.lock_wait, None)?;
+                    self.lock_and_read(key, lock, true, self.options.lock_wait, None)?;
                 }
                 return Ok(Some(value));
             }
-            Source::Committed(version) => version,
+            RowSource::Committed(version) => version,
         };
         match (lock, mode) {
             (Some(lock), _) => {
                 let known = Some((version, changes));
-                // The cache has it in one buffer with the whole block, which a lock must not keep.
+                // Copy the key so that the lock does not keep the block's shared buffer alive.
                 let key = &Key::copy_from_slice(key);
-                let held = self.hold(key, lock, true, self.options.lock_wait, known)?;
-                Ok(held.and_then(|version| version.value))
+                let locked = self.lock_and_read(key, lock, true, self.options.lock_wait, known)?;
+                Ok(locked.and_then(|version| version.value))
             }
             (None, ReadMode::Snapshot) => {
-                self.note_catalog(key, Some(&version));
+                self.record_catalog_read(key, Some(&version));
                 Ok(version.value)
             }
             (None, _) => {
-                self.after_present(key, Some(&version))?;
+                self.after_current_read(key, Some(&version))?;
                 Ok(version.value)
             }
         }
     }
 
-    fn note_peek(&mut self, mode: ReadMode) {
-        if mode == ReadMode::Peek && self.peeked.is_none() {
+    fn begin_peek(&mut self, mode: ReadMode) {
+        if mode == ReadMode::Optimistic && self.peeked.is_none() {
             self.peeked = Some(self.engine.snapshots.take());
         }
     }
@@ -355,45 +357,46 @@ impl EngineTxn {
         }
     }
 
-    fn change(&mut self, key: Key, value: Option<Bytes>) -> Result<(), StoreError> {
+    fn put_or_delete(&mut self, key: Key, value: Option<Bytes>) -> Result<(), StoreError> {
         let mode = if value.is_some() { LockMode::Insert } else { LockMode::Exclusive };
         self.write(key, value, mode)
     }
 
     pub(super) fn write(&mut self, key: Key, value: Option<Bytes>, mode: LockMode) -> Result<(), StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         if self.options.read_only {
             return Err(StoreError::ReadOnly);
         }
-        if !takes_key(&key) {
-            // Nothing can be there that would have to go.
+        if !is_key_storable(&key) {
+            // Such a key cannot exist, so deleting it is a no-op.
             return value.map_or(Ok(()), |_| Err(StoreError::KeyTooLong { limit: KEY_BYTES_MAX }));
         }
         if value.as_ref().is_some_and(|value| value.len() > ROW_BYTES_MAX) {
             return Err(StoreError::RowTooLarge { limit: ROW_BYTES_MAX });
         }
-        self.hold_for_write(&key, mode)?;
-        self.refuse_beyond_limit(cost(&key, &value))?;
-        self.overlay.set(key, value);
+        self.lock_for_write(&key, mode)?;
+        self.enforce_size_limits(write_bytes(&key, &value))?;
+        self.write_set.set(key, value);
         Ok(())
     }
 
-    /// A vector that covers every version that the transaction has used, and as of which those it has locked are the
-    /// newest: storage nodes rely on it, and look only for later ones.
-    fn depends_on(&mut self) -> Result<Vector, StoreError> {
+    /// Returns a vector that covers every version the transaction has read, and at which its locked versions
+    /// are still the newest. Storage nodes rely on this and look only for later versions.
+    fn compute_dependencies(&mut self) -> Result<VersionVector, StoreError> {
         let observed = std::mem::take(&mut self.observed);
-        for (seat, Position { epoch, seq }) in observed.iter() {
-            self.await_feed(TxnId { seat, epoch, seq })?;
+        for (writer_slot, StreamPosition { epoch, seq }) in observed.iter() {
+            self.await_feed(TxnId { writer_slot, epoch, seq })?;
         }
         let deps = (*self.engine.snapshots.published()).clone();
-        // Only then: whoever changes a locked row says so before the change is published.
-        self.alive()?;
+        // Check after reading `deps`, because changes to locked rows are notified before they are published.
+        self.ensure_active()?;
         Ok(deps)
     }
 
-    fn proposal(&mut self, deps: Vector) -> Proposal {
+    fn build_proposal(&mut self, deps: VersionVector) -> Proposal {
         let mode = self.engine.config.mode;
-        let (mut writes, mut checks) = held::proposal(&mut self.held, self.overlay.take(), mode);
+        let (mut writes, mut checks) =
+            locked_keys::build_write_set(&mut self.locked, self.write_set.take(), mode);
         if self.engine.cache.read().is_purging() {
             purge::base_on_floor(&mut writes, &mut checks, &deps);
         }
@@ -401,41 +404,40 @@ impl EngineTxn {
     }
 
     pub(super) fn try_commit(&mut self) -> Result<(), StoreError> {
-        self.alive()?;
-        if self.overlay.is_empty() {
+        self.ensure_active()?;
+        if self.write_set.is_empty() {
             return Ok(());
         }
-        if self.has_write_intents {
+        if self.has_for_update_locks {
             self.rewrite_locked_rows()?;
         }
-        let deps = self.depends_on()?;
-        let proposal = self.proposal(deps);
+        let deps = self.compute_dependencies()?;
+        let proposal = self.build_proposal(deps);
         if proposal.writes.is_empty() {
             return Ok(());
         }
         if !self.engine.is_writer() {
             return Err(StoreError::ReadOnly);
         }
-        // Nothing is read any more: what the snapshot kept alive may go. The locks stay until the outcome
-        // is known.
+        // No more reads follow, so release the snapshot. The locks stay until the outcome is known.
         if let Some(snapshot) = self.snapshot.take() {
             self.engine.snapshots.release(snapshot);
         }
-        let span = span(&proposal.writes);
-        let built = match self.engine.config.mode {
-            Mode::MultiMaster => built_upon(&proposal.writes),
-            Mode::SingleMaster => Vec::new(),
+        let span = first_and_last_key(&proposal.writes);
+        let bases = match self.engine.config.mode {
+            ClusterMode::MultiMaster => base_heights(&proposal.writes),
+            ClusterMode::SingleMaster => Vec::new(),
         };
         match self.volume.commit(proposal) {
             Ok(_) => Ok(()),
             Err(CommitError::Conflict(detail)) => {
-                self.engine.conflicts.note(built, self.options.alone);
-                Err(self.conflict(detail))
+                self.engine.conflicts.record(bases, self.options.single_statement);
+                Err(self.abort_with_conflict(detail))
             }
             Err(CommitError::Unavailable(reason)) => Err(StoreError::Unavailable { reason }),
             Err(CommitError::Unknown(reason)) => {
-                // Its locks are free from here on, and it may commit yet.
-                self.engine.unawaited.lock().extend(span);
+                // The locks are about to be released, but the transaction may still commit.
+                self.engine.in_doubt.lock().extend(span);
                 Err(StoreError::OutcomeUnknown { reason })
             }
             Err(CommitError::Fenced) => Err(StoreError::ReadOnly),
@@ -443,18 +445,19 @@ impl EngineTxn {
     }
 }
 
-/// The version of a row that exists. Tombstones are not compared: one may be purged between two reads.
-pub(super) fn live(version: &RowVersion) -> Option<Ver> {
+/// Returns the version unless it is a tombstone. Tombstones are not compared, because one may be purged
+/// between two reads.
+pub(super) fn live_version(version: &RowVersion) -> Option<KeyVersion> {
     version.value.is_some().then_some(version.ver)
 }
 
-/// The first and the last key written.
-fn span(writes: &[Write]) -> Option<(Key, Key)> {
+/// Returns the first and last written key.
+fn first_and_last_key(writes: &[Write]) -> Option<(Key, Key)> {
     Some((writes.first()?.key.clone(), writes.last()?.key.clone()))
 }
 
-/// The part of a range that a scan has read, if it goes on from `next`.
-fn reached<'a>((start, end): Span<'a>, reverse: bool, next: Option<&'a Key>) -> Span<'a> {
+/// Returns the part of a range that a scan has read, given that it continues at `next`.
+fn scanned_span<'a>((start, end): KeySpan<'a>, reverse: bool, next: Option<&'a Key>) -> KeySpan<'a> {
     match next {
         Some(next) if reverse => (next, end),
         Some(next) => (start, Some(next)),
@@ -462,12 +465,12 @@ fn reached<'a>((start, end): Span<'a>, reverse: bool, next: Option<&'a Key>) -> 
     }
 }
 
-/// Merges committed rows with own changes, which win; own deletions remove.
-fn merge(
-    committed: impl Iterator<Item = (Key, Source)>,
-    own: impl Iterator<Item = (Key, Option<Source>)>,
+/// Merges committed rows with uncommitted writes, which replace or delete them.
+fn merge_uncommitted(
+    committed: impl Iterator<Item = (Key, RowSource)>,
+    own: impl Iterator<Item = (Key, Option<RowSource>)>,
     before: impl Fn(&Key, &Key) -> bool,
-) -> Vec<(Key, Source)> {
+) -> Vec<(Key, RowSource)> {
     let mut committed = committed.peekable();
     let mut rows = Vec::new();
     for (key, value) in own {
@@ -483,7 +486,7 @@ fn merge(
 
 impl StoreTxn for EngineTxn {
     fn begin_statement(&mut self) -> Result<(), StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         self.fresh = false;
         self.end_peek();
         self.prefetch = SCAN_BYTES;
@@ -495,11 +498,11 @@ impl StoreTxn for EngineTxn {
         Ok(())
     }
 
-    fn assume_present(&mut self) {
+    fn allow_stale_reads(&mut self) {
         self.fresh = true;
     }
 
-    fn require_present(&mut self) -> Result<(), StoreError> {
+    fn require_linearizable_reads(&mut self) -> Result<(), StoreError> {
         if self.has_other_writers() {
             self.volume.read_index(&self.options.killed)?;
             self.fresh = true;
@@ -508,51 +511,52 @@ impl StoreTxn for EngineTxn {
     }
 
     fn has_other_writers(&self) -> bool {
-        self.engine.config.mode == Mode::MultiMaster
+        self.engine.config.mode == ClusterMode::MultiMaster
     }
 
     fn take_snapshot(&mut self) -> Result<(), StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         self.snapshot().map(|_| ())
     }
 
     fn get(&mut self, key: &Key, mode: ReadMode) -> Result<Option<Bytes>, StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         let lock = match mode {
             ReadMode::Share => LockMode::Shared,
-            ReadMode::Update | ReadMode::Peeked => LockMode::Exclusive,
+            ReadMode::Update | ReadMode::LockIfUnchanged => LockMode::Exclusive,
             _ => {
                 if mode == ReadMode::Snapshot {
-                    // Also where the answer does not depend on it: what is read later is of the same time.
+                    // Take the snapshot even if this read does not need it, so that later reads see the same
+                    // point in time.
                     self.snapshot()?;
                 }
-                if let Some(own) = self.overlay.get(key) {
+                if let Some(own) = self.write_set.get(key) {
                     return Ok(own.clone());
                 }
                 let version = match mode {
                     ReadMode::Snapshot => self.read_snapshot(key)?,
                     _ => {
-                        self.refresh()?;
-                        self.note_peek(mode);
+                        self.ensure_fresh()?;
+                        self.begin_peek(mode);
                         self.read_newest(key)?
                     }
                 };
                 return Ok(version.and_then(|version| version.value));
             }
         };
-        let version = self.hold(key, lock, true, self.options.lock_wait, None)?;
-        if let Some(own) = self.overlay.get(key) {
+        let version = self.lock_and_read(key, lock, true, self.options.lock_wait, None)?;
+        if let Some(own) = self.write_set.get(key) {
             return Ok(own.clone());
         }
-        if mode == ReadMode::Peeked
+        if mode == ReadMode::LockIfUnchanged
             && let (Some(peeked), Some(version)) = (&self.peeked, &version)
             && !peeked.vector.sees(version.ver.txn)
         {
-            return Err(StoreError::Moved);
+            return Err(StoreError::RowChanged);
         }
         let row = version.and_then(|version| version.value);
         if row.is_none() {
-            self.leave_gap(key)?;
+            self.lock_absent_key(key)?;
         }
         Ok(row)
     }
@@ -564,25 +568,25 @@ impl StoreTxn for EngineTxn {
         limit: usize,
         mode: ReadMode,
     ) -> Result<Vec<(Key, Bytes)>, StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         match mode {
             ReadMode::Snapshot => {}
-            ReadMode::Present | ReadMode::Peek => self.refresh()?,
-            _ => self.before_present()?,
+            ReadMode::Latest | ReadMode::Optimistic => self.ensure_fresh()?,
+            _ => self.before_current_read()?,
         }
-        self.note_peek(mode);
-        let locks = !matches!(mode, ReadMode::Snapshot | ReadMode::Present | ReadMode::Peek);
+        self.begin_peek(mode);
+        let locks = !matches!(mode, ReadMode::Snapshot | ReadMode::Latest | ReadMode::Optimistic);
         let mut rows = Vec::new();
         let (mut start, mut end) = (range.start.clone(), range.end.clone());
         while rows.len() < limit {
-            let want = limit - rows.len();
+            let remaining = limit - rows.len();
             let rest = (&start, end.as_ref());
             let batch = match locks {
-                true => self.locking_batch(rest, reverse, want, mode)?,
-                false => self.batch(rest, reverse, want, mode)?,
+                true => self.locking_scan_batch(rest, reverse, remaining, mode)?,
+                false => self.scan_batch(rest, reverse, remaining, mode)?,
             };
             for (key, source) in batch.rows {
-                if let Some(value) = self.scanned(&key, source, mode, batch.changes)? {
+                if let Some(value) = self.resolve_scanned_row(&key, source, mode, batch.changes)? {
                     rows.push((key, value));
                 }
                 if rows.len() == limit {
@@ -590,7 +594,8 @@ impl StoreTxn for EngineTxn {
                 }
             }
             match batch.next {
-                // It may become the border of a locked range: as in `scanned`.
+                // Copy the key, because it may become a gap lock's bound and must not keep the block's buffer
+                // alive.
                 Some(next) if reverse => end = Some(Key::copy_from_slice(&next)),
                 Some(next) => start = next,
                 None => break,
@@ -600,71 +605,71 @@ impl StoreTxn for EngineTxn {
     }
 
     fn lock(&mut self, key: &Key, wait: LockWait) -> Result<Option<Bytes>, StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         let wait = match wait {
-            LockWait::Up(wait) => wait,
-            LockWait::No => Duration::ZERO,
+            LockWait::UpTo(wait) => wait,
+            LockWait::NoWait => Duration::ZERO,
         };
-        let version = self.hold_for_insert(key, wait)?;
-        match self.overlay.get(key) {
+        let version = self.lock_for_insert(key, wait)?;
+        match self.write_set.get(key) {
             Some(own) => Ok(own.clone()),
             None => Ok(version.and_then(|version| version.value)),
         }
     }
 
     fn put(&mut self, key: Key, value: Bytes) -> Result<(), StoreError> {
-        self.change(key, Some(value))
+        self.put_or_delete(key, Some(value))
     }
 
-    fn put_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
-        self.alive()?;
+    fn put_index_entry(&mut self, key: Key, row: Key) -> Result<(), StoreError> {
+        self.ensure_active()?;
         // A row that was deleted has a version until it is purged; then the entry is based on the floor, as the row is.
-        if self.held.get(&row).is_some_and(|row| row.base.is_none()) && !self.held.contains_key(&key) {
-            self.hold_new(&key)?;
+        if self.locked.get(&row).is_some_and(|row| row.base.is_none()) && !self.locked.contains_key(&key) {
+            self.lock_new_key(&key)?;
         }
-        self.change(key, Some(row))
+        self.put_or_delete(key, Some(row))
     }
 
     fn delete(&mut self, key: Key) -> Result<(), StoreError> {
-        self.change(key, None)
+        self.put_or_delete(key, None)
     }
 
-    fn check(&mut self, key: &Key) -> Result<(), StoreError> {
-        self.alive()?;
+    fn add_read_check(&mut self, key: &Key) -> Result<(), StoreError> {
+        self.ensure_active()?;
         self.check_key(key)
     }
 
     fn seal(&mut self, key: &Key) -> Result<(), StoreError> {
-        self.alive()?;
+        self.ensure_active()?;
         self.seal_key(key)
     }
 
     fn intend_write(&mut self, key: &Key) {
         if self.has_other_writers()
-            && let Some(held) = self.held.get_mut(key)
+            && let Some(locked) = self.locked.get_mut(key)
         {
-            held.write_intent = true;
-            self.has_write_intents = true;
+            locked.for_update = true;
+            self.has_for_update_locks = true;
         }
     }
 
-    fn mark(&self) -> Mark {
-        self.overlay.mark()
+    fn savepoint(&self) -> Savepoint {
+        self.write_set.savepoint()
     }
 
-    fn rollback_to(&mut self, mark: Mark) {
-        self.overlay.undo_to(mark);
+    fn rollback_to(&mut self, mark: Savepoint) {
+        self.write_set.undo_to(mark);
     }
 
     fn has_writes(&self) -> bool {
-        !self.overlay.is_empty() || self.ended.is_some()
+        !self.write_set.is_empty() || self.ended.is_some()
     }
 
     fn commit(mut self: Box<Self>) -> Result<(), StoreError> {
         self.try_commit()
     }
 
-    /// By dropping it.
+    /// Dropping the transaction rolls it back.
     fn rollback(self: Box<Self>) {}
 
     fn prepare(mut self: Box<Self>, name: &[u8]) -> Result<(), StoreError> {
@@ -674,6 +679,6 @@ impl StoreTxn for EngineTxn {
 
 impl Drop for EngineTxn {
     fn drop(&mut self) {
-        self.let_go();
+        self.release_resources();
     }
 }

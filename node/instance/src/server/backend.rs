@@ -8,72 +8,73 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use node_locks::Mutex;
 use node_mysql::{Account, Backend, ConnectionInfo, Handler, MysqlError};
 use node_sql::accounts::Credential;
-use node_sql::context::Instance;
+use node_sql::context::InstanceState;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::session::{Completion, ResultSink, Sessions};
-use node_sql::store::Store;
+use node_sql::row_store::RowStore;
+use node_sql::session::{ResultSink, SessionManager, StatementCompletion};
 use node_sql::types::{ColumnMeta, Value};
 use tracing::info;
 
-use super::forward::{DeputyHandler, FORWARDER};
-use super::number;
+use super::forward::{FORWARDING_USER, ForwardedSessionHandler};
+use super::integer_variable;
 use super::session::SqlHandler;
 use super::tokens::TokenKeys;
 
-/// A session for each connection.
+/// Authenticates connections and opens a SQL session for each.
 pub(super) struct SqlBackend {
-    pub(super) instance: Arc<Instance>,
-    pub(super) sessions: Arc<Sessions>,
-    /// What a replica has to know that passes writes on to this instance.
-    pub(super) door: Mutex<Option<String>>,
+    pub(super) instance: Arc<InstanceState>,
+    pub(super) sessions: Arc<SessionManager>,
+    /// The password that replicas use to forward writes to this instance.
+    pub(super) forwarding_secret: Mutex<Option<String>>,
     token_keys: TokenKeys,
     forwarded: Arc<AtomicUsize>,
-    /// Replicas, too, have to encrypt.
+    /// Whether forwarding connections from replicas must use TLS.
     certificates_required: bool,
 }
 
 impl SqlBackend {
     pub(super) fn new(
-        store: Arc<dyn Store>,
-        instance: Arc<Instance>,
+        store: Arc<dyn RowStore>,
+        instance: Arc<InstanceState>,
         certificates_required: bool,
         token_keys: TokenKeys,
     ) -> Self {
         Self {
-            sessions: Arc::new(Sessions::new(store, Arc::clone(&instance))),
+            sessions: Arc::new(SessionManager::new(store, Arc::clone(&instance))),
             instance,
-            door: Mutex::default(),
+            forwarding_secret: Mutex::default(),
             token_keys,
             forwarded: Arc::default(),
             certificates_required,
         }
     }
 
-    fn open_deputy(&self, info: &ConnectionInfo) -> Result<DeputyHandler, MysqlError> {
-        let of = |name, otherwise| number(&self.instance.variables, name, otherwise);
-        let most = self.max_connections() * of("aurora_fwd_writer_max_connections_pct", 10) as usize / 100;
+    fn open_forwarded_session(&self, info: &ConnectionInfo) -> Result<ForwardedSessionHandler, MysqlError> {
+        let variable = |name, default| integer_variable(&self.instance.variables, name, default);
+        let limit =
+            self.max_connections() * variable("aurora_fwd_writer_max_connections_pct", 10) as usize / 100;
         let host = self.instance.host.clone();
         let kill = Box::new(move |id| _ = host.kill(id, false));
-        let idle = Duration::from_secs(of("aurora_fwd_writer_idle_timeout", 60));
-        DeputyHandler::open(self.sessions.clone(), info, kill, idle, (&self.forwarded, most))
+        let idle = Duration::from_secs(variable("aurora_fwd_writer_idle_timeout", 60));
+        ForwardedSessionHandler::open(self.sessions.clone(), info, kill, idle, (&self.forwarded, limit))
     }
 
-    /// Executes a statement in a session of its own, for the instance itself.
-    pub(super) fn execute_alone(&self, sql: &str) -> SqlResult<()> {
-        struct Nobody;
-        impl ResultSink for Nobody {
+    /// Executes an internal statement in a new session.
+    pub(super) fn execute_internal(&self, sql: &str) -> SqlResult<()> {
+        struct DiscardResults;
+        impl ResultSink for DiscardResults {
             fn columns(&mut self, _columns: &[ColumnMeta]) -> SqlResult<()> {
                 Ok(())
             }
             fn row(&mut self, _values: &[Value]) -> SqlResult<()> {
                 Ok(())
             }
-            fn done(&mut self, _completion: &Completion) -> SqlResult<()> {
+            fn done(&mut self, _completion: &StatementCompletion) -> SqlResult<()> {
                 Ok(())
             }
         }
-        let mut session = self.sessions.open_alone()?;
-        session.query(sql, false, &mut Nobody)
+        let mut session = self.sessions.open_internal()?;
+        session.query(sql, false, &mut DiscardResults)
     }
 }
 
@@ -81,21 +82,21 @@ fn now_seconds() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-pub(super) fn to_mysql(error: SqlError) -> MysqlError {
+pub(super) fn to_mysql_error(error: SqlError) -> MysqlError {
     MysqlError::new(error.code, &error.sqlstate, error.message)
 }
 
 impl Backend for SqlBackend {
     fn account(&self, user: &str, host: &str) -> Option<Account> {
-        if user == FORWARDER {
-            let (secret, requires_tls) = (self.door.lock(), self.certificates_required);
-            let account = |secret| Account { of_cluster: true, requires_tls, ..Account::new(secret) };
+        if user == FORWARDING_USER {
+            let (secret, requires_tls) = (self.forwarding_secret.lock(), self.certificates_required);
+            let account = |secret| Account { is_cluster_peer: true, requires_tls, ..Account::new(secret) };
             return secret.as_deref().map(account);
         }
         let account = self.sessions.account(user, host)?;
-        let blocked = self.instance.usage.blocked(&account.who, &account.rules);
-        let closed = if let Some(why) = blocked {
-            let text = format!("Access denied for user '{user}'@'{host}'. {why}");
+        let blocked = self.instance.usage.blocked_message(&account.name, &account.policy);
+        let closed = if let Some(reason) = blocked {
+            let text = format!("Access denied for user '{user}'@'{host}'. {reason}");
             Some(MysqlError::new(3955, "HY000", text))
         } else if account.locked {
             let text = format!("Access denied for user '{user}'@'{host}'. Account is locked.");
@@ -108,53 +109,53 @@ impl Backend for SqlBackend {
             None
         };
         let Credential { native, sha2, salted, iam } = account.credential;
-        let sha2 = sha2.or_else(|| self.instance.logins.digest(salted.as_ref()?));
+        let sha2 = sha2.or_else(|| self.instance.login_cache.cached_digest(salted.as_ref()?));
         Some(Account {
             native,
             sha2,
-            salted: salted.is_some(),
-            by_token: iam,
+            has_salted_hash: salted.is_some(),
+            uses_token: iam,
             requires_tls: account.requires_tls,
-            of_cluster: false,
-            closed,
+            is_cluster_peer: false,
+            login_error: closed,
         })
     }
-    fn has_password(&self, user: &str, host: &str, password: &[u8]) -> bool {
+    fn verify_password(&self, user: &str, host: &str, password: &[u8]) -> bool {
         let salted = self.sessions.account(user, host).and_then(|account| account.credential.salted);
-        salted.is_some_and(|salted| self.instance.logins.prove(&salted, password))
+        salted.is_some_and(|salted| self.instance.login_cache.verify_and_cache(&salted, password))
     }
-    fn has_token(&self, user: &str, reached: Option<SocketAddr>, token: &[u8]) -> bool {
+    fn verify_token(&self, user: &str, reached: Option<SocketAddr>, token: &[u8]) -> bool {
         let refused = self.token_keys.check(token, user, reached, now_seconds()).err();
         if let Some(why) = refused {
-            info!(user, why, "a token of IAM is refused");
+            info!(user, why, "rejected an IAM authentication token");
         }
         refused.is_none()
     }
-    fn refused(&self, user: &str, host: &str) {
+    fn record_failed_login(&self, user: &str, host: &str) {
         if let Some(account) = self.sessions.account(user, host)
-            && account.rules.failed_logins > 0
+            && account.policy.failed_logins > 0
         {
-            self.instance.usage.fail(&account.who);
+            self.instance.usage.record_failed_login(&account.name);
         }
     }
     fn open(&self, info: ConnectionInfo) -> Result<Box<dyn Handler>, MysqlError> {
-        if info.user == FORWARDER {
-            return Ok(Box::new(self.open_deputy(&info)?));
+        if info.user == FORWARDING_USER {
+            return Ok(Box::new(self.open_forwarded_session(&info)?));
         }
         let handler = SqlHandler::open(Arc::clone(&self.sessions), info);
-        Ok(Box::new(handler.map_err(to_mysql)?))
+        Ok(Box::new(handler.map_err(to_mysql_error)?))
     }
     fn requires_tls(&self) -> bool {
-        number(&self.instance.variables, "require_secure_transport", 0) != 0
+        integer_variable(&self.instance.variables, "require_secure_transport", 0) != 0
     }
     fn max_connections(&self) -> usize {
-        number(&self.instance.variables, "max_connections", 151) as usize
+        integer_variable(&self.instance.variables, "max_connections", 151) as usize
     }
     fn max_allowed_packet(&self) -> usize {
-        number(&self.instance.variables, "max_allowed_packet", 64 << 20) as usize
+        integer_variable(&self.instance.variables, "max_allowed_packet", 64 << 20) as usize
     }
     fn connect_timeout(&self) -> Duration {
-        Duration::from_secs(number(&self.instance.variables, "connect_timeout", 10))
+        Duration::from_secs(integer_variable(&self.instance.variables, "connect_timeout", 10))
     }
     fn statistics(&self) -> String {
         self.instance.counters.summary(self.instance.host.processes().len())

@@ -1,7 +1,7 @@
-//! Write forwarding: a replica's way to the writer, and the writer's end of it.
+//! Write forwarding: a replica's connections to the writer, and the writer's handler for them.
 //!
-//! Both speak the MySQL protocol, so the writer needs no other port for it. An order is the text of a command; each part of
-//! the answer is a row of one column. What they say is `node_sql::forward`'s.
+//! Forwarding uses the MySQL protocol, so the writer needs no extra port. A request is sent as the text of a
+//! command, and each response chunk is a row with one column. `node_sql::forward` defines their contents.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -11,159 +11,183 @@ use std::time::{Duration, Instant};
 
 use node_locks::Mutex;
 use node_mysql::{
-    Breaker, Column, ConnectionInfo, Handler, Interrupt, MysqlError, Outcome, Parameter, Peer, PeerError,
-    Prepared, ResultWriter, SessionStatus, Value,
+    Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PeerConnection, PeerError,
+    PeerShutdownHandle, PreparedMetadata, ResultWriter, SessionStatus, StatementOutcome, Value,
 };
-use node_sql::context::Kill;
+use node_sql::context::KillSignal;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::forward::{Door, Forwarder, Unanswered};
-use node_sql::session::{Deputy, SessionInterrupt, Sessions};
-use node_storage::certificates::{Certificates, Part};
+use node_sql::forward::{ForwardRequestError, Forwarder, ForwardingEndpoint};
+use node_sql::session::{ForwardingHandler, SessionInterrupt, SessionManager};
+use node_storage::certificates::{Certificates, NodeRole};
 
-use super::backend::to_mysql;
+use super::backend::to_mysql_error;
 
-/// Whom replicas log in as. It is no account, and its password is the door's secret.
-pub(super) const FORWARDER: &str = "borealis.forward";
-/// A command that interrupts what the connection of that number does there.
-const INTERRUPT: &[u8] = b"interrupt ";
-/// How long a connection and a login may take.
+/// The user name that replicas log in with. It is not an account; its password is the secret that the writer
+/// publishes.
+pub(super) const FORWARDING_USER: &str = "borealis.forward";
+/// Prefix of the command that interrupts the statement on the writer's connection with the given id.
+const INTERRUPT_COMMAND: &[u8] = b"interrupt ";
+/// Timeout for connecting to the writer and logging in.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// After so long without an order the writer may have ended the connection.
-const FRESH: Duration = Duration::from_secs(1);
+/// A connection that has been idle for this long is pinged before use, because the writer may have closed it.
+const PING_AFTER_IDLE: Duration = Duration::from_secs(1);
 
 /// The connections of a replica's sessions to the writer.
-pub(super) struct Ways {
+pub(super) struct ForwardingConnections {
     next: AtomicU64,
-    open: Mutex<HashMap<u64, Breaker>>,
+    open: Mutex<HashMap<u64, PeerShutdownHandle>>,
     certificates: Option<Arc<Certificates>>,
 }
 
-impl Ways {
-    pub(super) fn new(certificates: Option<Arc<Certificates>>) -> Ways {
-        Ways { next: AtomicU64::default(), open: Mutex::default(), certificates }
+impl ForwardingConnections {
+    pub(super) fn new(certificates: Option<Arc<Certificates>>) -> ForwardingConnections {
+        ForwardingConnections { next: AtomicU64::default(), open: Mutex::default(), certificates }
     }
-    fn connect(&self, door: &Door) -> Result<Peer, PeerError> {
-        let connect = |tls| Peer::connect(&door.address, FORWARDER, &door.secret, CONNECT_TIMEOUT, tls);
-        let Some(known) = &self.certificates else { return connect(None) };
-        match connect(Some((known.client(), known.names().of(Part::Instance).clone()))) {
-            // A writer that has no certificate yet shows another.
-            Err(PeerError::Lost(error)) if !known.required() && error.kind() == ErrorKind::InvalidData => {
+    fn connect(&self, endpoint: &ForwardingEndpoint) -> Result<PeerConnection, PeerError> {
+        let connect = |tls| {
+            PeerConnection::connect(
+                &endpoint.address,
+                FORWARDING_USER,
+                &endpoint.secret,
+                CONNECT_TIMEOUT,
+                tls,
+            )
+        };
+        let Some(certificates) = &self.certificates else { return connect(None) };
+        match connect(Some((
+            certificates.client_config(),
+            certificates.names().for_role(NodeRole::Instance).clone(),
+        ))) {
+            // A writer that has no cluster certificate yet presents a different one.
+            Err(PeerError::ConnectionLost(error))
+                if !certificates.required() && error.kind() == ErrorKind::InvalidData =>
+            {
                 connect(None)
             }
             connected => connected,
         }
     }
-    pub(super) fn open(self: &Arc<Self>, door: &Door) -> SqlResult<Way> {
-        let peer = self.connect(door).map_err(refused)?;
+    pub(super) fn open(self: &Arc<Self>, endpoint: &ForwardingEndpoint) -> SqlResult<ForwardingConnection> {
+        let peer = self.connect(endpoint).map_err(refused)?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let breaker = peer.breaker().map_err(|error| refused(error.into()))?;
+        let breaker = peer.shutdown_handle().map_err(|error| refused(error.into()))?;
         self.open.lock().insert(number, breaker);
-        Ok(Way { peer, number, ways: self.clone(), door: door.clone(), used: Instant::now() })
+        Ok(ForwardingConnection {
+            peer,
+            number,
+            connections: self.clone(),
+            endpoint: endpoint.clone(),
+            last_used: Instant::now(),
+        })
     }
-    /// There is another writer: the old one may never answer again, and never say that it does not.
-    pub(super) fn end_all(&self) {
-        self.open.lock().values().for_each(Breaker::end);
+    /// Closes all connections after a writer change, because the old writer may never respond or disconnect.
+    pub(super) fn close_all(&self) {
+        self.open.lock().values().for_each(PeerShutdownHandle::shutdown);
     }
 }
 
 fn refused(error: PeerError) -> SqlError {
     match error {
         PeerError::Refused(error) => SqlError::new(error.code, error.message),
-        PeerError::Lost(error) => {
+        PeerError::ConnectionLost(error) => {
             SqlError::new(1429, format!("Unable to connect to foreign data source: the writer: {error}"))
         }
     }
 }
 
 /// A session's connection to the writer.
-pub(super) struct Way {
-    peer: Peer,
+pub(super) struct ForwardingConnection {
+    peer: PeerConnection,
     number: u64,
-    ways: Arc<Ways>,
-    door: Door,
-    used: Instant,
+    connections: Arc<ForwardingConnections>,
+    endpoint: ForwardingEndpoint,
+    last_used: Instant,
 }
 
-impl Drop for Way {
+impl Drop for ForwardingConnection {
     fn drop(&mut self) {
-        self.ways.open.lock().remove(&self.number);
+        self.connections.open.lock().remove(&self.number);
     }
 }
 
-/// What ends the answer to an order.
-enum Ends {
+/// An error from the writer's connection, or from the consumer of the response.
+enum ResponseStreamError {
     Peer(PeerError),
-    Taker(SqlError),
+    Consumer(SqlError),
 }
 
-impl From<PeerError> for Ends {
+impl From<PeerError> for ResponseStreamError {
     fn from(error: PeerError) -> Self {
         Self::Peer(error)
     }
 }
 
-impl Way {
-    /// Has the writer end what it does for this session.
-    fn interrupt(ways: &Ways, door: &Door, number: u32) {
-        let command = [INTERRUPT, number.to_string().as_bytes()].concat();
-        let asked = ways.connect(door).and_then(|mut peer| peer.ask(&command, |_| Ok::<_, PeerError>(())));
-        if let Err(error) = asked {
-            tracing::warn!(%error, "a statement that was passed on to the writer could not be interrupted");
+impl ForwardingConnection {
+    /// Asks the writer to interrupt this session's statement, over a separate connection.
+    fn interrupt(connections: &ForwardingConnections, endpoint: &ForwardingEndpoint, number: u32) {
+        let command = [INTERRUPT_COMMAND, number.to_string().as_bytes()].concat();
+        let result = connections
+            .connect(endpoint)
+            .and_then(|mut peer| peer.query(&command, |_| Ok::<_, PeerError>(())));
+        if let Err(error) = result {
+            tracing::warn!(%error, "cannot interrupt a statement that was forwarded to the writer");
         }
     }
 }
 
-impl Forwarder for Way {
-    fn ask(
+impl Forwarder for ForwardingConnection {
+    fn send_request(
         &mut self,
-        order: &[u8],
-        kill: &Kill,
+        request: &[u8],
+        kill: &KillSignal,
         part: &mut dyn FnMut(&[u8]) -> SqlResult<()>,
-    ) -> Result<(), Unanswered> {
-        if self.used.elapsed() > FRESH {
-            let here = self.peer.ask(&[], |_| Ok::<_, PeerError>(()));
-            here.map_err(|error| Unanswered::Refused(refused(error)))?;
+    ) -> Result<(), ForwardRequestError> {
+        if self.last_used.elapsed() > PING_AFTER_IDLE {
+            let here = self.peer.query(&[], |_| Ok::<_, PeerError>(()));
+            here.map_err(|error| ForwardRequestError::Refused(refused(error)))?;
         }
-        let (over, number) = (AtomicBool::new(false), self.peer.number());
-        let (ways, door) = (&self.ways, &self.door);
-        let answered = std::thread::scope(|scope| {
+        let (over, number) = (AtomicBool::new(false), self.peer.connection_id());
+        let (connections, endpoint) = (&self.connections, &self.endpoint);
+        let result = std::thread::scope(|scope| {
             let watch = || {
-                if kill.wait_unless(&over) {
-                    Self::interrupt(ways, door, number);
+                if kill.wait_until_finished(&over) {
+                    Self::interrupt(connections, endpoint, number);
                 }
             };
-            // Without a thread the statement cannot be interrupted, and that is all.
+            // If the thread cannot be spawned, the statement still runs but cannot be interrupted.
             let _watch = std::thread::Builder::new().name("interrupt".to_owned()).spawn_scoped(scope, watch);
-            let answered = self.peer.ask(order, |row| part(row).map_err(Ends::Taker));
-            kill.over(&over);
-            answered
+            let result = self.peer.query(request, |row| part(row).map_err(ResponseStreamError::Consumer));
+            kill.notify_finished(&over);
+            result
         });
-        self.used = Instant::now();
-        answered.map_err(|error| match error {
-            Ends::Taker(error) => Unanswered::Ended(error),
-            Ends::Peer(PeerError::Refused(error)) => {
-                Unanswered::Refused(SqlError::new(error.code, error.message))
+        self.last_used = Instant::now();
+        result.map_err(|error| match error {
+            ResponseStreamError::Consumer(error) => ForwardRequestError::Cancelled(error),
+            ResponseStreamError::Peer(PeerError::Refused(error)) => {
+                ForwardRequestError::Refused(SqlError::new(error.code, error.message))
             }
-            Ends::Peer(PeerError::Lost(error)) => Unanswered::Lost(error.to_string()),
+            ResponseStreamError::Peer(PeerError::ConnectionLost(error)) => {
+                ForwardRequestError::ConnectionLost(error.to_string())
+            }
         })
     }
 }
 
-/// Takes the orders of one session of a replica.
-pub(super) struct DeputyHandler {
-    deputy: Deputy,
-    interrupt: Arc<Late>,
-    /// Interrupts another connection.
+/// Executes the forwarded requests of one replica session on the writer.
+pub(super) struct ForwardedSessionHandler {
+    deputy: ForwardingHandler,
+    interrupt: Arc<DeferredInterrupt>,
+    /// Interrupts the connection with the given id.
     kill: Box<dyn Fn(u64) + Send>,
     idle: Duration,
     open: Arc<AtomicUsize>,
 }
 
-/// Interrupts a session that is opened with the first order.
+/// Interrupts a session that is created only when the first request arrives.
 #[derive(Default)]
-struct Late(Mutex<Option<Arc<SessionInterrupt>>>);
+struct DeferredInterrupt(Mutex<Option<Arc<SessionInterrupt>>>);
 
-impl Interrupt for Late {
+impl Interrupt for DeferredInterrupt {
     fn interrupt(&self) {
         if let Some(session) = &*self.0.lock() {
             session.interrupt();
@@ -176,18 +200,18 @@ impl Interrupt for Late {
     }
 }
 
-impl DeputyHandler {
-    /// `open` counts them; there may be `most`.
+impl ForwardedSessionHandler {
+    /// Opens a handler. `open` counts the open handlers, and error 1040 is returned beyond `limit`.
     pub(super) fn open(
-        sessions: Arc<Sessions>,
+        sessions: Arc<SessionManager>,
         info: &ConnectionInfo,
         kill: Box<dyn Fn(u64) + Send>,
         idle: Duration,
-        (open, most): (&Arc<AtomicUsize>, usize),
+        (open, limit): (&Arc<AtomicUsize>, usize),
     ) -> Result<Self, MysqlError> {
-        let deputy = Deputy::new(sessions, info.id.into());
+        let deputy = ForwardingHandler::new(sessions, info.id.into());
         let handler = Self { deputy, interrupt: Arc::default(), kill, idle, open: open.clone() };
-        if open.fetch_add(1, Ordering::Relaxed) >= most {
+        if open.fetch_add(1, Ordering::Relaxed) >= limit {
             let text = "Not enough connections on writer to handle your request";
             return Err(MysqlError::new(1040, "08004", text));
         }
@@ -195,60 +219,60 @@ impl DeputyHandler {
     }
 }
 
-impl Drop for DeputyHandler {
+impl Drop for ForwardedSessionHandler {
     fn drop(&mut self) {
         self.open.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-fn orders_only<T>() -> Result<T, MysqlError> {
-    Err(MysqlError::new(1047, "08S01", "Only orders of other instances are taken here"))
+fn unsupported_command<T>() -> Result<T, MysqlError> {
+    Err(MysqlError::new(1047, "08S01", "This connection only accepts requests forwarded by other instances"))
 }
 
-impl Handler for DeputyHandler {
-    fn query(&mut self, order: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
+impl Handler for ForwardedSessionHandler {
+    fn query(&mut self, request: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
         const BLOB: u8 = 252;
         let part = Column { name: "part", kind: BLOB, collation: 63, length: u32::MAX, ..Column::default() };
         out.columns(&[part])?;
-        if let Some(number) = order.strip_prefix(INTERRUPT) {
+        if let Some(number) = request.strip_prefix(INTERRUPT_COMMAND) {
             if let Some(number) = str::from_utf8(number).ok().and_then(|number| number.parse().ok()) {
                 (self.kill)(number);
             }
-        } else if !order.is_empty() {
+        } else if !request.is_empty() {
             let interrupt = &self.interrupt;
             let opened = |session| *interrupt.0.lock() = Some(session);
             let mut refused = None;
-            let carried_out = self.deputy.carry_out(order, opened, &mut |part| {
+            let executed = self.deputy.handle_request(request, opened, &mut |part| {
                 out.row(&[Value::Bytes(part)]).map_err(|error| {
                     let sql = SqlError::new(error.code, error.message.clone());
                     refused = Some(error);
                     sql
                 })
             });
-            if let Err(error) = carried_out {
-                return Err(refused.unwrap_or_else(|| to_mysql(error)));
+            if let Err(error) = executed {
+                return Err(refused.unwrap_or_else(|| to_mysql_error(error)));
             }
         }
-        out.end(&Outcome::default())
+        out.end(&StatementOutcome::default())
     }
-    fn prepare(&mut self, _id: u32, _sql: &[u8]) -> Result<Prepared<'_>, MysqlError> {
-        orders_only()
+    fn prepare(&mut self, _id: u32, _sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError> {
+        unsupported_command()
     }
     fn execute(&mut self, _: u32, _: &[Parameter<'_>], _: &mut dyn ResultWriter) -> Result<(), MysqlError> {
-        orders_only()
+        unsupported_command()
     }
     fn close(&mut self, _id: u32) {}
     fn fields(&mut self, _: &str, _: &str, _: &mut dyn FnMut(&Column<'_>)) -> Result<(), MysqlError> {
-        orders_only()
+        unsupported_command()
     }
     fn init_db(&mut self, _database: &str) -> Result<(), MysqlError> {
-        orders_only()
+        unsupported_command()
     }
     fn reset(&mut self) -> Result<(), MysqlError> {
-        orders_only()
+        unsupported_command()
     }
     fn change_user(&mut self, _info: ConnectionInfo) -> Result<(), MysqlError> {
-        orders_only()
+        unsupported_command()
     }
     fn may_kill(&self, _id: u32) -> bool {
         false

@@ -1,33 +1,33 @@
-//! What SQL may know of the process and the cluster around it.
+//! Gives the SQL layer access to the state of the process and the cluster.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use node_core::ids::{RunId, Seat, Vector};
+use node_core::ids::{Incarnation, VersionVector, WriterSlot};
 use node_core::wire::InstanceInfo;
-use node_mysql::Registry;
+use node_mysql::ConnectionRegistry;
 use node_sql::context::{Host, ProcessInfo, ReplicaHostStatus};
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::faults::Fault;
-use node_sql::forms;
-use node_sql::forward::{Door, Forwarder};
+use node_sql::faults::InjectedFault;
+use node_sql::format_versions;
+use node_sql::forward::{Forwarder, ForwardingEndpoint};
 use tracing::warn;
 
-use super::forward::Ways;
+use super::forward::ForwardingConnections;
 use crate::engine::Engine;
 use crate::volume::VolumeHandle;
 
-/// Answers SQL's questions from the connections and from what the volume says of the other instances.
+/// Implements the SQL layer's host interface from the connection registry and the volume's status.
 pub(super) struct ServerHost {
     pub(super) server_id: String,
     pub(super) multi_master: bool,
-    pub(super) run: RunId,
+    pub(super) incarnation: Incarnation,
     pub(super) volume: Arc<VolumeHandle>,
     pub(super) engine: Arc<Engine>,
-    /// Known as soon as the server is bound.
-    pub(super) registry: OnceLock<Arc<Registry>>,
-    pub(super) ways: Arc<Ways>,
+    /// The connection registry, set as soon as the server is bound.
+    pub(super) registry: OnceLock<Arc<ConnectionRegistry>>,
+    pub(super) forwarding: Arc<ForwardingConnections>,
 }
 
 impl Host for ServerHost {
@@ -37,32 +37,32 @@ impl Host for ServerHost {
     fn multi_master(&self) -> bool {
         self.multi_master
     }
-    fn reign(&self) -> u64 {
-        // A writer that has lost its seat and taken it again is another one.
-        let seat = self.volume.status().borrow().seat;
-        if self.multi_master { self.run.0 } else { seat.map_or(0, |(_, epoch)| epoch.0) }
+    fn writer_term(&self) -> u64 {
+        // Use the epoch, because a writer that lost and reacquired its writer slot counts as a new writer.
+        let writer_slot = self.volume.status().borrow().writer_slot;
+        if self.multi_master { self.incarnation.0 } else { writer_slot.map_or(0, |(_, epoch)| epoch.0) }
     }
-    fn reigns(&self, server_id: &str, reign: u64) -> bool {
+    fn is_current_writer(&self, server_id: &str, reign: u64) -> bool {
         if !self.multi_master || server_id == self.server_id {
-            return reign == self.reign();
+            return reign == self.writer_term();
         }
-        let is = |info: &InstanceInfo| info.name == server_id && info.run.0 == reign;
+        let is = |info: &InstanceInfo| info.name == server_id && info.incarnation.0 == reign;
         self.volume.status().borrow().instances.iter().any(is)
     }
-    fn all_read(&self, form: u8) -> bool {
+    fn all_support_format(&self, form: u8) -> bool {
         let instances = self.volume.status().borrow().instances.clone();
-        !instances.is_empty() && instances.iter().all(|info| info.reads.max(forms::FIRST) >= form)
+        !instances.is_empty() && instances.iter().all(|info| info.reads.max(format_versions::INITIAL) >= form)
     }
     fn processes(&self) -> Vec<ProcessInfo> {
         let all = self.registry.get().map(|registry| registry.processes()).unwrap_or_default();
-        all.into_iter().map(process).collect()
+        all.into_iter().map(to_process_info).collect()
     }
     fn replicas(&self) -> Vec<ReplicaHostStatus> {
         let status = self.volume.status().borrow().clone();
         let writer = status.writer.as_ref().map(|(name, _)| name);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let micros = i64::try_from(now.as_micros()).unwrap_or(i64::MAX);
-        let newest = status.instances.iter().fold(Vector::new(), |mut newest, info| {
+        let newest = status.instances.iter().fold(VersionVector::new(), |mut newest, info| {
             newest.join(&info.applied);
             newest
         });
@@ -70,11 +70,15 @@ impl Host for ServerHost {
             let writes = self.multi_master || writer == Some(&info.name);
             ReplicaHostStatus {
                 server_id: info.name.clone(),
-                session_id: if writes { "MASTER_SESSION_ID".to_owned() } else { session_id(info.run) },
+                session_id: if writes {
+                    "MASTER_SESSION_ID".to_owned()
+                } else {
+                    replica_session_id(info.incarnation)
+                },
                 last_update_micros: micros - i64::from(info.silent_ms) * 1000,
                 replica_lag_ms: if writes { 0.0 } else { f64::from(info.lag_us) / 1000.0 },
                 cpu: 0.0,
-                highest_lsn_received: newest.get(Seat(0)).seq.0,
+                highest_lsn_received: newest.get(WriterSlot(0)).seq.0,
             }
         };
         status.instances.iter().map(row).collect()
@@ -83,23 +87,23 @@ impl Host for ServerHost {
         let (Some(registry), Ok(id)) = (self.registry.get(), u32::try_from(id)) else { return false };
         if connection { registry.kill_connection(id) } else { registry.kill_query(id) }
     }
-    fn fail(&self, fault: &Fault) -> SqlResult<()> {
+    fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
         match fault {
-            Fault::Crash => {
+            InjectedFault::Crash => {
                 warn!("ALTER SYSTEM CRASH");
                 std::process::abort();
             }
-            Fault::Disks(fault) => {
+            InjectedFault::Disks(fault) => {
                 let last = self.volume.nodes - 1;
                 if fault.node.is_some_and(|node| node > last as u64) {
                     return Err(SqlError::new(1105, format!("Disks are numbered from 0 to {last}")));
                 }
-                warn!(?fault, "ALTER SYSTEM has storage nodes fail for this instance");
-                self.volume.disks.fail(fault.clone());
+                warn!(?fault, "ALTER SYSTEM is simulating a storage node fault on this instance");
+                self.volume.disk_faults.inject(fault.clone());
                 Ok(())
             }
-            // It comes to them as a row.
-            Fault::Replicas(_) => Ok(()),
+            // Replicas receive this fault through a catalog row.
+            InjectedFault::Replicas(_) => Ok(()),
         }
     }
     fn storage_nodes(&self) -> u64 {
@@ -118,27 +122,32 @@ impl Host for ServerHost {
             ("Innodb_row_lock_current_waits", self.engine.stats().lock_waiters as u64),
         ];
         if let Some(registry) = self.registry.get() {
-            let running = registry.processes().iter().filter(|process| process.command != "Sleep").count();
+            let running = registry
+                .processes()
+                .iter()
+                .filter(|to_process_info| to_process_info.command != "Sleep")
+                .count();
             all.push(("Threads_connected", registry.len() as u64));
             all.push(("Threads_running", running as u64));
             all.push(("Connections", registry.accepted()));
-            all.push(("Max_used_connections", registry.most() as u64));
+            all.push(("Max_used_connections", registry.peak_connections() as u64));
             let (received, sent) = registry.traffic();
             all.extend([("Bytes_received", received), ("Bytes_sent", sent)]);
         }
         all.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect()
     }
-    fn forwarder(&self, door: &Door) -> SqlResult<Box<dyn Forwarder>> {
-        // A volume that begins from another one's rows finds that one's writer in them, who would open.
+    fn connect_to_writer(&self, endpoint: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>> {
+        // A volume created from another volume's rows contains that volume's forwarding address, whose writer
+        // would accept the connection.
         let writer = self.volume.status().borrow().writer.as_ref().map_or(u64::MAX, |(_, epoch)| epoch.0);
-        if (1..writer).contains(&door.reign) {
+        if (1..writer).contains(&endpoint.writer_term) {
             return Err(SqlError::new(1429, "There is no writer yet"));
         }
-        Ok(Box::new(self.ways.open(door)?))
+        Ok(Box::new(self.forwarding.open(endpoint)?))
     }
 }
 
-fn process(of: node_mysql::ProcessInfo) -> ProcessInfo {
+fn to_process_info(of: node_mysql::ProcessInfo) -> ProcessInfo {
     ProcessInfo {
         id: of.id.into(),
         user: of.user,
@@ -151,11 +160,17 @@ fn process(of: node_mysql::ProcessInfo) -> ProcessInfo {
     }
 }
 
-/// A replica's session id: a UUID's form, from its run.
-fn session_id(run: RunId) -> String {
-    let run = run.0;
-    format!("{:08x}-{:04x}-4{:03x}-8000-{:012x}", run >> 32, (run >> 16) & 0xffff, run & 0xfff, run)
-        .chars()
-        .take(36)
-        .collect()
+/// Formats a replica's incarnation as a UUID, for use as its session id.
+fn replica_session_id(incarnation: Incarnation) -> String {
+    let incarnation = incarnation.0;
+    format!(
+        "{:08x}-{:04x}-4{:03x}-8000-{:012x}",
+        incarnation >> 32,
+        (incarnation >> 16) & 0xffff,
+        incarnation & 0xfff,
+        incarnation
+    )
+    .chars()
+    .take(36)
+    .collect()
 }

@@ -1,4 +1,4 @@
-//! A client's session: the protocol's commands carried out by SQL.
+//! Executes a client connection's MySQL protocol commands in a SQL session.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -6,40 +6,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_mysql::{
-    Column, ConnectionInfo, Handler, Interrupt, MysqlError, Outcome, Parameter, Prepared, ResultWriter,
-    SessionStatus,
+    Column, ConnectionInfo, Handler, Interrupt, MysqlError, Parameter, PreparedMetadata, ResultWriter,
+    SessionStatus, StatementOutcome,
 };
 use node_sql::charset::Charset;
 use node_sql::context::ProcessInfo;
 use node_sql::error::{SqlError, SqlResult};
-use node_sql::session::{Completion, ResultSink, Session, SessionInterrupt, Sessions};
-use node_sql::translate::statement_text;
+use node_sql::session::{ResultSink, Session, SessionInterrupt, SessionManager, StatementCompletion};
+use node_sql::translate::decode_statement;
 use node_sql::types::{ColumnMeta, Value};
 
-use super::backend::to_mysql;
-use super::values::{column, from_client, to_client};
+use super::backend::to_mysql_error;
+use super::values::{column_definition, from_protocol_value, to_protocol_value};
 
 pub(super) struct SqlHandler {
-    sessions: Arc<Sessions>,
+    sessions: Arc<SessionManager>,
     session: Session,
-    /// Whether the instance could write when the client came.
+    /// Whether the instance was a writer when the client connected.
     writable: bool,
-    interrupt: Arc<SwitchedInterrupt>,
+    interrupt: Arc<CurrentSessionInterrupt>,
     info: ConnectionInfo,
     multi_statements: bool,
-    /// Columns of prepared statements, by the protocol's number.
-    statements: HashMap<u32, Statement>,
+    /// Prepared statements, by protocol statement id.
+    statements: HashMap<u32, PreparedHandle>,
 }
 
-struct Statement {
+struct PreparedHandle {
     handle: u64,
     columns: Vec<ColumnMeta>,
 }
 
-/// Interrupts whichever session the connection has now: COM_CHANGE_USER gives it another one.
-struct SwitchedInterrupt(node_locks::Mutex<Arc<SessionInterrupt>>);
+/// Interrupts the connection's current session, which COM_CHANGE_USER can replace.
+struct CurrentSessionInterrupt(node_locks::Mutex<Arc<SessionInterrupt>>);
 
-impl Interrupt for SwitchedInterrupt {
+impl Interrupt for CurrentSessionInterrupt {
     fn interrupt(&self) {
         self.0.lock().interrupt();
     }
@@ -49,9 +49,9 @@ impl Interrupt for SwitchedInterrupt {
 }
 
 impl SqlHandler {
-    pub(super) fn open(sessions: Arc<Sessions>, info: ConnectionInfo) -> SqlResult<Self> {
+    pub(super) fn open(sessions: Arc<SessionManager>, info: ConnectionInfo) -> SqlResult<Self> {
         let session = open_session(&sessions, &info)?;
-        let interrupt = Arc::new(SwitchedInterrupt(node_locks::Mutex::new(session.interrupt())));
+        let interrupt = Arc::new(CurrentSessionInterrupt(node_locks::Mutex::new(session.interrupt())));
         Ok(Self {
             writable: sessions.writable(),
             sessions,
@@ -63,9 +63,9 @@ impl SqlHandler {
         })
     }
 
-    /// A new session in the place of the old one, whose transaction is rolled back.
-    fn replace(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
-        self.session = open_session(&self.sessions, &info).map_err(to_mysql)?;
+    /// Replaces the session with a new one. The old session's transaction is rolled back.
+    fn replace_session(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
+        self.session = open_session(&self.sessions, &info).map_err(to_mysql_error)?;
         *self.interrupt.0.lock() = self.session.interrupt();
         self.info = info;
         self.statements.clear();
@@ -73,7 +73,7 @@ impl SqlHandler {
     }
 }
 
-fn open_session(sessions: &Sessions, info: &ConnectionInfo) -> SqlResult<Session> {
+fn open_session(sessions: &SessionManager, info: &ConnectionInfo) -> SqlResult<Session> {
     let mut session = sessions.open(info.id.into(), &info.user, &info.host, info.database.as_deref())?;
     session.set_found_rows(info.found_rows);
     session.set_collation(info.collation);
@@ -83,34 +83,34 @@ fn open_session(sessions: &Sessions, info: &ConnectionInfo) -> SqlResult<Session
     Ok(session)
 }
 
-/// Passes results on to the client.
-struct Sink<'a> {
+/// Writes SQL results to the client.
+struct ClientResultSink<'a> {
     out: &'a mut dyn ResultWriter,
     /// See [`Session::results_collation`].
     collation: (u16, u32),
-    /// What texts are sent in, if not in UTF-8.
+    /// The character set for strings, if it is not UTF-8.
     charset: Option<Charset>,
-    /// Whether a result with rows is under way.
-    rows: bool,
-    /// What the protocol said when it took no more: not an error of SQL's.
-    refused: Option<MysqlError>,
-    /// See [`SqlHandler`].
+    /// Whether a result set is being written.
+    in_result_set: bool,
+    /// The protocol error that stopped the output. It takes precedence over the resulting SQL error.
+    protocol_error: Option<MysqlError>,
+    /// See [`SqlHandler::writable`].
     writable: bool,
 }
 
-impl<'a> Sink<'a> {
+impl<'a> ClientResultSink<'a> {
     fn new(out: &'a mut dyn ResultWriter, session: &Session, writable: bool) -> Self {
         Self {
             out,
             collation: session.results_collation(),
             charset: session.charsets().1,
-            rows: false,
-            refused: None,
+            in_result_set: false,
+            protocol_error: None,
             writable,
         }
     }
-    /// A row for a client that speaks no UTF-8.
-    fn row_in(&mut self, charset: Charset, values: &[Value]) -> SqlResult<()> {
+    /// Writes a row with its strings converted to `charset`.
+    fn write_row_in_charset(&mut self, charset: Charset, values: &[Value]) -> SqlResult<()> {
         let texts: Vec<Option<Cow<'_, [u8]>>> = values
             .iter()
             .map(|value| match value {
@@ -122,31 +122,34 @@ impl<'a> Sink<'a> {
         for (value, text) in values.iter().zip(&texts) {
             all.push(match text {
                 Some(text) => node_mysql::Value::Bytes(text),
-                None => to_client(value),
+                None => to_protocol_value(value),
             });
         }
         let result = self.out.row(&all);
-        self.pass(result)
+        self.capture_protocol_error(result)
     }
-    fn pass(&mut self, result: Result<(), MysqlError>) -> SqlResult<()> {
+    fn capture_protocol_error(&mut self, result: Result<(), MysqlError>) -> SqlResult<()> {
         result.map_err(|error| {
             let sql = SqlError::new(error.code, error.message.clone());
-            self.refused = Some(error);
+            self.protocol_error = Some(error);
             sql
         })
     }
     fn finish(self, result: SqlResult<()>) -> Result<(), MysqlError> {
-        match (self.refused, result) {
+        match (self.protocol_error, result) {
             (Some(error), _) => Err(error),
-            // The writer has been replaced: who is told that it reads only may stay here.
-            (None, Err(error)) if self.writable && error.is_read_only_server() => Err(MysqlError::hang_up()),
-            (None, result) => result.map_err(to_mysql),
+            // This instance is no longer the writer. Disconnect, because a client that only gets a read-only
+            // error may not reconnect.
+            (None, Err(error)) if self.writable && error.is_read_only_server() => {
+                Err(MysqlError::disconnect())
+            }
+            (None, result) => result.map_err(to_mysql_error),
         }
     }
 }
 
-fn outcome(completion: &Completion) -> Outcome {
-    Outcome {
+fn outcome(completion: &StatementCompletion) -> StatementOutcome {
+    StatementOutcome {
         affected_rows: completion.affected_rows,
         last_insert_id: completion.last_insert_id,
         warnings: completion.warnings,
@@ -159,41 +162,43 @@ fn outcome(completion: &Completion) -> Outcome {
     }
 }
 
-impl ResultSink for Sink<'_> {
+impl ResultSink for ClientResultSink<'_> {
     fn set_timeouts(&mut self, read: Duration, write: Duration) {
         self.out.set_timeouts(read, write);
     }
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
-        let described: Vec<Column<'_>> = columns.iter().map(|meta| column(meta, self.collation)).collect();
-        self.rows = true;
+        let described: Vec<Column<'_>> =
+            columns.iter().map(|meta| column_definition(meta, self.collation)).collect();
+        self.in_result_set = true;
         let result = self.out.columns(&described);
-        self.pass(result)
+        self.capture_protocol_error(result)
     }
     fn row(&mut self, values: &[Value]) -> SqlResult<()> {
         if let Some(charset) = self.charset {
-            return self.row_in(charset, values);
+            return self.write_row_in_charset(charset, values);
         }
         // Most rows are narrow: no allocation for them.
         const NARROW: usize = 16;
         let result = if values.len() <= NARROW {
             let mut all = [node_mysql::Value::Null; NARROW];
             for (to, value) in all.iter_mut().zip(values) {
-                *to = to_client(value);
+                *to = to_protocol_value(value);
             }
             self.out.row(&all[..values.len()])
         } else {
-            let all: Vec<node_mysql::Value<'_>> = values.iter().map(to_client).collect();
+            let all: Vec<node_mysql::Value<'_>> = values.iter().map(to_protocol_value).collect();
             self.out.row(&all)
         };
-        self.pass(result)
+        self.capture_protocol_error(result)
     }
     fn out_parameters(
         &mut self,
         columns: &[ColumnMeta],
         values: &[Value],
-        completion: &Completion,
+        completion: &StatementCompletion,
     ) -> SqlResult<()> {
-        let described: Vec<Column<'_>> = columns.iter().map(|meta| column(meta, self.collation)).collect();
+        let described: Vec<Column<'_>> =
+            columns.iter().map(|meta| column_definition(meta, self.collation)).collect();
         let text = |value: &Value| match (value, self.charset) {
             (Value::Text(text), Some(charset)) => Some(charset.encode(text).into_owned()),
             _ => None,
@@ -203,22 +208,25 @@ impl ResultSink for Sink<'_> {
         for (value, text) in values.iter().zip(&texts) {
             all.push(match text {
                 Some(text) => node_mysql::Value::Bytes(text),
-                None => to_client(value),
+                None => to_protocol_value(value),
             });
         }
         let result = self.out.out_parameters(&described, &all, &outcome(completion));
-        self.pass(result)
+        self.capture_protocol_error(result)
     }
-    fn done(&mut self, completion: &Completion) -> SqlResult<()> {
+    fn done(&mut self, completion: &StatementCompletion) -> SqlResult<()> {
         let outcome = outcome(completion);
-        let result =
-            if std::mem::take(&mut self.rows) { self.out.end(&outcome) } else { self.out.ok(&outcome) };
-        self.pass(result)
+        let result = if std::mem::take(&mut self.in_result_set) {
+            self.out.end(&outcome)
+        } else {
+            self.out.ok(&outcome)
+        };
+        self.capture_protocol_error(result)
     }
-    fn part_of_file(&mut self, name: &str) -> SqlResult<Option<Vec<u8>>> {
-        match self.out.part_of_file(name) {
+    fn read_local_file_chunk(&mut self, name: &str) -> SqlResult<Option<Vec<u8>>> {
+        match self.out.read_local_file_chunk(name) {
             Ok(part) => Ok(part.map(Into::into)),
-            Err(error) => self.pass(Err(error)).map(|()| None),
+            Err(error) => self.capture_protocol_error(Err(error)).map(|()| None),
         }
     }
 }
@@ -226,24 +234,27 @@ impl ResultSink for Sink<'_> {
 impl Handler for SqlHandler {
     fn query(&mut self, sql: &[u8], out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
         let (client, _) = self.session.charsets();
-        let sql = client.map_or_else(|| statement_text(sql), |charset| charset.decode(sql));
-        let mut sink = Sink::new(out, &self.session, self.writable);
+        let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));
+        let mut sink = ClientResultSink::new(out, &self.session, self.writable);
         let result = self.session.query(&sql, self.multi_statements, &mut sink);
         sink.finish(result)
     }
 
-    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<Prepared<'_>, MysqlError> {
+    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError> {
         let (client, _) = self.session.charsets();
-        let sql = client.map_or_else(|| statement_text(sql), |charset| charset.decode(sql));
-        let prepared = self.session.prepare(&sql).map_err(to_mysql)?;
+        let sql = client.map_or_else(|| decode_statement(sql), |charset| charset.decode(sql));
+        let prepared = self.session.prepare(&sql).map_err(to_mysql_error)?;
         let too_many =
             |_| MysqlError::new(1390, "HY000", "Prepared statement contains too many placeholders");
         let parameters = u16::try_from(prepared.parameters).map_err(too_many)?;
-        let statement = Statement { handle: prepared.handle, columns: prepared.columns };
+        let statement = PreparedHandle { handle: prepared.handle, columns: prepared.columns };
         self.statements.insert(id, statement);
         let collation = self.session.results_collation();
         let columns = &self.statements[&id].columns;
-        Ok(Prepared { parameters, columns: columns.iter().map(|meta| column(meta, collation)).collect() })
+        Ok(PreparedMetadata {
+            parameters,
+            columns: columns.iter().map(|meta| column_definition(meta, collation)).collect(),
+        })
     }
 
     fn execute(
@@ -256,8 +267,9 @@ impl Handler for SqlHandler {
             return Err(MysqlError::new(1243, "HY000", format!("Unknown prepared statement handler ({id})")));
         };
         let (client, _) = self.session.charsets();
-        let values: Vec<Value> = parameters.iter().map(|parameter| from_client(parameter, client)).collect();
-        let mut sink = Sink::new(out, &self.session, self.writable);
+        let values: Vec<Value> =
+            parameters.iter().map(|parameter| from_protocol_value(parameter, client)).collect();
+        let mut sink = ClientResultSink::new(out, &self.session, self.writable);
         let result = self.session.execute(statement.handle, &values, &mut sink);
         sink.finish(result)
     }
@@ -274,25 +286,25 @@ impl Handler for SqlHandler {
         pattern: &str,
         found: &mut dyn FnMut(&Column<'_>),
     ) -> Result<(), MysqlError> {
-        let columns = self.session.columns_of(table).map_err(to_mysql)?;
+        let columns = self.session.table_columns(table).map_err(to_mysql_error)?;
         let collation = self.session.results_collation();
         for meta in columns.iter().filter(|meta| matches_pattern(pattern, &meta.name)) {
-            found(&column(meta, collation));
+            found(&column_definition(meta, collation));
         }
         Ok(())
     }
 
     fn init_db(&mut self, database: &str) -> Result<(), MysqlError> {
-        self.session.use_database(database).map_err(to_mysql)
+        self.session.use_database(database).map_err(to_mysql_error)
     }
 
     fn reset(&mut self) -> Result<(), MysqlError> {
         let info = ConnectionInfo { database: self.session.database(), ..self.info.clone() };
-        self.replace(info)
+        self.replace_session(info)
     }
 
     fn change_user(&mut self, info: ConnectionInfo) -> Result<(), MysqlError> {
-        self.replace(info)
+        self.replace_session(info)
     }
 
     fn set_multi_statements(&mut self, allowed: bool) {
@@ -304,9 +316,18 @@ impl Handler for SqlHandler {
     }
 
     fn debug(&self) -> Result<(), MysqlError> {
-        // Without their statements, which may have passwords in them.
-        for ProcessInfo { id, user, host, command, seconds, .. } in self.session.debug().map_err(to_mysql)? {
-            tracing::info!(connection = id, user, host, command, seconds, "asked what connections do");
+        // Omit the statements, which may contain passwords.
+        for ProcessInfo { id, user, host, command, seconds, .. } in
+            self.session.debug().map_err(to_mysql_error)?
+        {
+            tracing::info!(
+                connection = id,
+                user,
+                host,
+                command,
+                seconds,
+                "connection status requested by COM_DEBUG"
+            );
         }
         Ok(())
     }
@@ -332,7 +353,7 @@ impl Handler for SqlHandler {
     }
 }
 
-/// LIKE for COM_FIELD_LIST, without regard to case: `%` and `_`.
+/// Matches a case-insensitive LIKE pattern with `%` and `_`, for COM_FIELD_LIST.
 fn matches_pattern(pattern: &str, name: &str) -> bool {
     fn matches(pattern: &[char], name: &[char]) -> bool {
         match pattern.split_first() {
@@ -343,7 +364,7 @@ fn matches_pattern(pattern: &str, name: &str) -> bool {
         }
     }
     let fold = |text: &str| text.chars().flat_map(char::to_lowercase).take(64).collect::<Vec<_>>();
-    // Names have 64 characters at most, and a pattern's runs of `%` say no more than one.
+    // Names have at most 64 characters, and consecutive `%` are equivalent to one.
     let mut pattern = fold(pattern);
     pattern.dedup_by(|a, b| *a == '%' && *b == '%');
     pattern.is_empty() || pattern.iter().filter(|c| **c == '%').count() > 3 || matches(&pattern, &fold(name))
@@ -354,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn field_lists_are_narrowed_by_a_pattern() {
+    fn field_list_is_filtered_by_a_like_pattern() {
         assert!(matches_pattern("", "id"));
         assert!(matches_pattern("%", "id"));
         assert!(matches_pattern("I_", "id"));

@@ -1,6 +1,6 @@
-//! Tokens of AWS's IAM in the place of passwords, as `aws rds generate-db-auth-token` makes them: the address of the database
-//! with a user's name, signed with an access key. Where that key is known here the whole token is checked; whether IAM allows
-//! the user anything is not, as there is no IAM.
+//! IAM database authentication. A token from `aws rds generate-db-auth-token` is the database address and
+//! user name, signed with an access key. If that key is configured, the whole token is verified. IAM policies
+//! are not evaluated, because there is no IAM.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -11,20 +11,20 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use ring::{digest, hmac};
 
-/// How long a token is valid at most, in seconds.
-const LIFE: u64 = 900;
-/// How far the client's clock may be ahead.
-const AHEAD: u64 = 300;
+/// Maximum lifetime of a token.
+const MAX_LIFETIME_SECONDS: u64 = 900;
+/// How far the client's clock may be ahead of the server's.
+const CLOCK_SKEW_SECONDS: u64 = 300;
 
-/// Access keys: names and secrets. Without any, nobody logs in by a token.
+/// The access key ids and secrets that may sign tokens. Without any, token authentication always fails.
 #[derive(Clone, Default)]
 pub struct TokenKeys {
-    given: Vec<(String, String)>,
-    /// Where another one is, while it is: each token is compared with what is there now.
+    configured: Vec<(String, String)>,
+    /// A directory that may hold one more key. It is read again for every token.
     dir: Option<PathBuf>,
 }
 
-/// The files there, named like the variables that AWS's clients read.
+/// The key's file names, which match the AWS clients' environment variables.
 const FILES: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 
 impl FromStr for TokenKeys {
@@ -33,19 +33,19 @@ impl FromStr for TokenKeys {
         let keys = text.split(',').filter(|key| !key.is_empty());
         let pair = |key: &str| key.split_once(':').map(|(id, secret)| (id.to_owned(), secret.to_owned()));
         let pairs: Option<Vec<_>> = keys.map(pair).collect();
-        pairs.map(|given| TokenKeys { given, dir: None }).ok_or("must be ID:SECRET,…")
+        pairs.map(|configured| TokenKeys { configured, dir: None }).ok_or("must be ID:SECRET,…")
     }
 }
 
 impl std::fmt::Debug for TokenKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.given.iter().map(|(id, _)| id)).entries(&self.dir).finish()
+        f.debug_list().entries(self.configured.iter().map(|(id, _)| id)).entries(&self.dir).finish()
     }
 }
 
 impl TokenKeys {
-    /// With the one in a directory, whenever there is one.
-    pub fn and_of(self, dir: Option<PathBuf>) -> TokenKeys {
+    /// Also accepts the key stored in `dir`, whenever its files exist.
+    pub fn with_directory(self, dir: Option<PathBuf>) -> TokenKeys {
         TokenKeys { dir, ..self }
     }
 
@@ -55,64 +55,73 @@ impl TokenKeys {
             let (id, secret) = (id?.trim().to_owned(), secret?.trim().to_owned());
             (!secret.is_empty()).then_some((id, secret))
         };
-        self.given.iter().cloned().chain(self.dir.as_ref().and_then(read))
+        self.configured.iter().cloned().chain(self.dir.as_ref().and_then(read))
     }
 
-    /// Whether a token lets a user in, who has reached this server at that address; `now` is in seconds since 1970.
+    /// Verifies a token for a user who connected to `local_address`. `now` is in seconds since 1970.
     ///
     /// # Errors
     ///
-    /// What is wrong with it.
+    /// Returns the reason why the token is invalid.
     pub(super) fn check(
         &self,
         token: &[u8],
         user: &str,
-        reached: Option<SocketAddr>,
+        local_address: Option<SocketAddr>,
         now: u64,
     ) -> Result<(), &'static str> {
-        let token = std::str::from_utf8(token).map_err(|_| "it is no token")?;
-        let (place, query) = token.split_once("/?").ok_or("it is no token")?;
-        let said = |name: &str| {
+        let token = std::str::from_utf8(token).map_err(|_| "the token is malformed")?;
+        let (endpoint, query) = token.split_once("/?").ok_or("the token is malformed")?;
+        let parameter = |name: &str| {
             let pair =
                 query.split('&').filter_map(|pair| pair.split_once('=')).find(|(known, _)| *known == name);
-            pair.map(|(_, value)| decoded(value)).ok_or("it is no token")
+            pair.map(|(_, value)| percent_decode(value)).ok_or("the token is malformed")
         };
-        if said("Action")? != "connect" || said("X-Amz-Algorithm")? != "AWS4-HMAC-SHA256" {
-            return Err("it is no token");
+        if parameter("Action")? != "connect" || parameter("X-Amz-Algorithm")? != "AWS4-HMAC-SHA256" {
+            return Err("the token is malformed");
         }
-        if said("DBUser")? != user {
-            return Err("it is another user's");
+        if parameter("DBUser")? != user {
+            return Err("the token is for another user");
         }
-        let (credential, date) = (said("X-Amz-Credential")?, said("X-Amz-Date")?);
-        let (id, scope) = credential.split_once('/').ok_or("it is no token")?;
+        let (credential, date) = (parameter("X-Amz-Credential")?, parameter("X-Amz-Date")?);
+        let (id, scope) = credential.split_once('/').ok_or("the token is malformed")?;
         let secret = self.all().find(|(known, _)| known == id);
-        let (_, secret) = secret.ok_or("its access key is unknown")?;
-        let signature = signature(&secret, scope, &date, place, query).ok_or("its scope is not rds-db")?;
-        if said("X-Amz-Signature")? != signature {
-            return Err("it is not signed with that access key");
+        let (_, secret) = secret.ok_or("the token's access key is unknown")?;
+        let signature = signature(&secret, scope, &date, endpoint, query)
+            .ok_or("the token's credential scope is not rds-db")?;
+        if parameter("X-Amz-Signature")? != signature {
+            return Err("the token's signature is invalid");
         }
         let begin = DateTime::strptime("%Y%m%dT%H%M%SZ", &date).ok();
-        let begin = begin.and_then(|time| time.to_zoned(TimeZone::UTC).ok()).ok_or("it has no time")?;
+        let begin =
+            begin.and_then(|time| time.to_zoned(TimeZone::UTC).ok()).ok_or("the token's date is invalid")?;
         let begin = u64::try_from(begin.timestamp().as_second()).unwrap_or(0);
-        let life = said("X-Amz-Expires")?.parse().unwrap_or(0).min(LIFE);
-        if now + AHEAD < begin || now > begin + life {
-            return Err("it has expired");
+        let lifetime = parameter("X-Amz-Expires")?.parse().unwrap_or(0).min(MAX_LIFETIME_SECONDS);
+        if now + CLOCK_SKEW_SECONDS < begin || now > begin + lifetime {
+            return Err("the token has expired");
         }
-        if leads_to(place, reached) { Ok(()) } else { Err("it is for another host or port") }
+        if matches_endpoint(endpoint, local_address) {
+            Ok(())
+        } else {
+            Err("the token is for another host or port")
+        }
     }
 }
 
-/// Whether a client on this machine has reached what the token names. Others come through ports that somebody has passed on.
-fn leads_to(place: &str, reached: Option<SocketAddr>) -> bool {
-    let Some(reached) = reached.filter(|at| at.ip().to_canonical().is_loopback()) else { return true };
-    let Some((host, port)) = place.rsplit_once(':') else { return false };
-    let same = host.parse::<IpAddr>().is_ok_and(|host| host == reached.ip().to_canonical());
-    // What a name stands for is the client's to know.
-    port.parse() == Ok(reached.port()) && (same || host.parse::<IpAddr>().is_err())
+/// Returns whether a loopback client connected to the endpoint in its token. Other clients always pass,
+/// because they may come through forwarded ports.
+fn matches_endpoint(endpoint: &str, local_address: Option<SocketAddr>) -> bool {
+    let Some(local_address) = local_address.filter(|at| at.ip().to_canonical().is_loopback()) else {
+        return true;
+    };
+    let Some((host, port)) = endpoint.rsplit_once(':') else { return false };
+    let same = host.parse::<IpAddr>().is_ok_and(|host| host == local_address.ip().to_canonical());
+    // Host names are not resolved; only IP addresses are compared.
+    port.parse() == Ok(local_address.port()) && (same || host.parse::<IpAddr>().is_err())
 }
 
-/// The signature (version 4) of a request for this place.
-fn signature(secret: &str, scope: &str, date: &str, place: &str, query: &str) -> Option<String> {
+/// Computes the AWS Signature Version 4 of a connect request for the endpoint.
+fn signature(secret: &str, scope: &str, date: &str, endpoint: &str, query: &str) -> Option<String> {
     let mut parts = scope.split('/');
     let (day, region) = (parts.next()?, parts.next()?);
     if parts.next()? != "rds-db" || parts.next()? != "aws4_request" || !date.starts_with(day) {
@@ -121,8 +130,8 @@ fn signature(secret: &str, scope: &str, date: &str, place: &str, query: &str) ->
     let mut signed: Vec<&str> =
         query.split('&').filter(|pair| !pair.starts_with("X-Amz-Signature=")).collect();
     signed.sort_unstable();
-    let nothing = hex(digest::digest(&digest::SHA256, b"").as_ref());
-    let request = format!("GET\n/\n{}\nhost:{place}\n\nhost\n{nothing}", signed.join("&"));
+    let empty_hash = hex(digest::digest(&digest::SHA256, b"").as_ref());
+    let request = format!("GET\n/\n{}\nhost:{endpoint}\n\nhost\n{empty_hash}", signed.join("&"));
     let request = hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
     let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{request}");
     let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
@@ -137,8 +146,8 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Without the percent signs of an address.
-fn decoded(text: &str) -> String {
+/// Decodes URL percent-encoding.
+fn percent_decode(text: &str) -> String {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, after @ ..] = rest {
@@ -154,37 +163,37 @@ fn decoded(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Made by boto3 with the key `test` and the secret `test`, for `app user` at 10 o'clock.
+    /// Generated by boto3 with access key `test` and secret `test`, for `app user` at 10:00 UTC.
     const TOKEN: &str = "127.1.0.2:3306/?Action=connect&DBUser=app%20user&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=test%2F20261224%2Feu-west-1%2Frds-db%2Faws4_request&X-Amz-Date=20261224T100000Z&X-Amz-Expires=900&X-Amz-SignedHeaders=host&X-Amz-Signature=df6b27bd529d0907923230110282a9e3386be6b871057bc0e4844cf01f8bf5c6";
     const TEN: u64 = 1_798_106_400;
 
-    fn check(keys: &str, token: &str, user: &str, reached: &str, now: u64) -> Result<(), &'static str> {
+    fn check(keys: &str, token: &str, user: &str, local_address: &str, now: u64) -> Result<(), &'static str> {
         let keys: TokenKeys = keys.parse().expect("keys");
-        keys.check(token.as_bytes(), user, Some(reached.parse().expect("an address")), now)
+        keys.check(token.as_bytes(), user, Some(local_address.parse().expect("an address")), now)
     }
 
     #[test]
-    fn a_token_counts_for_its_user_place_and_time() {
+    fn token_is_valid_only_for_its_user_endpoint_and_lifetime() {
         let here = "127.1.0.2:3306";
         let token = |user, at, now| check("other:x,test:test", TOKEN, user, at, now);
         assert_eq!(token("app user", here, TEN + 900), Ok(()));
-        assert_eq!(token("app user", "10.0.0.7:3306", TEN), Ok(()), "a port that somebody has passed on");
-        assert_eq!(token("boss", here, TEN), Err("it is another user's"));
-        assert_eq!(token("app user", "127.1.0.3:3306", TEN), Err("it is for another host or port"));
-        assert_eq!(token("app user", "127.1.0.2:3307", TEN), Err("it is for another host or port"));
-        assert_eq!(token("app user", here, TEN + 901), Err("it has expired"));
-        assert_eq!(token("app user", here, TEN - 301), Err("it has expired"));
+        assert_eq!(token("app user", "10.0.0.7:3306", TEN), Ok(()), "a forwarded port");
+        assert_eq!(token("boss", here, TEN), Err("the token is for another user"));
+        assert_eq!(token("app user", "127.1.0.3:3306", TEN), Err("the token is for another host or port"));
+        assert_eq!(token("app user", "127.1.0.2:3307", TEN), Err("the token is for another host or port"));
+        assert_eq!(token("app user", here, TEN + 901), Err("the token has expired"));
+        assert_eq!(token("app user", here, TEN - 301), Err("the token has expired"));
     }
 
     #[test]
-    fn a_key_in_a_directory_counts_while_it_is_there() {
+    fn key_in_a_directory_is_valid_while_its_files_exist() {
         let dir = tempfile::tempdir().expect("a directory");
-        let keys = TokenKeys::default().and_of(Some(dir.path().to_owned()));
+        let keys = TokenKeys::default().with_directory(Some(dir.path().to_owned()));
         let check = || keys.check(TOKEN.as_bytes(), "app user", None, TEN);
-        assert_eq!(check(), Err("its access key is unknown"));
+        assert_eq!(check(), Err("the token's access key is unknown"));
         for (secret, wanted) in [
-            ("", Err("its access key is unknown")),
-            ("guessed", Err("it is not signed with that access key")),
+            ("", Err("the token's access key is unknown")),
+            ("guessed", Err("the token's signature is invalid")),
             ("test\n", Ok(())),
         ] {
             fs::write(dir.path().join(FILES[0]), "test").expect("it is written");
@@ -194,14 +203,14 @@ mod tests {
     }
 
     #[test]
-    fn nobody_makes_a_token_without_the_key() {
+    fn token_cannot_be_forged_without_the_secret_key() {
         let check = |keys, token: &str| check(keys, token, "app user", "127.1.0.2:3306", TEN);
-        assert_eq!(check("", TOKEN), Err("its access key is unknown"));
-        assert_eq!(check("test:guessed", TOKEN), Err("it is not signed with that access key"));
+        assert_eq!(check("", TOKEN), Err("the token's access key is unknown"));
+        assert_eq!(check("test:guessed", TOKEN), Err("the token's signature is invalid"));
         let longer = TOKEN.replace("Expires=900", "Expires=901");
-        assert_eq!(check("test:test", &longer), Err("it is not signed with that access key"));
+        assert_eq!(check("test:test", &longer), Err("the token's signature is invalid"));
         for other in ["", "secret-word", "a/?b", "a/?Action=connect&DBUser=%"] {
-            assert_eq!(check("test:test", other), Err("it is no token"));
+            assert_eq!(check("test:test", other), Err("the token is malformed"));
         }
     }
 }

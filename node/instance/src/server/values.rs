@@ -1,18 +1,18 @@
-//! Values and columns between the protocol and SQL.
+//! Converts values and column metadata between the MySQL protocol and the SQL layer.
 
 use node_mysql::{Column, Parameter};
 use node_sql::charset::Charset;
 use node_sql::types::{ColumnMeta, ColumnType, Value};
 
-/// A result column as the protocol describes it. `results`: see [`Session::results_collation`].
+/// Builds the protocol's definition of a result column. For `results`, see [`Session::results_collation`].
 ///
 /// [`Session::results_collation`]: node_sql::session::Session::results_collation
-pub(super) fn column(meta: &ColumnMeta, results: (u16, u32)) -> Column<'_> {
-    // A text that is computed has no fixed number of digits.
-    const ANY_DIGITS: u8 = 31;
+pub(super) fn column_definition(meta: &ColumnMeta, results: (u16, u32)) -> Column<'_> {
+    // MySQL reports 31 decimals for computed strings, meaning "not fixed".
+    const NOT_FIXED_DECIMALS: u8 = 31;
     let stored = !meta.org_name.is_empty();
     let binary = meta.ty.protocol_collation() == 63 || stored && meta.ty == ColumnType::Json;
-    // A text that is never long is no TEXT.
+    // A string of bounded length is reported as VARCHAR, not TEXT.
     let ty = match (&meta.stored_type, &meta.ty) {
         (
             Some(stored_type @ ColumnType::VarChar { .. }),
@@ -35,11 +35,11 @@ pub(super) fn column(meta: &ColumnMeta, results: (u16, u32)) -> Column<'_> {
         collation: if binary { 63 } else { collation },
         length: if binary || length == u32::MAX { length } else { length / 4 * character },
         flags: meta.flags,
-        decimals: if binary || stored { meta.ty.decimals() } else { ANY_DIGITS },
+        decimals: if binary || stored { meta.ty.decimals() } else { NOT_FIXED_DECIMALS },
     }
 }
 
-pub(super) fn to_client(value: &Value) -> node_mysql::Value<'_> {
+pub(super) fn to_protocol_value(value: &Value) -> node_mysql::Value<'_> {
     match value {
         Value::Null => node_mysql::Value::Null,
         Value::Int(number) => node_mysql::Value::Int(*number),
@@ -50,9 +50,9 @@ pub(super) fn to_client(value: &Value) -> node_mysql::Value<'_> {
     }
 }
 
-/// A parameter. Bytes that are text become text: drivers bind both in the same way. `charset`: the client's, if it speaks no
-/// UTF-8.
-pub(super) fn from_client(parameter: &Parameter<'_>, charset: Option<Charset>) -> Value {
+/// Converts a statement parameter. Bytes that are valid text become a string, because drivers bind both in
+/// the same way. `charset` is the client's character set, if it is not UTF-8.
+pub(super) fn from_protocol_value(parameter: &Parameter<'_>, charset: Option<Charset>) -> Value {
     match parameter {
         Parameter::Temporal(text) => Value::Text(text.clone()),
         Parameter::Value(value) => match *value {
@@ -74,18 +74,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_described_in_the_clients_character_set() {
+    fn string_columns_are_described_in_the_client_character_set() {
         let number = ColumnMeta::expression("n", ColumnType::BIGINT);
-        assert_eq!(column(&number, (255, 4)).collation, 63);
+        assert_eq!(column_definition(&number, (255, 4)).collation, 63);
         let text = ColumnMeta::expression("t", ColumnType::varchar(10));
-        let described = |results| (column(&text, results).collation, column(&text, results).length);
+        let described =
+            |results| (column_definition(&text, results).collation, column_definition(&text, results).length);
         assert_eq!(described((255, 4)), (255, 40));
         assert_eq!(described((8, 1)), (8, 10));
     }
 
     #[test]
-    fn parameters_that_are_no_text_stay_bytes() {
-        let from = |bytes| from_client(&Parameter::Value(node_mysql::Value::Bytes(bytes)), None);
+    fn non_utf8_parameters_stay_binary() {
+        let from = |bytes| from_protocol_value(&Parameter::Value(node_mysql::Value::Bytes(bytes)), None);
         assert_eq!(from(b"abc"), Value::Text("abc".to_owned()));
         assert_eq!(from(&[0xff, 0]), Value::Bytes(vec![0xff, 0]));
     }

@@ -1,7 +1,8 @@
-//! Tells the instance's machine ([`node_core::instance`]) what happens, and does what it says, in order.
+//! The volume thread's event loop. It feeds events to the instance state machine ([`node_core::instance`])
+//! and performs the resulting actions in order.
 //!
-//! One turn takes everything that is queued: what storage nodes said, what sessions ask, and the time. The
-//! requests it leads to leave in one frame per node at its end.
+//! Each batch handles the queued storage node replies, session requests and timers. The resulting requests
+//! are sent at its end, in one frame per node.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,66 +11,68 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use node_core::coordinator::{Millis, Proposal};
-use node_core::ids::{Outcome, RunId, StorageId};
-use node_core::instance::{self, Action, Ask, CommitError, Event, Level, Machine};
-use node_core::quorum::{Mode, Quorum};
-use node_core::wire::{Encoded, FeedItem, Peer, Reply, Request, Vote, Wire, Writer};
+use node_core::ids::{Incarnation, StorageId, TxnOutcome};
+use node_core::instance::{
+    self, CommitError, InstanceAction, InstanceEvent, InstanceStateMachine, LogLevel, SessionRequest,
+};
+use node_core::quorum::{ClusterMode, Quorum};
+use node_core::wire::{EncodeOnce, FeedItem, PeerIdentity, Reply, Request, Vote, Wire, WireWriter};
 use node_sql::faults::ReplicaFault;
-use node_sql::forms;
-use node_storage::carrier::Sender;
+use node_sql::format_versions;
+use node_storage::transport::Sender;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::faults::{Disks, Replica};
-use super::follow::{Follower, Following};
-use super::gather::Gather;
-use super::late::{Held, Late};
-use super::links::{EVENTS_MAX, LinkConfig, LinkEvent, keep};
-use super::{COMMIT_TIMEOUT, READ_TIMEOUT, Sessions, Told, VolumeCounters, VolumeHandle};
+use super::apply_delay::{DelayQueue, DelayedReply};
+use super::faults::{DiskFaults, ReplicaFaults};
+use super::group_commit::GroupCommit;
+use super::links::{EVENTS_MAX, LinkConfig, LinkEvent, maintain_link};
+use super::write_trace::{TraceRegistry, WriteTracer};
+use super::{COMMIT_TIMEOUT, READ_TIMEOUT, SessionChannels, VolumeCounters, VolumeHandle, VolumeSharedState};
 use crate::engine::Engine;
-use crate::realism::Wanted;
+use crate::realism::SharedRealismSettings;
 use crate::role::InstanceConfig;
 
-/// How long a turn may take.
-const TURN_MAX: Duration = Duration::from_millis(20);
-const BUSY_TURN: Duration = Duration::from_millis(5);
-const IDLE_TURN: Duration = Duration::from_millis(250);
-/// While commits wait for others.
-const GATHERING_TURN: Duration = Duration::from_millis(1);
-/// So long the decisions of a single writer wait for something to leave with: nobody but replicas waits for them, and
-/// alone they cost the storage nodes as much as a commit.
+/// Time limit for one batch.
+const BATCH_TIME_MAX: Duration = Duration::from_millis(20);
+const BUSY_INTERVAL: Duration = Duration::from_millis(5);
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+/// Batch interval while commits wait for group commit.
+const GROUP_COMMIT_INTERVAL: Duration = Duration::from_millis(1);
+/// How long a single-master writer's decisions wait to share a frame with other requests. Only replicas wait
+/// for them, and sent alone they cost the storage nodes as much as a commit.
 const DECISIONS_DELAY: Duration = Duration::from_millis(2);
 
-/// The bytes of a connection.
-struct Connection {
+/// A storage node connection and its send buffer.
+struct StorageConnection {
     generation: u64,
-    /// The wire version that both speak.
+    /// The negotiated wire version.
     version: u8,
     sender: Sender<Request>,
     out: BytesMut,
 }
 
-struct Driver {
+struct VolumeDriver {
     name: String,
-    /// The promotion tier that storage nodes know.
+    /// The promotion tier last sent to the storage nodes.
     tier: u8,
-    mode: Mode,
+    mode: ClusterMode,
     zone: Option<String>,
-    asks: mpsc::UnboundedReceiver<Ask<Sessions>>,
-    status: watch::Sender<instance::Status>,
-    told: Arc<Told>,
+    requests: mpsc::UnboundedReceiver<SessionRequest<SessionChannels>>,
+    status: watch::Sender<instance::VolumeStatus>,
+    shared: Arc<VolumeSharedState>,
     stop: CancellationToken,
     engine: Arc<Engine>,
-    machine: Machine<Sessions>,
-    /// By storage node.
-    connections: Vec<Option<Connection>>,
-    /// Room for what the machine says.
-    actions: Vec<Action<Sessions>>,
-    replica: Replica,
-    late: Late,
-    follower: Follower,
-    /// Since when decisions wait to be sent, and whether something else does as well.
+    machine: InstanceStateMachine<SessionChannels>,
+    /// Indexed by storage node id.
+    connections: Vec<Option<StorageConnection>>,
+    /// Reusable buffer for the state machine's actions.
+    actions: Vec<InstanceAction<SessionChannels>>,
+    replica_faults: ReplicaFaults,
+    delayed: DelayQueue,
+    tracer: WriteTracer,
+    /// Since when decisions have been buffered. `urgent` is set if other requests are buffered too.
     decisions_since: Option<Instant>,
     urgent: bool,
 }
@@ -77,188 +80,198 @@ struct Driver {
 /// Starts the volume thread, which feeds the engine until its stop token is cancelled.
 pub fn start(
     config: &InstanceConfig,
-    run: RunId,
+    incarnation: Incarnation,
     quorum: Quorum,
     engine: Arc<Engine>,
     stop: CancellationToken,
 ) -> std::io::Result<(Arc<VolumeHandle>, std::thread::JoinHandle<()>)> {
-    let (asks_in, asks) = mpsc::unbounded_channel();
-    let (status, status_out) = watch::channel(instance::Status::default());
-    let told = Arc::new(Told {
+    let (request_sender, requests) = mpsc::unbounded_channel();
+    let (status, status_out) = watch::channel(instance::VolumeStatus::default());
+    let shared = Arc::new(VolumeSharedState {
         counters: VolumeCounters::default(),
-        following: Following::default(),
+        traces: TraceRegistry::default(),
         started: Instant::now(),
         reads_until: AtomicU64::new(u64::MAX),
-        present_until: AtomicU64::new(0),
+        read_lease_until: AtomicU64::new(0),
         tier: AtomicU8::new(config.tier),
-        realism: Wanted::default(),
+        realism: SharedRealismSettings::default(),
     });
     let handle = VolumeHandle {
-        asks: asks_in,
+        requests: request_sender,
         status: status_out,
-        told: told.clone(),
-        disks: Disks::default(),
+        shared: shared.clone(),
+        disk_faults: DiskFaults::default(),
         nodes: config.storage.len(),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let milliseconds = |time: Duration| Millis::try_from(time.as_millis()).unwrap_or(Millis::MAX);
-    let machine = instance::Config {
-        run,
+    let machine = instance::StateMachineConfig {
+        incarnation,
         name: config.name.clone(),
         ordinal: config.ordinal,
         quorum,
         commit_timeout: milliseconds(COMMIT_TIMEOUT),
         read_timeout: milliseconds(READ_TIMEOUT),
     };
-    let links = links(config, run, &handle.disks);
-    let driver = Driver {
-        machine: Machine::new(machine),
+    let links = links(config, incarnation, &handle.disk_faults);
+    let driver = VolumeDriver {
+        machine: InstanceStateMachine::new(machine),
         connections: config.storage.iter().map(|_| None).collect(),
         actions: Vec::new(),
-        replica: Replica::default(),
-        late: Late::default(),
-        follower: Follower::default(),
+        replica_faults: ReplicaFaults::default(),
+        delayed: DelayQueue::default(),
+        tracer: WriteTracer::default(),
         decisions_since: None,
         urgent: false,
         name: config.name.clone(),
         tier: config.tier,
         mode: config.mode,
         zone: config.zone.clone(),
-        asks,
+        requests,
         status,
-        told,
+        shared,
         stop,
         engine,
     };
     let thread = std::thread::Builder::new().name("volume".to_owned());
-    Ok((Arc::new(handle), thread.spawn(move || runtime.block_on(driver.drive(links)))?))
+    Ok((Arc::new(handle), thread.spawn(move || runtime.block_on(driver.run_loop(links)))?))
 }
 
-fn peer(config: &InstanceConfig, run: RunId) -> Peer {
-    Peer::Instance { name: config.name.clone(), ordinal: config.ordinal, tier: config.tier, run }
+fn peer(config: &InstanceConfig, incarnation: Incarnation) -> PeerIdentity {
+    PeerIdentity::Instance {
+        name: config.name.clone(),
+        ordinal: config.ordinal,
+        tier: config.tier,
+        incarnation,
+    }
 }
 
-fn links(config: &InstanceConfig, run: RunId, disks: &Disks) -> Vec<LinkConfig> {
-    let peer = peer(config, run);
+fn links(config: &InstanceConfig, incarnation: Incarnation, disks: &DiskFaults) -> Vec<LinkConfig> {
+    let peer = peer(config, incarnation);
     let link = |(node, address): (u8, &String)| LinkConfig {
         node: StorageId(node),
         address: address.clone(),
         peer: peer.clone(),
         cluster: config.cluster.clone(),
-        disks: disks.clone(),
+        disk_faults: disks.clone(),
         certificates: config.certificates.clone(),
     };
     (0..).zip(&config.storage).map(link).collect()
 }
 
-impl Driver {
-    async fn drive(mut self, configs: Vec<LinkConfig>) {
+impl VolumeDriver {
+    async fn run_loop(mut self, configs: Vec<LinkConfig>) {
         let (events_in, mut events) = mpsc::channel(EVENTS_MAX);
         let stop = self.stop.clone();
         let links = tokio_util::task::TaskTracker::new();
         for config in configs {
-            links.spawn(keep(config, events_in.clone(), stop.clone()));
+            links.spawn(maintain_link(config, events_in.clone(), stop.clone()));
         }
         links.close();
-        let mut said = VecDeque::new();
-        let mut asked = VecDeque::new();
+        let mut link_events = VecDeque::new();
+        let mut queued_requests = VecDeque::new();
         let mut commits = VecDeque::new();
-        let mut gather = Gather::new(self.told.started);
+        let mut group_commit = GroupCommit::new(self.shared.started);
         loop {
-            let turn = match self.decisions_since {
-                _ if !commits.is_empty() => GATHERING_TURN,
+            let interval = match self.decisions_since {
+                _ if !commits.is_empty() => GROUP_COMMIT_INTERVAL,
                 Some(_) => DECISIONS_DELAY,
-                None if self.machine.busy() => BUSY_TURN,
-                None => IDLE_TURN,
+                None if self.machine.is_busy() => BUSY_INTERVAL,
+                None => IDLE_INTERVAL,
             };
-            let turn = self.until_late().map_or(turn, |late| turn.min(late));
-            if said.is_empty() && asked.is_empty() {
+            let interval = self.time_to_next_delayed().map_or(interval, |delayed| interval.min(delayed));
+            if link_events.is_empty() && queued_requests.is_empty() {
                 tokio::select! {
                     biased;
                     () = stop.cancelled() => break,
-                    event = events.recv() => said.extend(event),
-                    ask = self.asks.recv() => asked.extend(ask),
-                    () = tokio::time::sleep(turn) => {}
+                    event = events.recv() => link_events.extend(event),
+                    request = self.requests.recv() => queued_requests.extend(request),
+                    () = tokio::time::sleep(interval) => {}
                 }
             } else {
-                // The links are tasks of this thread as well.
+                // Yield, because the link tasks run on this thread too.
                 tokio::task::yield_now().await;
                 if stop.is_cancelled() {
                     break;
                 }
             }
-            // No more than that: what this thread cannot keep up with stays with the storage nodes.
-            while said.len() < EVENTS_MAX
+            // Bound the queue, so that a slow thread applies backpressure to the storage nodes.
+            while link_events.len() < EVENTS_MAX
                 && let Ok(event) = events.try_recv()
             {
-                said.push_back(event);
+                link_events.push_back(event);
             }
-            while let Ok(ask) = self.asks.try_recv() {
-                asked.push_back(ask);
+            while let Ok(request) = self.requests.try_recv() {
+                queued_requests.push_back(request);
             }
-            // Heartbeats leave at the end of a turn: with much to do, the rest waits for the next one.
-            let end = Instant::now() + TURN_MAX;
-            while let Some(event) = said.pop_front() {
-                self.link_event(event);
+            // Heartbeats are sent at the end of a batch, so under load the remaining work waits for the next
+            // one.
+            let end = Instant::now() + BATCH_TIME_MAX;
+            while let Some(event) = link_events.pop_front() {
+                self.handle_link_event(event);
                 if Instant::now() >= end {
                     break;
                 }
             }
-            self.hear_late();
-            while let Some(ask) = asked.pop_front() {
-                match ask {
-                    Ask::Commit(Proposal { bulk: None, .. }, _) => commits.push_back(ask),
-                    // Those who came before still leave.
-                    Ask::HandOver { .. } => {
-                        commits.drain(..).for_each(|commit| self.step(Event::Asked(commit)));
-                        self.step(Event::Asked(ask));
+            self.deliver_delayed();
+            while let Some(request) = queued_requests.pop_front() {
+                match request {
+                    SessionRequest::Commit(Proposal { bulk: None, .. }, _) => commits.push_back(request),
+                    // Submit the commits that arrived before the step-down request.
+                    SessionRequest::StepDown { .. } => {
+                        commits.drain(..).for_each(|commit| self.step(InstanceEvent::Request(commit)));
+                        self.step(InstanceEvent::Request(request));
                     }
-                    ask => self.step(Event::Asked(ask)),
+                    request => self.step(InstanceEvent::Request(request)),
                 }
                 if Instant::now() >= end {
                     break;
                 }
             }
-            if gather.leaves(commits.len(), self.machine.proposed(), Instant::now()) {
-                commits.drain(..).for_each(|commit| self.step(Event::Asked(commit)));
+            if group_commit.should_send(commits.len(), self.machine.proposed_count(), Instant::now()) {
+                commits.drain(..).for_each(|commit| self.step(InstanceEvent::Request(commit)));
             }
-            self.end_turn();
+            self.end_batch();
         }
         for node in (0..).map(StorageId).take(self.connections.len()) {
-            self.step(Event::Down(node));
+            self.step(InstanceEvent::NodeDown(node));
         }
         links.wait().await;
     }
 
-    fn link_event(&mut self, event: LinkEvent) {
+    fn handle_link_event(&mut self, event: LinkEvent) {
         match event {
             LinkEvent::Up { node, generation, sender, zone } => {
                 let near = self.zone.as_ref() == Some(&zone);
-                self.connections[usize::from(node.0)] =
-                    Some(Connection { generation, version: sender.version(), sender, out: BytesMut::new() });
-                self.perform(Action::Send(node, self.about()));
-                self.step(Event::Up { node, near });
+                self.connections[usize::from(node.0)] = Some(StorageConnection {
+                    generation,
+                    version: sender.version(),
+                    sender,
+                    out: BytesMut::new(),
+                });
+                self.perform(InstanceAction::Send(node, self.attributes_request()));
+                self.step(InstanceEvent::NodeUp { node, near });
             }
             LinkEvent::Down { node, generation, connection } => {
                 if self.is_current(node, generation) {
-                    self.step(Event::Down(node));
+                    self.step(InstanceEvent::NodeDown(node));
                 }
-                // Not before: the storage node lets go of its lease then.
+                // Close the connection only now, because the storage node then releases its lease.
                 drop(connection);
             }
-            LinkEvent::Said { node, generation, replies } => {
+            LinkEvent::Replies { node, generation, replies } => {
                 if self.is_current(node, generation) {
-                    let at_once = self.late.is_empty() && self.lag().is_zero();
+                    let at_once = self.delayed.is_empty() && self.simulated_lag().is_zero();
                     for reply in replies {
                         if let Reply::Voted { txn, vote } = &reply {
-                            self.follower.voted(node, *txn, *vote == Vote::Accept);
+                            self.tracer.on_vote(node, *txn, *vote == Vote::Accept);
                         }
                         let reply = match at_once {
                             true => Some(reply),
-                            false => self.late.hold(node, generation, reply, Instant::now()),
+                            false => self.delayed.delay(node, generation, reply, Instant::now()),
                         };
                         if let Some(reply) = reply {
-                            self.step(Event::Said(node, reply));
+                            self.step(InstanceEvent::NodeReply(node, reply));
                         }
                     }
                 }
@@ -266,30 +279,35 @@ impl Driver {
         }
     }
 
-    /// How far this replica is to be behind. Not as the writer, nor where it may be the next, which has to know everything.
-    fn lag(&self) -> Duration {
-        let lag = self.told.realism.lag();
+    /// Returns the simulated replica lag. It is zero for the writer, and for an instance that may be promoted
+    /// next and must be up to date.
+    fn simulated_lag(&self) -> Duration {
+        let lag = self.shared.realism.lag();
         if lag.is_zero() {
             return lag;
         }
         let status = self.status.borrow();
-        let follows = status.seat.is_none() && !status.taking && status.writer.is_some();
-        if follows && self.mode == Mode::SingleMaster { lag } else { Duration::ZERO }
+        let follows = status.writer_slot.is_none() && !status.acquiring && status.writer.is_some();
+        if follows && self.mode == ClusterMode::SingleMaster { lag } else { Duration::ZERO }
     }
 
-    /// How long until something that was kept back is to be heard.
-    fn until_late(&self) -> Option<Duration> {
-        if self.late.is_empty() { None } else { self.late.pause(self.lag(), Instant::now()) }
+    /// Returns the time until the next delayed reply is due.
+    fn time_to_next_delayed(&self) -> Option<Duration> {
+        if self.delayed.is_empty() {
+            None
+        } else {
+            self.delayed.time_to_next(self.simulated_lag(), Instant::now())
+        }
     }
 
-    fn hear_late(&mut self) {
-        if self.late.is_empty() {
+    fn deliver_delayed(&mut self) {
+        if self.delayed.is_empty() {
             return;
         }
-        let (lag, now) = (self.lag(), Instant::now());
-        while let Some(Held { node, generation, reply, .. }) = self.late.next(lag, now) {
+        let (lag, now) = (self.simulated_lag(), Instant::now());
+        while let Some(DelayedReply { node, generation, reply, .. }) = self.delayed.pop_due(lag, now) {
             if self.is_current(node, generation) {
-                self.step(Event::Said(node, reply));
+                self.step(InstanceEvent::NodeReply(node, reply));
             }
         }
     }
@@ -299,82 +317,84 @@ impl Driver {
         connection.is_some_and(|connection| connection.generation == generation)
     }
 
-    fn step(&mut self, event: Event<Sessions>) {
+    fn step(&mut self, event: InstanceEvent<SessionChannels>) {
         let mut actions = std::mem::take(&mut self.actions);
-        self.machine.step(event, self.told.started.elapsed(), &mut actions);
+        self.machine.step(event, self.shared.started.elapsed(), &mut actions);
         for action in actions.drain(..) {
             self.perform(action);
         }
         self.actions = actions;
     }
 
-    fn perform(&mut self, action: Action<Sessions>) {
+    fn perform(&mut self, action: InstanceAction<SessionChannels>) {
         match action {
-            Action::Send(node, request) => {
+            InstanceAction::Send(node, request) => {
                 let Some(connection) = &mut self.connections[usize::from(node.0)] else { return };
                 match request {
-                    // A closed connection reports itself.
+                    // A closed connection is reported by its link task.
                     Request::Piece { .. } => drop(connection.sender.send_bulk(&request)),
                     request => {
                         self.urgent = true;
-                        request.put(&mut Writer::of_version(&mut connection.out, connection.version));
+                        request.put(&mut WireWriter::with_version(&mut connection.out, connection.version));
                     }
                 }
             }
-            Action::Broadcast(request) => {
+            InstanceAction::Broadcast(request) => {
                 match &request {
                     Request::Propose(txn) => {
-                        self.follower.proposed(&self.told.following, txn);
+                        self.tracer.on_proposed(&self.shared.traces, txn);
                         self.urgent = true;
                     }
                     Request::Decide { txn, outcome, .. } => {
-                        self.follower.decided(&self.told.following, *txn, *outcome == Outcome::Commit);
+                        self.tracer.on_decided(&self.shared.traces, *txn, *outcome == TxnOutcome::Commit);
                         match self.mode {
-                            Mode::SingleMaster => {
+                            ClusterMode::SingleMaster => {
                                 self.decisions_since.get_or_insert_with(Instant::now);
                             }
-                            Mode::MultiMaster => self.urgent = true,
+                            ClusterMode::MultiMaster => self.urgent = true,
                         }
                     }
                     _ => self.urgent = true,
                 }
-                let mut request = Encoded::new(&request);
+                let mut request = EncodeOnce::new(&request);
                 for connection in self.connections.iter_mut().flatten() {
-                    connection.out.extend_from_slice(&request.in_version(connection.version));
+                    connection.out.extend_from_slice(&request.encode_for_version(connection.version));
                 }
             }
-            Action::Close(node) => {
+            InstanceAction::Close(node) => {
                 if let Some(connection) = self.connections[usize::from(node.0)].take() {
                     connection.sender.close();
                 }
             }
-            Action::Apply(items) => {
+            InstanceAction::Apply(items) => {
                 let catalog = self.engine.catalog_version();
                 self.engine.apply(&items);
-                self.told.following.arrived(&items);
+                self.shared.traces.record_applied(&items);
                 if self.engine.catalog_version() != catalog {
-                    self.notice_fault(&items);
+                    self.detect_replica_fault(&items);
                 }
             }
-            Action::Reset(at) => self.engine.reset(&at),
-            // The engine keeps what its own snapshots see, and no more.
-            Action::LowWater(_) => {}
-            Action::Purging => self.engine.begin_purging(),
-            Action::ReadsUntil(until) => self.told.reads_until.store(until, Ordering::Release),
-            Action::PresentUntil(until) => self.told.present_until.store(until, Ordering::Release),
-            Action::Seat(Some(stream)) => self.engine.set_seat(Some(stream.seat)),
-            Action::Seat(None) => self.engine.fence(),
-            Action::Answer(answer) => self.answer(answer),
-            Action::Log(Level::Info, what, details) => info!(details, "{what}"),
-            Action::Log(Level::Warn, what, details) => warn!(details, "{what}"),
+            InstanceAction::Reset(at) => self.engine.reset(&at),
+            // The engine only retains versions for its own snapshots.
+            InstanceAction::LowWater(_) => {}
+            InstanceAction::Purging => self.engine.begin_purging(),
+            InstanceAction::ReadsUntil(until) => self.shared.reads_until.store(until, Ordering::Release),
+            InstanceAction::ReadLeaseUntil(until) => {
+                self.shared.read_lease_until.store(until, Ordering::Release)
+            }
+            InstanceAction::WriterSlot(Some(stream)) => self.engine.set_writer_slot(Some(stream.writer_slot)),
+            InstanceAction::WriterSlot(None) => self.engine.fence(),
+            InstanceAction::Respond(response) => self.respond(response),
+            InstanceAction::Log(LogLevel::Info, message, details) => info!(details, "{message}"),
+            InstanceAction::Log(LogLevel::Warn, message, details) => warn!(details, "{message}"),
         }
     }
 
-    /// Who has asked may have given up waiting.
-    fn answer(&self, answer: instance::Answer<Sessions>) {
-        match answer {
-            instance::Answer::Commit(session, result) => {
-                let counters = &self.told.counters;
+    /// Sends a response to its session, which may have stopped waiting.
+    fn respond(&self, response: instance::SessionResponse<SessionChannels>) {
+        match response {
+            instance::SessionResponse::Commit(session, result) => {
+                let counters = &self.shared.counters;
                 match result {
                     Ok(_) => counters.committed.fetch_add(1, Ordering::Relaxed),
                     Err(CommitError::Conflict(_)) => counters.conflicts.fetch_add(1, Ordering::Relaxed),
@@ -382,53 +402,54 @@ impl Driver {
                 };
                 drop(session.send(result));
             }
-            instance::Answer::Present(session, result) => drop(session.send(result)),
-            instance::Answer::Rows(session, result) => drop(session.send(result)),
-            instance::Answer::HandOver(session) => drop(session.send(())),
+            instance::SessionResponse::ReadIndex(session, result) => drop(session.send(result)),
+            instance::SessionResponse::BlockRead(session, result) => drop(session.send(result)),
+            instance::SessionResponse::StepDown(session) => drop(session.send(())),
         }
     }
 
-    /// An order for replicas may be among what has changed in the catalog.
-    fn notice_fault(&mut self, items: &[FeedItem]) {
+    /// Activates a simulated replica fault if the catalog changes contain one for this instance.
+    fn detect_replica_fault(&mut self, items: &[FeedItem]) {
         let transactions = items.iter().filter_map(|item| match item {
             FeedItem::Commit(txn) => Some(txn),
             FeedItem::Advance { .. } => None,
         });
         let writes = transactions.flat_map(|txn| &txn.writes);
-        let fault = writes.filter_map(|write| ReplicaFault::of_row(&write.key, write.value.as_ref())).last();
-        let meant = |name: &Option<String>| name.as_ref().is_none_or(|name| *name == self.name);
-        if let Some(fault) = fault.filter(|fault| meant(&fault.replica)) {
-            warn!(?fault, "ALTER SYSTEM has this replica fail");
-            self.replica.fail(fault);
+        let fault =
+            writes.filter_map(|write| ReplicaFault::from_row(&write.key, write.value.as_ref())).last();
+        let is_target = |name: &Option<String>| name.as_ref().is_none_or(|name| *name == self.name);
+        if let Some(fault) = fault.filter(|fault| is_target(&fault.replica)) {
+            warn!(?fault, "ALTER SYSTEM is simulating a failure of this replica");
+            self.replica_faults.inject(fault);
         }
     }
 
-    /// What storage nodes are told beside the greeting. One of the release before learns a new promotion tier when it is
-    /// greeted again.
-    fn about(&self) -> Request {
-        Request::About { tier: self.tier, reads: forms::NEWEST }
+    /// Returns the attributes sent after the handshake. A storage node of the previous release ignores them,
+    /// and learns a new promotion tier only at the next handshake.
+    fn attributes_request(&self) -> Request {
+        Request::InstanceAttributes { tier: self.tier, reads: format_versions::MAX_SUPPORTED }
     }
 
-    /// Tells every storage node of a promotion tier that has changed.
-    fn follow_tier(&mut self) {
-        let now = self.told.tier.load(Ordering::Relaxed);
+    /// Broadcasts the promotion tier if it has changed.
+    fn sync_promotion_tier(&mut self) {
+        let now = self.shared.tier.load(Ordering::Relaxed);
         if std::mem::replace(&mut self.tier, now) != now {
-            self.perform(Action::Broadcast(self.about()));
+            self.perform(InstanceAction::Broadcast(self.attributes_request()));
         }
     }
 
-    fn end_turn(&mut self) {
-        self.follow_tier();
-        let (least, most) = self.told.realism.failover();
-        self.machine.pause_failovers(least, most);
-        if self.replica.fails() {
-            self.step(Event::Deaf);
+    fn end_batch(&mut self) {
+        self.sync_promotion_tier();
+        let (min_ms, max_ms) = self.shared.realism.failover();
+        self.machine.set_failover_delay(min_ms, max_ms);
+        if self.replica_faults.is_failing() {
+            self.step(InstanceEvent::SuspendFeed);
         }
-        let low = self.engine.low();
-        self.step(Event::Turn { low: low.clone() });
+        let low = self.engine.low_water_mark();
+        self.step(InstanceEvent::EndOfBatch { low: low.clone() });
         self.send_queued();
         self.engine.purge(&low);
-        self.told.counters.reproposed.store(self.machine.proposed_again(), Ordering::Relaxed);
+        self.shared.counters.reproposed.store(self.machine.reproposal_count(), Ordering::Relaxed);
         let status = self.machine.status();
         self.status.send_if_modified(|old| {
             let changed = *old != status;
@@ -444,7 +465,8 @@ impl Driver {
         (self.urgent, self.decisions_since) = (false, None);
         for one in self.connections.iter_mut().flatten().filter(|one| !one.out.is_empty()) {
             let bytes = one.out.split();
-            // A closed connection reports itself; what it did not take is sent again to the next one.
+            // A closed connection is reported by its link task. Unsent requests are repeated on the next
+            // connection.
             let _ = one.sender.send_encoded(one.version, &bytes);
         }
     }

@@ -1,7 +1,8 @@
-//! Faults that a statement has ordered (`ALTER SYSTEM SIMULATE …`), as this instance meets them.
+//! Fault injection for `ALTER SYSTEM SIMULATE …`, applied on this instance.
 //!
-//! Time is cut into slices, and a fault of 30 percent is there in 30 slices of a hundred: a storage node whose disk fails
-//! is not connected meanwhile, one that is congested answers late, and a replica takes no history.
+//! Time is divided into slices, and a 30 % fault is active in 30 of 100 slices. During such a slice, a
+//! storage node with a failed disk is disconnected, a congested one responds late, and a failed replica
+//! ignores the feed.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -14,67 +15,69 @@ use node_sql::faults::{DiskFault, ReplicaFault};
 const DISK_SLICE: Duration = Duration::from_millis(100);
 const REPLICA_SLICE: Duration = Duration::from_secs(1);
 
-/// Decides by chance, but always the same for one slice.
-struct Order<F> {
+/// An injected fault, with a random value that is stable within each time slice.
+struct ActiveFault<F> {
     fault: F,
     began: Instant,
-    chance: RandomState,
+    hasher: RandomState,
 }
 
-impl<F> Order<F> {
-    fn new(fault: F) -> Order<F> {
-        Order { fault, began: Instant::now(), chance: RandomState::new() }
+impl<F> ActiveFault<F> {
+    fn new(fault: F) -> ActiveFault<F> {
+        ActiveFault { fault, began: Instant::now(), hasher: RandomState::new() }
     }
-    /// A number from 0 to 1 for the slice that is now.
-    fn toss(&self, slice: Duration, of: u8) -> f64 {
+    /// Returns the current time slice's random number, from 0 to 1.
+    fn random_fraction(&self, slice: Duration, of: u8) -> f64 {
         let slice = self.began.elapsed().as_millis() / slice.as_millis();
-        self.chance.hash_one((slice, of)) as f64 / u64::MAX as f64
+        self.hasher.hash_one((slice, of)) as f64 / u64::MAX as f64
     }
 }
 
-/// What is wrong with a storage node.
+/// The current effect of a disk fault on a storage node.
 #[derive(Debug, PartialEq)]
-pub(super) enum Trouble {
+pub(super) enum DiskFaultEffect {
     Fails,
-    Late(Duration),
+    Delayed(Duration),
 }
 
-/// What was ordered for storage nodes; the newest order counts.
+/// The injected disk fault. A new fault replaces the previous one.
 #[derive(Clone, Default)]
-pub(crate) struct Disks(Arc<Mutex<Option<Order<DiskFault>>>>);
+pub(crate) struct DiskFaults(Arc<Mutex<Option<ActiveFault<DiskFault>>>>);
 
-impl Disks {
-    pub(crate) fn fail(&self, fault: DiskFault) {
-        *self.0.lock() = Some(Order::new(fault));
+impl DiskFaults {
+    pub(crate) fn inject(&self, fault: DiskFault) {
+        *self.0.lock() = Some(ActiveFault::new(fault));
     }
-    /// What is wrong with this node now.
-    pub(super) fn trouble(&self, node: StorageId) -> Option<Trouble> {
-        let mut ordered = self.0.lock();
-        ordered.take_if(|order| order.began.elapsed() >= order.fault.time);
-        let order = ordered.as_ref()?;
-        let fault = &order.fault;
-        let meant = fault.node.is_none_or(|meant| meant == u64::from(node.0));
-        let toss = order.toss(DISK_SLICE, node.0);
-        (meant && toss < fault.share).then(|| match fault.delay {
-            None => Trouble::Fails,
-            // The same toss, as a part of the share.
-            Some((least, most)) => Trouble::Late(least + (most - least).mul_f64(toss / fault.share)),
+    /// Returns the fault's effect on this node in the current time slice.
+    pub(super) fn current_effect(&self, node: StorageId) -> Option<DiskFaultEffect> {
+        let mut current = self.0.lock();
+        current.take_if(|active| active.began.elapsed() >= active.fault.duration);
+        let active = current.as_ref()?;
+        let fault = &active.fault;
+        let is_target = fault.node.is_none_or(|is_target| is_target == u64::from(node.0));
+        let random_fraction = active.random_fraction(DISK_SLICE, node.0);
+        (is_target && random_fraction < fault.fraction).then(|| match fault.delay {
+            None => DiskFaultEffect::Fails,
+            // Reuse the random number, rescaled to the fault's share, to pick the delay.
+            Some((min, max)) => {
+                DiskFaultEffect::Delayed(min + (max - min).mul_f64(random_fraction / fault.fraction))
+            }
         })
     }
 }
 
-/// What was ordered for this replica.
+/// The fault injected into this replica, if any.
 #[derive(Default)]
-pub(super) struct Replica(Option<Order<ReplicaFault>>);
+pub(super) struct ReplicaFaults(Option<ActiveFault<ReplicaFault>>);
 
-impl Replica {
-    pub(super) fn fail(&mut self, fault: ReplicaFault) {
-        self.0 = Some(Order::new(fault));
+impl ReplicaFaults {
+    pub(super) fn inject(&mut self, fault: ReplicaFault) {
+        self.0 = Some(ActiveFault::new(fault));
     }
-    /// Whether it takes no history now.
-    pub(super) fn fails(&mut self) -> bool {
-        self.0.take_if(|order| order.began.elapsed() >= order.fault.time);
-        self.0.as_ref().is_some_and(|order| order.toss(REPLICA_SLICE, 0) < order.fault.share)
+    /// Returns whether the replica ignores the feed in the current time slice.
+    pub(super) fn is_failing(&mut self) -> bool {
+        self.0.take_if(|active| active.began.elapsed() >= active.fault.duration);
+        self.0.as_ref().is_some_and(|active| active.random_fraction(REPLICA_SLICE, 0) < active.fault.fraction)
     }
 }
 
@@ -83,37 +86,39 @@ mod tests {
     use super::*;
 
     fn fault(share: f64, node: Option<u64>, delay: Option<(Duration, Duration)>) -> DiskFault {
-        DiskFault { share, node, delay, time: Duration::from_secs(60) }
+        DiskFault { fraction: share, node, delay, duration: Duration::from_secs(60) }
     }
 
     #[test]
-    fn a_disk_fails_for_as_long_as_was_said() {
-        let disks = Disks::default();
-        let troubles = || [0, 1].map(|node| disks.trouble(StorageId(node)));
+    fn disk_fault_lasts_for_the_requested_duration() {
+        let disks = DiskFaults::default();
+        let troubles = || [0, 1].map(|node| disks.current_effect(StorageId(node)));
         assert_eq!(troubles(), [None, None]);
-        disks.fail(fault(1.0, Some(1), None));
-        assert_eq!(troubles(), [None, Some(Trouble::Fails)]);
-        disks.fail(fault(0.0, None, None));
+        disks.inject(fault(1.0, Some(1), None));
+        assert_eq!(troubles(), [None, Some(DiskFaultEffect::Fails)]);
+        disks.inject(fault(0.0, None, None));
         assert_eq!(troubles(), [None, None]);
-        disks.fail(DiskFault { time: Duration::ZERO, ..fault(1.0, None, None) });
+        disks.inject(DiskFault { duration: Duration::ZERO, ..fault(1.0, None, None) });
         assert_eq!(troubles(), [None, None]);
     }
 
     #[test]
-    fn a_congested_disk_answers_within_the_time_that_was_said() {
-        let disks = Disks::default();
-        let (least, most) = (Duration::from_millis(5), Duration::from_millis(10));
-        disks.fail(fault(1.0, None, Some((least, most))));
+    fn congestion_delay_is_within_the_requested_range() {
+        let disks = DiskFaults::default();
+        let (min, max) = (Duration::from_millis(5), Duration::from_millis(10));
+        disks.inject(fault(1.0, None, Some((min, max))));
         for node in 0..6 {
-            let Some(Trouble::Late(time)) = disks.trouble(StorageId(node)) else { panic!("it is late") };
-            assert!((least..=most).contains(&time));
+            let Some(DiskFaultEffect::Delayed(time)) = disks.current_effect(StorageId(node)) else {
+                panic!("it is late")
+            };
+            assert!((min..=max).contains(&time));
         }
     }
 
     #[test]
-    fn a_fault_of_thirty_percent_is_there_in_thirty_of_a_hundred_slices() {
-        let order = Order::new(());
-        let tossed = (0..=u8::MAX).filter(|of| order.toss(DISK_SLICE, *of) < 0.3).count();
+    fn thirty_percent_fault_affects_thirty_percent_of_time_slices() {
+        let active = ActiveFault::new(());
+        let tossed = (0..=u8::MAX).filter(|of| active.random_fraction(DISK_SLICE, *of) < 0.3).count();
         assert!((38..=115).contains(&tossed), "{tossed} of 256");
     }
 }

@@ -1,55 +1,61 @@
-//! Connections to the storage nodes: one task each keeps its node connected and passes on what it says.
+//! Storage node connections. One task per node reconnects as needed and forwards the node's replies.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use node_core::ids::StorageId;
-use node_core::wire::{Membership, Peer, Reply, Request};
-use node_storage::carrier::{self, Receiver, Sender};
+use node_core::wire::{Membership, PeerIdentity, Reply, Request};
 use node_storage::certificates::Certificates;
+use node_storage::transport::{self, Receiver, Sender};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::faults::{Disks, Trouble};
+use super::faults::{DiskFaultEffect, DiskFaults};
 
-/// What a link reports. `generation` tells connections to one node apart.
+/// An event from a link task. `generation` distinguishes successive connections to one node.
 pub(super) enum LinkEvent {
-    /// The node is a voting member and takes requests.
+    /// The node is connected, is a voting member, and accepts requests.
     Up { node: StorageId, generation: u64, sender: Sender<Request>, zone: String },
-    /// The node said something.
-    Said { node: StorageId, generation: u64, replies: Vec<Reply> },
-    /// The connection is gone; this side of it is closed once this is dropped.
+    /// The node has sent a frame of replies.
+    Replies { node: StorageId, generation: u64, replies: Vec<Reply> },
+    /// The connection was lost. The local side is closed when `connection` is dropped.
     Down { node: StorageId, generation: u64, connection: Box<Receiver<Reply>> },
 }
 
-/// What links have heard and the thread has not dealt with yet, in frames: then they read no further, and what
-/// the storage nodes go on saying waits there.
+/// Maximum number of frames queued for the volume thread. When the queue is full, the links stop reading,
+/// which applies backpressure to the storage nodes.
 pub(super) const EVENTS_MAX: usize = 256;
 
 #[derive(Clone)]
 pub(super) struct LinkConfig {
     pub(super) node: StorageId,
     pub(super) address: String,
-    pub(super) peer: Peer,
+    pub(super) peer: PeerIdentity,
     pub(super) cluster: String,
-    pub(super) disks: Disks,
+    pub(super) disk_faults: DiskFaults,
     pub(super) certificates: Option<Arc<Certificates>>,
 }
 
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_millis(500);
 
-/// Keeps one node connected until `stop`.
-pub(super) async fn keep(config: LinkConfig, events: mpsc::Sender<LinkEvent>, stop: CancellationToken) {
+/// Keeps one storage node connected until `stop` is cancelled.
+pub(super) async fn maintain_link(
+    config: LinkConfig,
+    events: mpsc::Sender<LinkEvent>,
+    stop: CancellationToken,
+) {
     let mut generation = 0;
     let mut pause = RETRY_MIN;
     let mut refusal: Option<String> = None;
     loop {
         generation += 1;
         let attempt = async {
-            match carrier::connect(&config.address, config.certificates.as_deref()).await {
-                Ok((sender, receiver)) => serve(&config, generation, sender, receiver, &events).await,
+            match transport::connect(&config.address, config.certificates.as_deref()).await {
+                Ok((sender, receiver)) => {
+                    run_connection(&config, generation, sender, receiver, &events).await
+                }
                 Err(error) => Err(error.to_string()),
             }
         };
@@ -82,9 +88,9 @@ pub(super) async fn keep(config: LinkConfig, events: mpsc::Sender<LinkEvent>, st
     }
 }
 
-/// Greets the node and passes on what it says until the connection ends. An error is a node that cannot be
-/// used as it is.
-async fn serve(
+/// Performs the handshake and forwards replies until the connection ends. Returns an error if the node is
+/// currently unusable.
+async fn run_connection(
     config: &LinkConfig,
     generation: u64,
     sender: Sender<Request>,
@@ -99,19 +105,21 @@ async fn serve(
         let mut replies = match receiver.recv().await {
             Ok(Some(replies)) => replies,
             Ok(None) => break,
-            Err(error) => match error.other_version() {
+            Err(error) => match error.incompatibility_reason() {
                 Some(reason) if !welcomed => return Err(reason),
                 Some(_) | None => break,
             },
         };
-        match config.disks.trouble(node) {
-            Some(Trouble::Fails) if welcomed => break,
-            Some(Trouble::Fails) => return Err("ALTER SYSTEM has its disk fail".to_owned()),
-            Some(Trouble::Late(time)) => tokio::time::sleep(time).await,
+        match config.disk_faults.current_effect(node) {
+            Some(DiskFaultEffect::Fails) if welcomed => break,
+            Some(DiskFaultEffect::Fails) => {
+                return Err("ALTER SYSTEM is simulating a failure of its disk".to_owned());
+            }
+            Some(DiskFaultEffect::Delayed(time)) => tokio::time::sleep(time).await,
             None => {}
         }
         if !welcomed {
-            let zone = welcome(node, replies.first())?;
+            let zone = check_welcome(node, replies.first())?;
             replies.remove(0);
             welcomed = true;
             debug!(node = node.0, "storage node connected");
@@ -119,7 +127,7 @@ async fn serve(
             events.send(LinkEvent::Up { node, generation, sender, zone }).await.map_err(|_| "stopping")?;
         }
         if !replies.is_empty() {
-            events.send(LinkEvent::Said { node, generation, replies }).await.map_err(|_| "stopping")?;
+            events.send(LinkEvent::Replies { node, generation, replies }).await.map_err(|_| "stopping")?;
         }
     }
     if welcomed {
@@ -129,74 +137,80 @@ async fn serve(
             .map_err(|_| "stopping")?;
         return Ok(());
     }
-    Err("it hung up before it answered".to_owned())
+    Err("the storage node closed the connection during the handshake".to_owned())
 }
 
-fn welcome(expected: StorageId, reply: Option<&Reply>) -> Result<String, String> {
+fn check_welcome(expected: StorageId, reply: Option<&Reply>) -> Result<String, String> {
     match reply {
         Some(Reply::Welcome { id, .. }) if *id != expected => Err(format!(
-            "it is storage node {}, not {}: the addresses are in the wrong order",
+            "this address belongs to storage node {}, not {}: the addresses are in the wrong order",
             id.0, expected.0
         )),
         Some(Reply::Welcome { membership: Membership::Member(_), zone, .. }) => Ok(zone.clone()),
         Some(Reply::Welcome { membership: Membership::Lost(_), .. }) => {
-            Err("it has lost its disk and must be readmitted before it votes".to_owned())
+            Err("the storage node has lost its disk and must be readmitted before it votes".to_owned())
         }
         Some(Reply::Welcome { membership: Membership::Empty | Membership::Forming(_), .. }) => {
             Err("the volume has not been formed yet".to_owned())
         }
         Some(Reply::Refused { reason }) => Err(reason.clone()),
-        Some(_) | None => Err("it did not greet".to_owned()),
+        Some(_) | None => Err("the storage node sent an unexpected handshake reply".to_owned()),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use node_core::ids::RunId;
+    use node_core::ids::Incarnation;
     use tokio::net::TcpListener;
 
     use super::*;
 
-    /// A storage node, as a link finds it.
+    /// Starts a fake storage node. Returns a link configuration for it, and its accepted connections.
     fn listening(
         listener: TcpListener,
         stop: &CancellationToken,
-    ) -> (LinkConfig, mpsc::UnboundedReceiver<carrier::Accepted>) {
+    ) -> (LinkConfig, mpsc::UnboundedReceiver<transport::IncomingConnection>) {
         let address = listener.local_addr().expect("it is bound").to_string();
         let (accepted_in, accepted) = mpsc::unbounded_channel();
-        tokio::spawn(carrier::serve(listener, None, move |one| drop(accepted_in.send(one)), stop.clone()));
-        let peer = Peer::Instance { name: "shop-0".to_owned(), ordinal: 0, tier: 1, run: RunId(1) };
+        tokio::spawn(transport::serve(listener, None, move |one| drop(accepted_in.send(one)), stop.clone()));
+        let peer = PeerIdentity::Instance {
+            name: "shop-0".to_owned(),
+            ordinal: 0,
+            tier: 1,
+            incarnation: Incarnation(1),
+        };
         (
             LinkConfig {
                 node: StorageId(0),
                 address,
                 peer,
                 cluster: "shop".to_owned(),
-                disks: Disks::default(),
+                disk_faults: DiskFaults::default(),
                 certificates: None,
             },
             accepted,
         )
     }
 
-    fn greet(server: &carrier::Accepted) {
+    fn send_welcome(server: &transport::IncomingConnection) {
         let (id, membership) = (StorageId(0), Membership::Member(1));
-        let welcome = Reply::Welcome { id, run: RunId(2), membership, zone: String::new() };
-        server.sender.send(&welcome).expect("open");
+        let check_welcome =
+            Reply::Welcome { id, incarnation: Incarnation(2), membership, zone: String::new() };
+        server.sender.send(&check_welcome).expect("open");
     }
 
-    /// Otherwise it would be taken for connected, and never asked again.
+    /// Otherwise the node would be considered connected and never be reconnected.
     #[tokio::test]
-    async fn a_storage_node_that_ends_behind_its_greeting_is_gone() {
+    async fn disconnect_right_after_the_handshake_is_reported() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports");
         let stop = CancellationToken::new();
         let (config, mut accepted) = listening(listener, &stop);
-        // The thread reads late: the greeting and the end have come when it looks.
+        // The link reads late, so the handshake reply and the end of the connection have both arrived.
         let (events_in, mut events) = mpsc::channel(1);
-        let link = tokio::spawn(keep(config, events_in, stop.clone()));
+        let link = tokio::spawn(maintain_link(config, events_in, stop.clone()));
         for expected in 1..3 {
             let server = accepted.recv().await.expect("the link connects, and again");
-            greet(&server);
+            send_welcome(&server);
             drop(server);
             let up = events.recv().await;
             assert!(matches!(up, Some(LinkEvent::Up { generation, .. }) if generation == expected));
@@ -208,25 +222,25 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_thread_does_not_take_stays_with_the_storage_node() {
+    async fn unconsumed_events_apply_backpressure_to_the_storage_node() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has free ports");
         let stop = CancellationToken::new();
         let (config, mut accepted) = listening(listener, &stop);
         let (events_in, mut events) = mpsc::channel(2);
-        let link = tokio::spawn(keep(config, events_in, stop.clone()));
+        let link = tokio::spawn(maintain_link(config, events_in, stop.clone()));
         let server = accepted.recv().await.expect("the link connects");
-        greet(&server);
+        send_welcome(&server);
         let bulk = Reply::ReadRefused { id: 1, reason: "x".repeat(1 << 20) };
-        // Nobody takes events: the windows and buffers on the way fill, and then the storage node waits.
+        // No events are consumed, so the buffers along the way fill up and the storage node blocks.
         let mut sent = 0;
-        while server.sender.queued_bytes() < carrier::BULK_BYTES_HIGH {
+        while server.sender.queued_bytes() < transport::BULK_BYTES_HIGH {
             server.sender.send(&bulk).expect("open");
             sent += 1;
             tokio::task::yield_now().await;
             assert!(sent < 200, "the link reads on and on");
         }
         assert!(futures::FutureExt::now_or_never(server.sender.ready()).is_none());
-        // Taken, it goes on.
+        // Consuming the events unblocks the storage node.
         let taken = tokio::spawn(async move { while events.recv().await.is_some() {} });
         server.sender.ready().await.expect("room again");
         stop.cancel();

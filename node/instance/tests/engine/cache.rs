@@ -4,34 +4,34 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use node_core::quorum::Mode;
-use node_sql::store::{KeyRange, ReadMode, Store};
+use node_core::quorum::ClusterMode;
+use node_sql::row_store::{KeyRange, ReadMode, RowStore};
 
-use crate::transactions::Dice;
-use crate::world::{Instance, Shared, key, value};
+use crate::fake_volume::{FakeVolume, TestInstance, key, value};
+use crate::transactions::TestRng;
 
-fn fill(instance: &Instance, rows: u32, size: usize) {
+fn fill(instance: &TestInstance, rows: u32, size: usize) {
     for first in (0..rows).step_by(500) {
         let mut txn = instance.begin();
         for n in first..(first + 500).min(rows) {
             txn.put(key(n), Bytes::from(vec![n as u8; size])).expect("it may write");
         }
-        txn.commit().expect("nobody else writes");
+        txn.commit().expect("there is no other writer");
     }
 }
 
 #[test]
-fn a_small_cache_over_much_data_stays_within_its_budget_and_reads_right() {
+fn small_cache_stays_within_budget_and_reads_correctly() {
     const ROWS: u32 = 20_000;
     const BUDGET: usize = 1 << 20;
-    let shared = Shared::new();
-    fill(&shared.instance(Mode::SingleMaster, 0, 64 << 20), ROWS, 400);
-    let instance = shared.instance(Mode::SingleMaster, 0, BUDGET);
+    let shared = FakeVolume::new();
+    fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), ROWS, 400);
+    let instance = shared.instance(ClusterMode::SingleMaster, 0, BUDGET);
     let sessions: Vec<_> = (0..3u64)
         .map(|number| {
             let instance = instance.clone();
             std::thread::spawn(move || {
-                let mut dice = Dice(number);
+                let mut dice = TestRng(number);
                 for round in 0..400 {
                     let mut txn = instance.begin();
                     let at = dice.roll(ROWS);
@@ -61,12 +61,12 @@ fn a_small_cache_over_much_data_stays_within_its_budget_and_reads_right() {
 
 #[test]
 fn a_row_larger_than_the_cache_can_be_read() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, 64 << 20);
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, 64 << 20);
     let mut txn = writer.begin();
     txn.put(key(1), Bytes::from(vec![7; 900_000])).expect("within the write set's limit");
-    txn.commit().expect("nobody else writes");
-    let small = shared.instance(Mode::SingleMaster, 0, 100_000);
+    txn.commit().expect("there is no other writer");
+    let small = shared.instance(ClusterMode::SingleMaster, 0, 100_000);
     for mode in [ReadMode::Snapshot, ReadMode::Update] {
         let row = small.begin().get(&key(1), mode).expect("it reads").expect("it is there");
         assert_eq!(row.len(), 900_000);
@@ -78,11 +78,11 @@ fn a_row_larger_than_the_cache_can_be_read() {
 
 #[test]
 fn rows_once_read_come_from_the_cache_and_follow_the_feed() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, 8 << 20);
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
     fill(&writer, 1000, 100);
-    let replica = shared.instance(Mode::SingleMaster, 0, 8 << 20);
-    replica.engine.set_seat(None);
+    let replica = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
+    replica.engine.set_writer_slot(None);
     let range = KeyRange { start: key(0), end: Some(key(5000)) };
     assert_eq!(replica.begin().scan(&range, false, 5000, ReadMode::Snapshot).expect("it reads").len(), 1000);
     let reads = replica.link.reads.load(Ordering::SeqCst);
@@ -99,9 +99,9 @@ fn rows_once_read_come_from_the_cache_and_follow_the_feed() {
 }
 
 #[test]
-fn large_ranges_are_counted_as_well_and_have_keys_that_stand_for_them() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, 64 << 20);
+fn large_ranges_have_row_estimates_and_sample_keys() {
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, 64 << 20);
     fill(&writer, 20_000, 10);
     let range = |from, to| KeyRange { start: key(from), end: Some(key(to)) };
     let all = range(0, 20_000);
@@ -109,17 +109,17 @@ fn large_ranges_are_counted_as_well_and_have_keys_that_stand_for_them() {
     let rows = writer.store.estimate_rows(&all).expect("it is cached");
     assert!((19_000..=21_000).contains(&rows), "{rows}");
     assert_eq!(writer.store.estimate_rows(&range(700, 710)), Some(10));
-    let keys = writer.store.some_keys(&all);
+    let keys = writer.store.sample_keys(&all);
     assert!(keys.len() == 16 && keys.is_sorted(), "{keys:?}");
     assert!(keys[0] < key(1000) && keys[15] > key(18_000), "{keys:?}");
 }
 
 #[test]
-fn sessions_that_miss_the_same_row_share_one_fetch_and_see_what_came_meanwhile() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, 8 << 20);
+fn concurrent_misses_share_one_fetch_and_see_later_commits() {
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
     writer.put(&key(1), "old");
-    let replica = shared.instance(Mode::SingleMaster, 0, 8 << 20);
+    let replica = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
     replica.link.close_gate();
     let sessions: Vec<_> = (0..6)
         .map(|_| {
@@ -132,7 +132,7 @@ fn sessions_that_miss_the_same_row_share_one_fetch_and_see_what_came_meanwhile()
         assert!(began.elapsed() < Duration::from_secs(20));
         std::thread::yield_now();
     }
-    // Decided while the fetch is under way: the answer has it, or the fetch has collected it.
+    // This commits during the fetch, so either the response includes it or the fetch has recorded it.
     writer.put(&key(1), "new");
     replica.link.deliver();
     replica.link.open_gate();
@@ -147,10 +147,10 @@ fn sessions_that_miss_the_same_row_share_one_fetch_and_see_what_came_meanwhile()
 
 #[test]
 fn an_open_snapshot_reads_cold_rows_as_they_were() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, 8 << 20);
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
     fill(&writer, 100, 10);
-    let replica = shared.instance(Mode::SingleMaster, 0, 8 << 20);
+    let replica = shared.instance(ClusterMode::SingleMaster, 0, 8 << 20);
     let mut txn = replica.begin();
     txn.take_snapshot().expect("a snapshot");
     for _ in 0..5 {
@@ -163,34 +163,34 @@ fn an_open_snapshot_reads_cold_rows_as_they_were() {
     assert_eq!(rows.len(), 100);
     assert!(rows.iter().all(|(_, row)| row.len() == 10));
     assert!(replica.begin().scan(&range, true, 1000, ReadMode::Snapshot).expect("it reads").len() == 101);
-    assert_ne!(replica.engine.low(), replica.engine.applied());
+    assert_ne!(replica.engine.low_water_mark(), replica.engine.applied());
     drop(txn);
-    assert_eq!(replica.engine.low(), replica.engine.applied());
+    assert_eq!(replica.engine.low_water_mark(), replica.engine.applied());
 }
 
 #[test]
-fn index_entries_of_a_row_that_has_never_been_are_written_without_reading() {
-    let shared = Shared::new();
-    fill(&shared.instance(Mode::SingleMaster, 0, 64 << 20), 2_000, 4_000);
-    let instance = shared.instance(Mode::SingleMaster, 0, 64 << 20);
-    // Among rows that are not in the cache.
+fn index_entries_of_a_new_row_are_written_without_reads() {
+    let shared = FakeVolume::new();
+    fill(&shared.instance(ClusterMode::SingleMaster, 0, 64 << 20), 2_000, 4_000);
+    let instance = shared.instance(ClusterMode::SingleMaster, 0, 64 << 20);
+    // Insert among rows that are not cached.
     let (row, entry) = (key(5_000), Bytes::from([&key(500)[..], b"entry"].concat()));
     let insert = || {
         let mut txn = instance.begin();
         txn.put(row.clone(), Bytes::from_static(b"row")).expect("it may write");
         let before = instance.engine.stats().fetches;
-        txn.put_entry(entry.clone(), row.clone()).expect("it may write");
+        txn.put_index_entry(entry.clone(), row.clone()).expect("it may write");
         let asked = instance.engine.stats().fetches - before;
-        txn.commit().expect("nobody else writes");
+        txn.commit().expect("there is no other writer");
         asked
     };
     assert_eq!(insert(), 0);
     let mut txn = instance.begin();
     txn.delete(row.clone()).expect("it may write");
     txn.delete(entry.clone()).expect("it may write");
-    txn.commit().expect("nobody else writes");
+    txn.commit().expect("there is no other writer");
     insert();
-    let other = shared.instance(Mode::SingleMaster, 0, 64 << 20);
+    let other = shared.instance(ClusterMode::SingleMaster, 0, 64 << 20);
     let found = other.begin().get(&entry, ReadMode::Snapshot).expect("it reads");
     assert_eq!(found, Some(row), "it has replaced what was deleted");
 }

@@ -1,4 +1,4 @@
-//! Two instances at once.
+//! Conflicts between two writer instances.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Barrier};
@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::ids::Key;
-use node_core::quorum::Mode;
-use node_sql::store::{Freshness, KeyRange, ReadMode, StoreError};
+use node_core::quorum::ClusterMode;
+use node_sql::row_store::{Freshness, KeyRange, ReadMode, StoreError};
 
-use crate::locks::until_waiting;
-use crate::transactions::Dice;
-use crate::world::{Instance, Shared, key, value};
+use crate::fake_volume::{FakeVolume, TestInstance, key, value};
+use crate::locks::wait_for_lock_waiters;
+use crate::transactions::TestRng;
 
 const CACHE: usize = 8 << 20;
 
-fn pair() -> (Instance, Instance) {
-    let shared = Shared::new();
-    (shared.instance(Mode::MultiMaster, 0, CACHE), shared.instance(Mode::MultiMaster, 1, CACHE))
+fn pair() -> (TestInstance, TestInstance) {
+    let shared = FakeVolume::new();
+    (shared.instance(ClusterMode::MultiMaster, 0, CACHE), shared.instance(ClusterMode::MultiMaster, 1, CACHE))
 }
 
 fn is_conflict<T>(result: Result<T, StoreError>) -> bool {
@@ -25,7 +25,7 @@ fn is_conflict<T>(result: Result<T, StoreError>) -> bool {
 }
 
 #[test]
-fn a_remote_commit_dooms_whoever_has_written_or_locked_the_row() {
+fn remote_commit_dooms_transactions_that_wrote_or_locked_the_row() {
     let (a, b) = pair();
     a.put(&key(1), "old");
     b.link.deliver();
@@ -49,7 +49,7 @@ fn a_remote_commit_dooms_whoever_has_written_or_locked_the_row() {
 }
 
 #[test]
-fn a_stale_base_loses_the_vote_even_before_the_news_arrive() {
+fn stale_base_is_rejected_before_the_feed_arrives() {
     let (a, b) = pair();
     let mut txn = b.begin();
     txn.put(key(1), Bytes::from_static(b"mine")).expect("it is free");
@@ -85,7 +85,7 @@ fn a_sealed_row_that_another_instance_has_checked_meanwhile_is_not_deleted() {
     let delete = |parent: &Key, other: u32| {
         let mut txn = b.begin();
         txn.put(key(other), Bytes::from_static(b"x")).expect("it is free");
-        let before = txn.mark();
+        let before = txn.savepoint();
         txn.delete(parent.clone()).expect("it is free");
         txn.seal(parent).expect("it is locked");
         (txn, before)
@@ -103,7 +103,7 @@ fn a_sealed_row_that_another_instance_has_checked_meanwhile_is_not_deleted() {
 
 #[test]
 fn a_single_master_writer_sends_no_checks() {
-    let writer = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let writer = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     writer.put(&key(1), "parent");
     let mut child = writer.begin();
     child.get(&key(1), ReadMode::Share).expect("it is free");
@@ -123,8 +123,8 @@ fn a_check_refers_to_the_version_that_the_transaction_has_read() {
     assert_eq!(read_after.get(&key(5), ReadMode::Snapshot), Ok(None));
     a.put(&table, "two columns");
     b.link.deliver();
-    assert!(is_conflict(read_before.check(&table)));
-    read_after.check(&table).expect("it has not read the table's row");
+    assert!(is_conflict(read_before.add_read_check(&table)));
+    read_after.add_read_check(&table).expect("it has not read the table's row");
     read_after.put(key(1), Bytes::from_static(b"x")).expect("it is free");
     a.put(&table, "three columns");
     assert!(is_conflict(read_after.commit()));
@@ -145,7 +145,7 @@ fn snapshot_isolation_refuses_rows_changed_since_the_snapshot() {
 }
 
 #[test]
-fn who_waits_for_a_lock_is_not_doomed_by_a_commit_before_it_gets_it() {
+fn lock_waiter_is_not_doomed_by_a_commit_before_the_grant() {
     let (a, b) = pair();
     a.put(&key(1), "old");
     b.link.deliver();
@@ -156,7 +156,7 @@ fn who_waits_for_a_lock_is_not_doomed_by_a_commit_before_it_gets_it() {
     let waiting = std::thread::spawn(move || {
         waiter.get(&key(1), ReadMode::Update).and_then(|seen| waiter.commit().map(|()| seen))
     });
-    until_waiting(&b.engine, 1);
+    wait_for_lock_waiters(&b.engine, 1);
     a.put(&key(1), "new");
     b.link.deliver();
     assert!(is_conflict(holder.begin_statement()));
@@ -171,21 +171,21 @@ fn a_waiter_is_doomed_by_a_commit_on_a_row_it_already_has() {
     let mut waiter = b.begin();
     waiter.put(key(2), Bytes::from_static(b"x")).expect("it is free");
     let waiting = std::thread::spawn(move || waiter.get(&key(1), ReadMode::Update));
-    until_waiting(&b.engine, 1);
+    wait_for_lock_waiters(&b.engine, 1);
     a.put(&key(2), "new");
     b.link.deliver();
     assert!(is_conflict(waiting.join().expect("no panic")));
 }
 
 #[test]
-fn a_reset_dooms_whoever_may_have_missed_a_change_and_nobody_else() {
+fn feed_reset_dooms_only_transactions_that_may_have_missed_a_change() {
     let (a, b) = pair();
     a.put(&key(1), "old");
     b.link.deliver();
     let (mut reader, mut writer, mut fresh) = (b.begin(), b.begin(), b.begin());
     assert_eq!(reader.get(&key(1), ReadMode::Snapshot), Ok(value("old")));
     writer.put(key(2), Bytes::from_static(b"x")).expect("it is free");
-    // A reset to where the engine is loses nothing.
+    // A reset to the engine's current position skips nothing.
     b.engine.reset(&b.engine.applied());
     assert_eq!(reader.get(&key(1), ReadMode::Snapshot), Ok(value("old")));
     a.put(&key(1), "new");
@@ -194,11 +194,11 @@ fn a_reset_dooms_whoever_may_have_missed_a_change_and_nobody_else() {
     assert!(is_conflict(writer.commit()));
     assert_eq!(fresh.get(&key(1), ReadMode::Snapshot), Ok(value("new")));
     b.link.deliver();
-    assert_eq!(b.begin().get(&key(1), ReadMode::Present), Ok(value("new")));
+    assert_eq!(b.begin().get(&key(1), ReadMode::Latest), Ok(value("new")));
 }
 
 #[test]
-fn a_read_of_a_snapshot_that_a_reset_ended_asks_storage_no_more() {
+fn snapshot_invalidated_by_a_reset_sends_no_more_reads() {
     let (a, b) = pair();
     a.put(&key(1), "old");
     b.link.deliver();
@@ -218,8 +218,9 @@ fn a_read_of_a_snapshot_that_a_reset_ended_asks_storage_no_more() {
     assert_eq!(b.engine.stats().fetches, asked);
 }
 
-/// Increments a counter in explicit transactions, of which the other instance hears; returns how many were acknowledged.
-fn increment(instance: &Instance, other: &Instance, rounds: usize, barrier: &Barrier) -> u64 {
+/// Increments a counter in explicit transactions and delivers each commit to the other instance. Returns how
+/// many were acknowledged.
+fn increment(instance: &TestInstance, other: &TestInstance, rounds: usize, barrier: &Barrier) -> u64 {
     let mut acknowledged = 0;
     for _ in 0..rounds {
         barrier.wait();
@@ -245,7 +246,7 @@ fn increment(instance: &Instance, other: &Instance, rounds: usize, barrier: &Bar
 }
 
 #[test]
-fn a_thousand_duels_leave_as_many_increments_as_were_acknowledged() {
+fn contended_counter_equals_the_acknowledged_increments() {
     let (a, b) = pair();
     let barrier = Arc::new(Barrier::new(2));
     let (first, other, theirs) = (a.clone(), b.clone(), barrier.clone());
@@ -272,7 +273,7 @@ fn transfers_on_two_instances_never_show_a_torn_sum() {
     for (number, instance) in [a.clone(), b.clone(), a.clone(), b.clone()].into_iter().enumerate() {
         let (stop, done) = (stop.clone(), done.clone());
         sessions.push(std::thread::spawn(move || {
-            let mut dice = Dice(number as u64 + 1);
+            let mut dice = TestRng(number as u64 + 1);
             while !stop.load(Ordering::SeqCst) {
                 if transfer(&instance, dice.roll(ACCOUNTS), dice.roll(ACCOUNTS)).is_ok() {
                     done.fetch_add(1, Ordering::SeqCst);
@@ -300,7 +301,7 @@ fn transfers_on_two_instances_never_show_a_torn_sum() {
     }
 }
 
-/// A transaction that only locks is not voted on: what it reads must not be torn all the same.
+/// A transaction that only locks is never voted on, but its reads must still be consistent.
 #[test]
 fn locking_reads_of_one_transaction_never_show_half_of_another_instances_commit() {
     const ROUNDS: usize = 20_000;
@@ -313,7 +314,7 @@ fn locking_reads_of_one_transaction_never_show_half_of_another_instances_commit(
     let stopped = stop.clone();
     let transfers = std::thread::spawn(move || {
         while !stopped.load(Ordering::SeqCst) {
-            transfer(&writer, 1, 2).expect("nobody else writes");
+            transfer(&writer, 1, 2).expect("there is no other writer");
             feed.link.deliver();
         }
     });
@@ -338,8 +339,8 @@ fn locking_reads_of_one_transaction_never_show_half_of_another_instances_commit(
     assert!(sums > 0, "not one transaction got through");
 }
 
-/// One row is cached; the other is read from storage, which knows of a commit of both that has not been heard of
-/// here yet.
+/// One row is cached. The other is read from storage, which has a commit of both rows that the feed has not
+/// delivered yet.
 #[test]
 fn a_locked_row_that_storage_has_ahead_of_the_feed_waits_for_the_feed() {
     let (a, b) = pair();
@@ -350,7 +351,7 @@ fn a_locked_row_that_storage_has_ahead_of_the_feed_waits_for_the_feed() {
             let now = txn.get(key, ReadMode::Update).expect("it is free").map_or(100, |row| number(&row));
             txn.put(key.clone(), Bytes::from((now + by).to_string())).expect("it is free");
         }
-        txn.commit().expect("nobody else writes");
+        txn.commit().expect("there is no other writer");
     };
     transfer(0);
     b.link.deliver();
@@ -370,7 +371,7 @@ fn number(bytes: &Bytes) -> i64 {
     String::from_utf8_lossy(bytes).parse().expect("a number")
 }
 
-fn transfer(instance: &Instance, from: u32, to: u32) -> Result<(), StoreError> {
+fn transfer(instance: &TestInstance, from: u32, to: u32) -> Result<(), StoreError> {
     let mut txn = instance.begin();
     let mut change = |at: u32, by: i64| {
         txn.begin_statement()?;

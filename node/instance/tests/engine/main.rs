@@ -1,8 +1,9 @@
-//! The engine over a volume in memory: transactions, locks, snapshots, caches, and two instances at once.
+//! Tests the engine over an in-memory volume: transactions, locks, snapshots, caching, and two concurrent
+//! instances.
 
 mod cache;
 mod conflicts;
+mod fake_volume;
 mod locks;
 mod prepared;
 mod transactions;
-mod world;

@@ -1,23 +1,23 @@
-//! What one instance's transactions see and change.
+//! Visibility and writes of transactions on a single instance.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use node_core::ids::Key;
-use node_core::quorum::Mode;
+use node_core::quorum::ClusterMode;
 use node_core::storable::{KEY_BYTES_MAX, ROW_BYTES_MAX};
-use node_sql::store::{
-    Freshness, Isolation, KeyRange, LockWait, ReadMode, Store, StoreError, StoreTxn, TransactionLimit,
+use node_sql::row_store::{
+    Freshness, Isolation, KeyRange, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TransactionLimit,
 };
 
-use crate::world::{Shared, TRANSACTIONS_BYTES, key, value};
+use crate::fake_volume::{FakeVolume, TRANSACTIONS_BYTES, key, value};
 
 const CACHE: usize = 8 << 20;
 
 #[test]
 fn a_snapshot_stays_while_others_commit_and_own_changes_are_seen() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     instance.put(&key(1), "old");
     let mut txn = instance.begin();
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("old")));
@@ -26,8 +26,8 @@ fn a_snapshot_stays_while_others_commit_and_own_changes_are_seen() {
     txn.begin_statement().expect("nothing happened to it");
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("old")));
     assert_eq!(txn.get(&key(2), ReadMode::Snapshot), Ok(None));
-    assert_eq!(txn.get(&key(1), ReadMode::Present), Ok(value("new")));
-    // As InnoDB does: a locking read and a change see past the snapshot.
+    assert_eq!(txn.get(&key(1), ReadMode::Latest), Ok(value("new")));
+    // As in InnoDB, locking reads and writes see versions newer than the snapshot.
     assert_eq!(txn.get(&key(1), ReadMode::Update), Ok(value("new")));
     txn.put(key(3), Bytes::from_static(b"mine")).expect("it may write");
     txn.delete(key(1)).expect("it may write");
@@ -42,7 +42,7 @@ fn a_snapshot_stays_while_others_commit_and_own_changes_are_seen() {
 
 #[test]
 fn read_committed_takes_a_snapshot_for_every_statement() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin_with(|options| options.isolation = Isolation::ReadCommitted);
     txn.begin_statement().expect("it goes on");
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(None));
@@ -54,7 +54,7 @@ fn read_committed_takes_a_snapshot_for_every_statement() {
 
 #[test]
 fn a_snapshot_is_taken_by_the_first_read_unless_asked_for_before() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let (mut late, mut early) = (instance.begin(), instance.begin());
     early.take_snapshot().expect("a snapshot");
     instance.put(&key(1), "new");
@@ -64,7 +64,7 @@ fn a_snapshot_is_taken_by_the_first_read_unless_asked_for_before() {
 
 #[test]
 fn a_read_of_an_own_change_takes_the_snapshot_too() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin();
     txn.put(key(1), Bytes::from_static(b"own")).expect("it is free");
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("own")));
@@ -73,28 +73,28 @@ fn a_read_of_an_own_change_takes_the_snapshot_too() {
 }
 
 #[test]
-fn marks_undo_changes_but_not_locks() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+fn savepoint_rollback_undoes_writes_but_keeps_locks() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin();
     txn.put(key(1), Bytes::from_static(b"kept")).expect("it may write");
-    let mark = txn.mark();
+    let mark = txn.savepoint();
     txn.put(key(1), Bytes::from_static(b"undone")).expect("it may write");
     txn.put(key(2), Bytes::from_static(b"undone")).expect("it may write");
     txn.rollback_to(mark);
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("kept")));
     assert_eq!(txn.get(&key(2), ReadMode::Snapshot), Ok(None));
     let mut other = instance.begin();
-    assert_eq!(other.lock(&key(2), LockWait::No), Err(StoreError::LockTimeout));
+    assert_eq!(other.lock(&key(2), LockWait::NoWait), Err(StoreError::LockTimeout));
     assert!(txn.has_writes());
     txn.commit().expect("no conflict");
-    assert_eq!(other.lock(&key(2), LockWait::No), Ok(None));
+    assert_eq!(other.lock(&key(2), LockWait::NoWait), Ok(None));
     let proposals = instance.link.proposals.lock();
     assert_eq!(proposals.iter().map(|proposal| proposal.writes.len()).collect::<Vec<_>>(), vec![1]);
 }
 
 #[test]
 fn a_rolled_back_or_dropped_transaction_leaves_nothing() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin();
     txn.put(key(1), Bytes::from_static(b"x")).expect("it may write");
     txn.get(&key(2), ReadMode::Snapshot).expect("it reads");
@@ -108,8 +108,8 @@ fn a_rolled_back_or_dropped_transaction_leaves_nothing() {
 }
 
 #[test]
-fn deleting_what_is_not_there_proposes_nothing() {
-    let instance = Shared::new().instance(Mode::MultiMaster, 0, CACHE);
+fn deleting_an_absent_row_proposes_nothing() {
+    let instance = FakeVolume::new().instance(ClusterMode::MultiMaster, 0, CACHE);
     let mut txn = instance.begin();
     txn.put(key(1), Bytes::from_static(b"x")).expect("it may write");
     txn.delete(key(1)).expect("it may write");
@@ -118,9 +118,9 @@ fn deleting_what_is_not_there_proposes_nothing() {
 }
 
 #[test]
-fn a_key_that_the_volume_does_not_take_fails_the_statement_and_nothing_else() {
-    for mode in [Mode::SingleMaster, Mode::MultiMaster] {
-        let instance = Shared::new().instance(mode, 0, CACHE);
+fn oversized_key_fails_only_the_statement() {
+    for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
+        let instance = FakeVolume::new().instance(mode, 0, CACHE);
         let mut txn = instance.begin();
         txn.put(key(1), Bytes::from_static(b"x")).expect("it may write");
         let longest = Bytes::from([&key(2)[..], &vec![1; KEY_BYTES_MAX - key(2).len()]].concat());
@@ -128,37 +128,37 @@ fn a_key_that_the_volume_does_not_take_fails_the_statement_and_nothing_else() {
         let longer = Bytes::from([&longest[..], b"1"].concat());
         let refused = Err(StoreError::KeyTooLong { limit: KEY_BYTES_MAX });
         assert_eq!(txn.put(longer.clone(), Bytes::new()), refused);
-        assert_eq!(txn.put_entry(longer.clone(), key(1)), refused);
+        assert_eq!(txn.put_index_entry(longer.clone(), key(1)), refused);
         txn.delete(longer).expect("it cannot be there");
         txn.commit().expect("all else is as it was");
         let mut txn = instance.begin();
-        assert!(txn.get(&longest, ReadMode::Present).expect("it may read").is_some());
+        assert!(txn.get(&longest, ReadMode::Latest).expect("it may read").is_some());
     }
 }
 
 #[test]
-fn a_row_that_could_not_be_read_back_fails_the_statement_and_nothing_else() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+fn oversized_row_fails_only_the_statement() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut txn = instance.begin();
     txn.put(key(1), Bytes::from_static(b"x")).expect("it may write");
     let refused = Err(StoreError::RowTooLarge { limit: ROW_BYTES_MAX });
     assert_eq!(txn.put(key(1), vec![0; ROW_BYTES_MAX + 1].into()), refused);
     txn.commit().expect("all else is as it was");
-    let kept = instance.begin().get(&key(1), ReadMode::Present).expect("it may read");
+    let kept = instance.begin().get(&key(1), ReadMode::Latest).expect("it may read");
     assert_eq!(kept.as_deref(), Some(&b"x"[..]));
 }
 
 #[test]
 fn a_write_set_has_a_limit_and_can_be_undone_after_hitting_it() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let limit = TransactionLimit::new(1 << 20);
     let mut txn = instance.begin_with(|options| options.limit = limit.clone());
-    let mark = txn.mark();
+    let mark = txn.savepoint();
     let error = (0..).find_map(|n| txn.put(key(n), Bytes::from(vec![1; 10_000])).err());
     assert_eq!(error, Some(StoreError::TooLarge { limit: 1 << 20 }));
     txn.rollback_to(mark);
     txn.put(key(1), Bytes::from_static(b"small")).expect("there is room again");
-    // Who is told to increase the limit can go on with the transaction.
+    // The transaction can continue after the size limit error.
     assert!(txn.put(key(2), Bytes::from(vec![1; 1 << 20])).is_err());
     limit.set(2 << 20);
     txn.put(key(2), Bytes::from(vec![1; 1 << 20])).expect("there is room now");
@@ -166,12 +166,12 @@ fn a_write_set_has_a_limit_and_can_be_undone_after_hitting_it() {
 }
 
 #[test]
-fn the_cache_makes_room_for_open_transactions() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+fn cache_shrinks_for_open_transactions() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let text = "x".repeat(10_000);
     (0..700).for_each(|n| instance.put(&key(n), &text));
     let range = KeyRange { start: key(0), end: Some(key(700)) };
-    let read = || instance.begin().scan(&range, false, 700, ReadMode::Present).expect("it may read").len();
+    let read = || instance.begin().scan(&range, false, 700, ReadMode::Latest).expect("it may read").len();
     let cached = || instance.engine.stats().cache.bytes;
     let room = 5 * (TRANSACTIONS_BYTES - 31_000_000) / 2;
     assert_eq!(read(), 700);
@@ -187,9 +187,9 @@ fn the_cache_makes_room_for_open_transactions() {
 }
 
 #[test]
-fn keys_and_values_count_as_they_are_however_many_there_are() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
-    // 12 bytes of key and 8 of value, and room to lock one more.
+fn transaction_size_counts_exact_key_and_value_bytes() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
+    // Each write has a 12-byte key and an 8-byte value. The limit leaves space for one more lock.
     let limit = TransactionLimit::new(20 * 5_000 + 400);
     let mut txn = instance.begin_with(|options| options.limit = limit);
     let refused = (0..).find(|n| txn.put(key(*n), Bytes::from_static(b"12345678")).is_err());
@@ -197,26 +197,26 @@ fn keys_and_values_count_as_they_are_however_many_there_are() {
 }
 
 #[test]
-fn open_transactions_share_the_memory_that_there_is_for_them() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+fn open_transactions_share_one_memory_limit() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let fill = |txn: &mut Box<dyn StoreTxn>, mut keys: std::ops::Range<u32>| {
         keys.find_map(|n| txn.put(key(n), Bytes::from(vec![1; 1 << 20])).err())
     };
     let (mut first, mut second) = (instance.begin(), instance.begin());
     assert_eq!(fill(&mut first, 0..20), None);
-    assert_eq!(fill(&mut second, 20..40), Some(StoreError::NoMemory { limit: TRANSACTIONS_BYTES }));
+    assert_eq!(fill(&mut second, 20..40), Some(StoreError::OutOfMemory { limit: TRANSACTIONS_BYTES }));
     second.rollback();
     first.commit().expect("no conflict");
     assert_eq!(fill(&mut instance.begin(), 0..20), None);
 }
 
 #[test]
-fn whoever_has_locked_a_row_of_a_large_transaction_of_unknown_outcome_ends_when_that_commits() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+fn late_commit_of_a_large_transaction_dooms_lock_holders() {
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     instance.put(&key(1), "old");
     let mut large = instance.begin();
     large.put(key(1), Bytes::from_static(b"large")).expect("the lock is free");
-    instance.link.unsure.store(true, Ordering::SeqCst);
+    instance.link.next_outcome_unknown.store(true, Ordering::SeqCst);
     assert!(matches!(large.commit(), Err(StoreError::OutcomeUnknown { .. })));
     let mut other = instance.begin();
     other.put(key(1), Bytes::from_static(b"other")).expect("the lock is free again");
@@ -228,9 +228,9 @@ fn whoever_has_locked_a_row_of_a_large_transaction_of_unknown_outcome_ends_when_
 }
 
 #[test]
-fn rows_that_are_only_locked_count_in_both_modes() {
-    for mode in [Mode::SingleMaster, Mode::MultiMaster] {
-        let instance = Shared::new().instance(mode, 0, CACHE);
+fn locked_rows_count_toward_the_size_limit_in_both_modes() {
+    for mode in [ClusterMode::SingleMaster, ClusterMode::MultiMaster] {
+        let instance = FakeVolume::new().instance(mode, 0, CACHE);
         let mut txn = instance.begin();
         (0..1_000).for_each(|n| txn.put(key(n), Bytes::from_static(b"x")).expect("it may write"));
         txn.commit().expect("no conflict");
@@ -247,30 +247,30 @@ fn rows_that_are_only_locked_count_in_both_modes() {
 
 #[test]
 fn a_replica_reads_and_refuses_everything_else() {
-    let shared = Shared::new();
-    let writer = shared.instance(Mode::SingleMaster, 0, CACHE);
-    let replica = shared.instance(Mode::SingleMaster, 0, CACHE);
-    replica.engine.set_seat(None);
+    let shared = FakeVolume::new();
+    let writer = shared.instance(ClusterMode::SingleMaster, 0, CACHE);
+    let replica = shared.instance(ClusterMode::SingleMaster, 0, CACHE);
+    replica.engine.set_writer_slot(None);
     writer.put(&key(1), "x");
     replica.link.deliver();
-    assert!(!replica.store.writable() && writer.store.writable());
+    assert!(!replica.store.is_writable() && writer.store.is_writable());
     let mut txn = replica.begin();
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("x")));
     assert_eq!(txn.get(&key(1), ReadMode::Update), Err(StoreError::ReadOnly));
     assert_eq!(txn.put(key(1), Bytes::new()), Err(StoreError::ReadOnly));
-    assert_eq!(txn.check(&key(1)), Err(StoreError::ReadOnly));
-    assert_eq!(replica.store.auto_increment(1, 1, &mut || Ok(0)), Err(StoreError::ReadOnly));
+    assert_eq!(txn.add_read_check(&key(1)), Err(StoreError::ReadOnly));
+    assert_eq!(replica.store.reserve_auto_increment(1, 1, &mut || Ok(0)), Err(StoreError::ReadOnly));
     txn.commit().expect("a reader commits nothing");
 }
 
 #[test]
 fn a_writer_without_a_lease_serves_no_reads_until_it_is_back() {
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     instance.put(&key(1), "x");
     instance.link.lease.store(false, Ordering::SeqCst);
     let mut txn = instance.begin();
     assert!(matches!(txn.get(&key(1), ReadMode::Snapshot), Err(StoreError::Unavailable { .. })));
-    assert!(matches!(txn.get(&key(1), ReadMode::Present), Err(StoreError::Unavailable { .. })));
+    assert!(matches!(txn.get(&key(1), ReadMode::Latest), Err(StoreError::Unavailable { .. })));
     let reader = std::thread::spawn(move || txn.get(&key(1), ReadMode::Snapshot));
     instance.link.lease.store(true, Ordering::SeqCst);
     assert_eq!(reader.join().expect("no panic"), Ok(value("x")));
@@ -278,8 +278,11 @@ fn a_writer_without_a_lease_serves_no_reads_until_it_is_back() {
 
 #[test]
 fn the_catalog_version_grows_when_a_catalog_row_changes_anywhere() {
-    let shared = Shared::new();
-    let (a, b) = (shared.instance(Mode::MultiMaster, 0, CACHE), shared.instance(Mode::MultiMaster, 1, CACHE));
+    let shared = FakeVolume::new();
+    let (a, b) = (
+        shared.instance(ClusterMode::MultiMaster, 0, CACHE),
+        shared.instance(ClusterMode::MultiMaster, 1, CACHE),
+    );
     let table = Key::from_static(&[0, 0, 0, 0, 7]);
     let before = (a.store.catalog_version(), b.store.catalog_version());
     a.put(&key(1), "a row");
@@ -293,9 +296,12 @@ fn the_catalog_version_grows_when_a_catalog_row_changes_anywhere() {
 }
 
 #[test]
-fn global_freshness_sees_what_was_committed_elsewhere_before_and_local_does_not() {
-    let shared = Shared::new();
-    let (a, b) = (shared.instance(Mode::MultiMaster, 0, CACHE), shared.instance(Mode::MultiMaster, 1, CACHE));
+fn global_freshness_sees_remote_commits_and_local_does_not() {
+    let shared = FakeVolume::new();
+    let (a, b) = (
+        shared.instance(ClusterMode::MultiMaster, 0, CACHE),
+        shared.instance(ClusterMode::MultiMaster, 1, CACHE),
+    );
     for n in 0..200 {
         a.put(&key(n), "x");
         let mut local = b.begin();
@@ -304,7 +310,7 @@ fn global_freshness_sees_what_was_committed_elsewhere_before_and_local_does_not(
         let mut global = b.begin_with(|options| options.freshness = Freshness::Global);
         assert_eq!(global.get(&key(n), ReadMode::Snapshot), Ok(value("x")));
     }
-    // Within one transaction: the snapshot stays, the present moves with every statement.
+    // Within a transaction the snapshot stays fixed, while current reads advance with every statement.
     let mut txn = b.begin_with(|options| options.freshness = Freshness::Global);
     assert_eq!(txn.get(&key(1), ReadMode::Snapshot), Ok(value("x")));
     a.put(&key(1), "y");
@@ -315,10 +321,10 @@ fn global_freshness_sees_what_was_committed_elsewhere_before_and_local_does_not(
     txn.commit().expect("the base is the newest version");
 }
 
-/// A small deterministic generator: tests must repeat.
-pub(crate) struct Dice(pub(crate) u64);
+/// A small deterministic random number generator, for repeatable tests.
+pub(crate) struct TestRng(pub(crate) u64);
 
-impl Dice {
+impl TestRng {
     pub(crate) fn roll(&mut self, sides: u32) -> u32 {
         self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
         ((self.0 >> 33) % u64::from(sides)) as u32
@@ -327,8 +333,8 @@ impl Dice {
 
 #[test]
 fn scans_merge_own_changes_with_committed_rows_in_both_directions() {
-    let mut dice = Dice(7);
-    let instance = Shared::new().instance(Mode::SingleMaster, 0, CACHE);
+    let mut dice = TestRng(7);
+    let instance = FakeVolume::new().instance(ClusterMode::SingleMaster, 0, CACHE);
     let mut committed: BTreeMap<Key, Bytes> = BTreeMap::new();
     for round in 0..60 {
         if round % 7 == 0 {
@@ -348,7 +354,7 @@ fn scans_merge_own_changes_with_committed_rows_in_both_directions() {
             }
             let (from, to) = (dice.roll(120), dice.roll(130));
             let (limit, reverse) = (dice.roll(30) as usize, dice.roll(2) == 0);
-            let mode = [ReadMode::Snapshot, ReadMode::Present, ReadMode::Share, ReadMode::Update];
+            let mode = [ReadMode::Snapshot, ReadMode::Latest, ReadMode::Share, ReadMode::Update];
             let mode = mode[dice.roll(4) as usize];
             let range = KeyRange { start: key(from), end: (to < 125).then(|| key(to)) };
             let seen = txn.scan(&range, reverse, limit, mode).expect("it reads");
@@ -362,7 +368,7 @@ fn scans_merge_own_changes_with_committed_rows_in_both_directions() {
             assert_eq!(seen, expected);
         }
         if dice.roll(2) == 0 {
-            txn.commit().expect("nobody else writes");
+            txn.commit().expect("there is no other writer");
             committed = mine;
         }
     }

@@ -1,4 +1,4 @@
-//! A backend for the tests: a handful of commands instead of SQL.
+//! A test backend that understands a few keywords instead of SQL.
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, TcpListener};
@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use mysql::consts::ColumnType;
 use node_mysql::{
-    Account, Backend, Column, Config, ConnectionInfo, Handler, Interrupt, MysqlError, Outcome, Parameter,
-    Prepared, ResultWriter, Server, SessionStatus, SideDoor, Usher, Value,
+    Account, Backend, Column, ConnectionInfo, Handler, HandoffReceiver, HandoffSender, Interrupt, MysqlError,
+    Parameter, PreparedMetadata, ResultWriter, Server, ServerOptions, SessionStatus, StatementOutcome, Value,
 };
 
-/// Sessions of the tests: their limits, one lock that they can hold, and how many are open.
+/// State shared by the test sessions: their limits, a single lock, and the number of open sessions.
 pub(crate) struct TestBackend {
     pub(crate) max_connections: usize,
     pub(crate) max_allowed_packet: usize,
@@ -49,43 +49,43 @@ impl TestBackend {
 
 struct SharedBackend(Arc<TestBackend>);
 
-/// A server on a free port, and what its sessions share.
+/// Starts a server on a free port and returns it with its backend.
 pub(crate) fn serve() -> (Server, Arc<TestBackend>) {
-    serve_with(Config::default(), TestBackend::default())
+    serve_with(ServerOptions::default(), TestBackend::default())
 }
 
-pub(crate) fn serve_with(config: Config, backend: TestBackend) -> (Server, Arc<TestBackend>) {
+pub(crate) fn serve_with(config: ServerOptions, backend: TestBackend) -> (Server, Arc<TestBackend>) {
     let backend = Arc::new(backend);
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
     let server = Server::serve(listener, None, config, Arc::new(SharedBackend(Arc::clone(&backend))));
     (server.expect("it starts"), backend)
 }
 
-/// A server with a side door, and who passes connections to it.
-pub(crate) fn serve_side_door() -> (Server, Usher) {
-    let (usher, side_door) = SideDoor::new().expect("a pair of sockets");
+/// Starts a server with a handoff socket and returns it with the sending end.
+pub(crate) fn serve_with_handoff() -> (Server, HandoffSender) {
+    let (sender, receiver) = HandoffReceiver::new().expect("a pair of sockets");
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
     let backend = Arc::new(SharedBackend(Arc::default()));
-    let server = Server::serve(listener, Some(side_door), Config::default(), backend);
-    (server.expect("it starts"), usher)
+    let server = Server::serve(listener, Some(receiver), ServerOptions::default(), backend);
+    (server.expect("it starts"), sender)
 }
 
 impl Backend for SharedBackend {
     fn account(&self, user: &str, _host: &str) -> Option<Account> {
         match user {
             "app" | "other" => Some(Account::new("secret")),
-            "nobody" => Some(Account::new("")),
-            "moved" => Some(Account { salted: true, ..Account::new("") }),
-            "iam" => Some(Account { by_token: true, ..Account::new("") }),
+            "guest" => Some(Account::new("")),
+            "moved" => Some(Account { has_salted_hash: true, ..Account::new("") }),
+            "iam" => Some(Account { uses_token: true, ..Account::new("") }),
             "careful" => Some(Account { requires_tls: true, ..Account::new("") }),
             _ => None,
         }
     }
-    fn has_password(&self, user: &str, _host: &str, password: &[u8]) -> bool {
+    fn verify_password(&self, user: &str, _host: &str, password: &[u8]) -> bool {
         user == "moved" && password == b"secret"
     }
-    fn has_token(&self, user: &str, reached: Option<SocketAddr>, token: &[u8]) -> bool {
-        let at = reached.map(|at| format!("{user}@{at}"));
+    fn verify_token(&self, user: &str, server_address: Option<SocketAddr>, token: &[u8]) -> bool {
+        let at = server_address.map(|at| format!("{user}@{at}"));
         at.as_ref().map(String::as_bytes) == Some(token)
     }
     fn open(&self, info: ConnectionInfo) -> Result<Box<dyn Handler>, MysqlError> {
@@ -118,12 +118,12 @@ impl Backend for SharedBackend {
 }
 
 #[derive(Default)]
-struct Interrupted {
+struct InterruptFlag {
     flag: Mutex<bool>,
     changed: Condvar,
 }
 
-impl Interrupt for Interrupted {
+impl Interrupt for InterruptFlag {
     fn interrupt(&self) {
         *self.flag.lock().expect("no panic in a test thread") = true;
         self.changed.notify_all();
@@ -138,7 +138,7 @@ struct Session {
     info: ConnectionInfo,
     statements: HashMap<u32, String>,
     status: SessionStatus,
-    interrupted: Arc<Interrupted>,
+    interrupted: Arc<InterruptFlag>,
     multi: bool,
 }
 
@@ -154,13 +154,13 @@ fn number(text: Option<&str>) -> usize {
 }
 
 fn column(name: &str, kind: ColumnType) -> Column<'_> {
-    // Numbers with a point have as many digits as they need.
+    // 31 decimals means that the number of fractional digits is not fixed.
     Column { name, kind: kind as u8, decimals: 31, ..Column::default() }
 }
 
 impl Session {
-    fn outcome(&self) -> Outcome {
-        Outcome { status: self.status, ..Outcome::default() }
+    fn outcome(&self) -> StatementOutcome {
+        StatementOutcome { status: self.status, ..StatementOutcome::default() }
     }
 
     fn rows(&self, count: usize, width: usize, out: &mut dyn ResultWriter) -> Result<(), MysqlError> {
@@ -237,7 +237,7 @@ impl Session {
                 self.status.in_transaction = false;
                 out.ok(&self.outcome())
             }
-            "insert" => out.ok(&Outcome { affected_rows: 3, last_insert_id: 300, ..self.outcome() }),
+            "insert" => out.ok(&StatementOutcome { affected_rows: 3, last_insert_id: 300, ..self.outcome() }),
             "select" | "wait" => self.wait(),
             "lock" => {
                 self.lock();
@@ -248,13 +248,13 @@ impl Session {
                 self.backend.released.notify_all();
                 out.ok(&self.outcome())
             }
-            // How many sevens there are in a file that the client has.
+            // Counts the characters `7` in a file uploaded by the client.
             "file" => {
                 let mut affected_rows = 0;
-                while let Some(part) = out.part_of_file("rows.txt")? {
+                while let Some(part) = out.read_local_file_chunk("rows.txt")? {
                     affected_rows += part.iter().filter(|byte| **byte == b'7').count() as u64;
                 }
-                out.ok(&Outcome { affected_rows, ..self.outcome() })
+                out.ok(&StatementOutcome { affected_rows, ..self.outcome() })
             }
             "call" => {
                 self.rows(1, 1, out)?;
@@ -285,7 +285,7 @@ impl Handler for Session {
         }
         sql.split(';').try_for_each(|part| self.run(part, &[], out))
     }
-    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<Prepared<'_>, MysqlError> {
+    fn prepare(&mut self, id: u32, sql: &[u8]) -> Result<PreparedMetadata<'_>, MysqlError> {
         let sql = String::from_utf8_lossy(sql).into_owned();
         if sql == "nonsense" {
             return Err(MysqlError::new(1064, "42000", "nonsense"));
@@ -296,7 +296,7 @@ impl Handler for Session {
             false => vec![column("a", ColumnType::MYSQL_TYPE_VAR_STRING)],
         };
         self.statements.insert(id, sql);
-        Ok(Prepared { parameters, columns })
+        Ok(PreparedMetadata { parameters, columns })
     }
     fn execute(
         &mut self,
@@ -318,12 +318,12 @@ impl Handler for Session {
         &mut self,
         table: &str,
         _pattern: &str,
-        found: &mut dyn FnMut(&Column<'_>),
+        on_column: &mut dyn FnMut(&Column<'_>),
     ) -> Result<(), MysqlError> {
         if table != "t" {
             return Err(MysqlError::new(1146, "42S02", format!("Table '{table}' doesn't exist")));
         }
-        found(&column("a", ColumnType::MYSQL_TYPE_LONG));
+        on_column(&column("a", ColumnType::MYSQL_TYPE_LONG));
         Ok(())
     }
     fn init_db(&mut self, database: &str) -> Result<(), MysqlError> {

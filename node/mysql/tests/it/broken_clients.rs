@@ -1,14 +1,16 @@
-use node_mysql::Config;
+use node_mysql::ServerOptions;
 
 use crate::backend::{TestBackend, serve, serve_with};
-use crate::raw::Raw;
+use crate::raw::RawClient;
 
 #[test]
-fn a_packet_that_is_too_large_gets_1153_and_harms_nobody_else() {
-    let (server, _) =
-        serve_with(Config::default(), TestBackend { max_allowed_packet: 1 << 20, ..TestBackend::default() });
-    let mut witness = Raw::login(server.local_addr());
-    let mut client = Raw::login(server.local_addr());
+fn oversized_packet_gets_1153_and_affects_no_other_client() {
+    let (server, _) = serve_with(
+        ServerOptions::default(),
+        TestBackend { max_allowed_packet: 1 << 20, ..TestBackend::default() },
+    );
+    let mut witness = RawClient::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.query(&format!("length {}", "x".repeat((1 << 20) - 9)));
     assert_eq!(client.read().expect("columns").1, [1], "as much as is allowed");
     for _ in 0..4 {
@@ -24,8 +26,8 @@ fn a_packet_that_is_too_large_gets_1153_and_harms_nobody_else() {
 #[test]
 fn a_wrong_sequence_number_gets_1156() {
     let (server, _) = serve();
-    let mut witness = Raw::login(server.local_addr());
-    let mut client = Raw::login(server.local_addr());
+    let mut witness = RawClient::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.write(7, &[14]);
     assert_eq!(client.read_error(), (8, 1156, "#08S01Got packets out of order".to_owned()));
     assert!(client.is_closed());
@@ -33,12 +35,12 @@ fn a_wrong_sequence_number_gets_1156() {
 }
 
 #[test]
-fn malformed_packets_get_an_error_and_an_end() {
+fn malformed_packets_get_an_error_and_a_disconnect() {
     let (server, _) = serve();
-    let mut witness = Raw::login(server.local_addr());
-    // An empty command; an execution, long data and a user without what belongs to them.
+    let mut witness = RawClient::login(server.local_addr());
+    // An empty command, then truncated COM_STMT_EXECUTE, COM_STMT_SEND_LONG_DATA and COM_CHANGE_USER.
     for payload in [&b""[..], &[23, 1], &[24], &[17, b'a'], &[28, 1, 0, 0, 0, 1], &[4, b't'], &[27]] {
-        let mut client = Raw::login(server.local_addr());
+        let mut client = RawClient::login(server.local_addr());
         client.write(0, payload);
         let (sequence, code, _) = client.read_error();
         assert_eq!((sequence, code), (1, 1835), "{payload:?}");
@@ -48,30 +50,30 @@ fn malformed_packets_get_an_error_and_an_end() {
 }
 
 #[test]
-fn nonsense_in_place_of_a_login_is_a_bad_handshake() {
+fn invalid_login_packet_is_a_bad_handshake() {
     let (server, _) = serve();
-    // The last one asks for TLS, which is not offered.
+    // The last packet requests TLS, which is not offered.
     let tls = [&[0, 10, 0, 0, 0, 0, 0, 1, 45][..], &[0; 23]].concat();
     for payload in [&[0, 2, 0, 0][..], &[0xff; 40], &[], &tls] {
-        let mut client = Raw::connect(server.local_addr());
+        let mut client = RawClient::connect(server.local_addr());
         client.write(1, payload);
         assert_eq!(client.read_error().1, 1043, "{payload:?}");
         assert!(client.is_closed());
     }
-    let mut client = Raw::connect(server.local_addr());
+    let mut client = RawClient::connect(server.local_addr());
     client.write(1, b"GET / HTTP/1.1\r\n\r\n");
     assert!(matches!(client.read_error().1, 1043 | 1251));
-    // A client that has not logged in may not send much.
-    let mut client = Raw::connect(server.local_addr());
+    // An unauthenticated client has a small packet limit.
+    let mut client = RawClient::connect(server.local_addr());
     client.write(1, &vec![0; 100_000]);
     assert_eq!(client.read_error().1, 1153);
-    Raw::login(server.local_addr()).ping();
+    RawClient::login(server.local_addr()).ping();
 }
 
 #[test]
-fn unknown_commands_and_statements_are_errors_and_nothing_more() {
+fn unknown_commands_and_statements_do_not_close_the_connection() {
     let (server, _) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     for number in [0, 5, 200] {
         client.write(0, &[number]);
         assert_eq!(client.read_error(), (1, 1047, "#08S01Unknown command".to_owned()));
@@ -90,8 +92,8 @@ fn unknown_commands_and_statements_are_errors_and_nothing_more() {
 #[test]
 fn wrong_passwords_and_unknown_users_get_1045() {
     let (server, _) = serve();
-    for (user, password) in [("app", "wrong"), ("ghost", "secret"), ("nobody", "x")] {
-        let mut client = Raw::connect(server.local_addr());
+    for (user, password) in [("app", "wrong"), ("ghost", "secret"), ("guest", "x")] {
+        let mut client = RawClient::connect(server.local_addr());
         client.send_login(user, password);
         let text = format!("#28000Access denied for user '{user}'@'localhost' (using password: YES)");
         assert_eq!(client.read_error(), (2, 1045, text));
@@ -102,16 +104,16 @@ fn wrong_passwords_and_unknown_users_get_1045() {
 #[test]
 fn salts_differ_between_connections() {
     let (server, _) = serve();
-    let (one, two) = (Raw::connect(server.local_addr()), Raw::connect(server.local_addr()));
+    let (one, two) = (RawClient::connect(server.local_addr()), RawClient::connect(server.local_addr()));
     assert_ne!(one.salt, two.salt);
     assert_eq!(one.salt.len(), 20);
     assert!(one.greeting.starts_with(b"\x0a8.0.39\0"));
 }
 
 #[test]
-fn commands_sent_ahead_are_answered_in_order() {
+fn pipelined_commands_are_answered_in_order() {
     let (server, _) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.write(0, &[14]);
     client.query("no such thing");
     client.write(0, &[14]);
@@ -121,9 +123,9 @@ fn commands_sent_ahead_are_answered_in_order() {
 }
 
 #[test]
-fn a_client_that_leaves_in_the_middle_of_a_packet_leaves_nothing_behind() {
+fn disconnect_in_mid_packet_leaks_no_session() {
     let (server, backend) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     std::io::Write::write_all(&mut client.socket, &[200, 0, 0, 0, 3, b's']).expect("taken");
     drop(client);
     backend.wait_until_closed();

@@ -6,7 +6,7 @@ use node_mysql::Server;
 use sha2::{Digest, Sha256};
 
 use crate::backend::serve;
-use crate::raw::Raw;
+use crate::raw::RawClient;
 
 fn options(server: &Server, user: &str, password: &str) -> OptsBuilder {
     OptsBuilder::new()
@@ -106,7 +106,7 @@ fn parameters_of_all_types_arrive() {
 }
 
 #[test]
-fn large_values_go_both_ways() {
+fn large_values_round_trip() {
     let (server, _) = serve();
     for compression in [None, Some(Compression::default())] {
         let options = options(&server, "app", "secret").compress(compression);
@@ -126,7 +126,7 @@ fn large_values_go_both_ways() {
 }
 
 #[test]
-fn a_client_that_compresses_does_all_that_others_do() {
+fn compressed_protocol_supports_all_commands() {
     let (server, _) = serve();
     let options = options(&server, "app", "secret").compress(Some(Compression::default()));
     let mut client = Conn::new(options).expect("logged in");
@@ -152,12 +152,12 @@ fn a_client_that_compresses_does_all_that_others_do() {
 }
 
 #[test]
-fn a_call_gives_its_parameters_back_as_its_last_rows() {
+fn call_returns_out_parameters_as_its_last_result_set() {
     let (server, _) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.write(0, &[&[22][..], b"call"].concat());
     assert_eq!(client.read().expect("prepared").1[..5], [0, 1, 0, 0, 0]);
-    // With a cursor, which it does not have.
+    // Request a cursor, which CALL does not open.
     client.write(0, &[23, 1, 0, 0, 0, 1, 1, 0, 0, 0]);
     let mut ends = Vec::new();
     loop {
@@ -168,7 +168,7 @@ fn a_call_gives_its_parameters_back_as_its_last_rows() {
             _ => {}
         }
     }
-    // Of columns and rows: more follows, and what it is.
+    // Both EOF packets carry the MORE_RESULTS and OUT_PARAMETERS flags.
     assert_eq!(ends, [2, 2 | 8, 2 | 8 | 0x1000, 2 | 8 | 0x1000]);
     client.ping();
 }
@@ -184,7 +184,7 @@ fn several_statements_give_several_results() {
     }
     assert_eq!(seen, [(3, Some(300), 0), (0, None, 2), (0, None, 0), (0, None, 1)]);
     drop(results);
-    // An error in the middle ends it; what came before stands.
+    // An error stops the batch; earlier results remain valid.
     let mut results = client.query_iter("rows 2 3;nonsense;rows 1 1").expect("results");
     assert_eq!(results.iter().expect("rows").count(), 2);
     let next = results.iter().map(|result| result.filter_map(Result::err).count());
@@ -205,7 +205,7 @@ fn an_error_after_the_first_rows_ends_the_result() {
 }
 
 #[test]
-fn a_login_needs_the_password_if_there_is_one_and_a_database_that_is_there() {
+fn login_requires_the_password_and_an_existing_database() {
     let (server, _) = serve();
     let code = |user, password, database: Option<&str>| match Conn::new(
         options(&server, user, password).db_name(database),
@@ -214,7 +214,7 @@ fn a_login_needs_the_password_if_there_is_one_and_a_database_that_is_there() {
         other => other.map(|_| 0).expect("an answer"),
     };
     assert_eq!(code("app", "secret", None), 0);
-    assert_eq!(code("nobody", "", None), 0);
+    assert_eq!(code("guest", "", None), 0);
     assert_eq!(code("app", "wrong", None), 1045);
     assert_eq!(code("app", "", None), 1045);
     assert_eq!(code("ghost", "secret", None), 1045);
@@ -222,7 +222,7 @@ fn a_login_needs_the_password_if_there_is_one_and_a_database_that_is_there() {
 }
 
 #[test]
-fn a_password_is_sent_hidden_where_only_its_salted_hash_is_known() {
+fn password_is_sent_encrypted_for_a_salted_hash() {
     let (server, _) = serve();
     Conn::new(options(&server, "moved", "secret")).expect("logged in").ping().expect("an answer");
     let refused = Conn::new(options(&server, "moved", "wrong"));
@@ -230,10 +230,10 @@ fn a_password_is_sent_hidden_where_only_its_salted_hash_is_known() {
 }
 
 #[test]
-fn a_client_that_knows_only_the_other_plugin_is_asked_by_that_one() {
+fn client_with_another_plugin_gets_an_auth_switch() {
     let (server, _) = serve();
     for password in ["secret", "wrong"] {
-        let mut client = Raw::connect(server.local_addr());
+        let mut client = RawClient::connect(server.local_addr());
         client.send_response("app", b"", "caching_sha2_password");
         let (_, question) = client.read().expect("a question");
         let salt = question.strip_prefix(b"\xfecaching_sha2_password\0").expect("by that plugin");
@@ -251,7 +251,7 @@ fn a_client_that_knows_only_the_other_plugin_is_asked_by_that_one() {
 }
 
 #[test]
-fn another_user_takes_the_connection_over() {
+fn change_user_switches_the_account() {
     let (server, _) = serve();
     let mut client = connect(&server);
     client.query_drop("begin").expect("begun");
@@ -265,7 +265,7 @@ fn another_user_takes_the_connection_over() {
 }
 
 #[test]
-fn a_reset_connection_has_no_statements() {
+fn reset_connection_drops_prepared_statements() {
     let (server, _) = serve();
     let mut client = connect(&server);
     let id: Option<u32> = client.query_first("id").expect("a row");

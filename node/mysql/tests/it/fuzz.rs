@@ -1,5 +1,6 @@
-//! Packets like those of real clients with some bytes changed: the server never panics, answers or closes, and goes on
-//! serving others. An ordinary run makes a few connections; `make fuzz SECONDS=600` goes on for so long.
+//! Sends mutated client packets and checks that the server never panics, always responds or disconnects, and
+//! keeps serving other clients. A normal run makes a few connections; `make fuzz SECONDS=600` runs for the
+//! given time.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::Shutdown;
@@ -7,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use crate::backend::serve;
-use crate::raw::Raw;
+use crate::raw::RawClient;
 
 struct Random(u64);
 
@@ -18,8 +19,8 @@ impl Random {
         self.0 ^= self.0 << 17;
         (self.0 % limit.max(1) as u64) as usize
     }
-    /// Changes, drops and inserts a few bytes; mostly none.
-    fn damage(&mut self, bytes: &mut Vec<u8>) {
+    /// Changes, removes or inserts up to three runs of bytes.
+    fn mutate(&mut self, bytes: &mut Vec<u8>) {
         for _ in 0..self.below(4) {
             let (at, byte) =
                 (self.below(bytes.len()), [0, 1, 0x7f, 0x80, 0xfb, 0xfc, 0xfd, 0xfe, 0xff][self.below(9)]);
@@ -34,9 +35,9 @@ impl Random {
     }
 }
 
-/// A command as clients send it.
+/// Returns a random valid command.
 fn command(random: &mut Random) -> Vec<u8> {
-    // Long data and an execution of the first statement, with a text, a number, a date and a NULL.
+    // COM_STMT_EXECUTE of the first statement, with a string, a number, a date and a NULL.
     let parameters = [
         &[23, 1, 0, 0, 0, 0, 1, 0, 0, 0, 8, 1, 253, 0, 8, 0, 12, 0, 6, 0, 3][..],
         b"abc",
@@ -56,7 +57,7 @@ fn command(random: &mut Random) -> Vec<u8> {
 }
 
 #[test]
-fn damaged_packets_harm_nobody_else() {
+fn corrupt_packets_affect_no_other_client() {
     static PANICS: AtomicUsize = AtomicUsize::new(0);
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -71,24 +72,24 @@ fn damaged_packets_harm_nobody_else() {
     let mut connections = 0;
     while goes_on(connections) {
         connections += 1;
-        let mut client = Raw::connect(server.local_addr());
+        let mut client = RawClient::connect(server.local_addr());
         let mut sent = Vec::new();
         if random.below(4) == 0 {
-            random.damage(&mut sent);
+            random.mutate(&mut sent);
         } else {
             client.log_in();
         }
         for _ in 0..random.below(8) {
             let mut payload = command(&mut random);
-            random.damage(&mut payload);
+            random.mutate(&mut payload);
             let mut packet = (payload.len() as u32).to_le_bytes().to_vec();
             packet.extend(payload);
             if random.below(10) == 0 {
-                random.damage(&mut packet);
+                random.mutate(&mut packet);
             }
             sent.extend(packet);
         }
-        // It may have closed already.
+        // The server may already have closed the connection.
         let _ = client.socket.write_all(&sent).and_then(|()| client.socket.shutdown(Shutdown::Write));
         let answered = client.socket.read_to_end(&mut Vec::new());
         let waits =
@@ -97,7 +98,7 @@ fn damaged_packets_harm_nobody_else() {
         assert_eq!(PANICS.load(Ordering::SeqCst), 0, "{sent:?}");
     }
     println!("{connections} connections");
-    // A damaged packet may have killed any session that was there before.
-    Raw::login(server.local_addr()).ping();
+    // A mutated packet may have killed any earlier session.
+    RawClient::login(server.local_addr()).ping();
     backend.wait_until_closed();
 }

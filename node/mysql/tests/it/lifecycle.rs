@@ -1,11 +1,11 @@
 use std::time::{Duration, Instant};
 
-use node_mysql::{Config, Server};
+use node_mysql::{Server, ServerOptions};
 
 use crate::backend::{TestBackend, serve, serve_with};
-use crate::raw::Raw;
+use crate::raw::RawClient;
 
-/// Waits until the process list has a connection in this state.
+/// Waits until `condition` holds for the server.
 fn wait_for(server: &Server, what: &str, condition: impl Fn(&Server) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition(server) {
@@ -14,8 +14,8 @@ fn wait_for(server: &Server, what: &str, condition: impl Fn(&Server) -> bool) {
     }
 }
 
-/// Has a client execute a statement that takes a while; returns the connection's number.
-fn execute(server: &Server, client: &mut Raw, sql: &str) -> u32 {
+/// Starts a long-running statement and returns the connection id.
+fn execute(server: &Server, client: &mut RawClient, sql: &str) -> u32 {
     client.query(sql);
     let executing = |server: &Server| {
         let all = server.registry().processes();
@@ -28,25 +28,25 @@ fn execute(server: &Server, client: &mut Raw, sql: &str) -> u32 {
 #[test]
 fn kill_query_ends_the_statement_and_not_the_connection() {
     let (server, _) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     let id = execute(&server, &mut client, "wait");
     assert!(server.registry().kill_query(id));
     assert_eq!(client.read_error().1, 1317);
-    // An idle connection is not harmed, nor is its next statement.
+    // KILL QUERY affects neither an idle connection nor its next statement.
     assert!(server.registry().kill_query(id));
     client.ping();
     assert!(!server.registry().kill_query(id + 1000));
 }
 
 #[test]
-fn kill_connection_ends_a_busy_one_and_an_idle_one() {
+fn kill_connection_closes_busy_and_idle_connections() {
     let (server, backend) = serve();
-    let mut busy = Raw::login(server.local_addr());
-    let mut idle = Raw::login(server.local_addr());
+    let mut busy = RawClient::login(server.local_addr());
+    let mut idle = RawClient::login(server.local_addr());
     execute(&server, &mut busy, "wait");
     for process in server.registry().processes() {
-        // By the protocol's own command, from a third connection.
-        let mut killer = Raw::login(server.local_addr());
+        // Kill with COM_PROCESS_KILL from a third connection.
+        let mut killer = RawClient::login(server.local_addr());
         let mut command = vec![12];
         command.extend_from_slice(&process.id.to_le_bytes());
         killer.write(0, &command);
@@ -58,9 +58,9 @@ fn kill_connection_ends_a_busy_one_and_an_idle_one() {
 }
 
 #[test]
-fn the_process_list_says_who_does_what() {
+fn process_list_shows_users_and_commands() {
     let (server, _) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.write(0, b"\x02shop");
     client.read().expect("an answer");
     wait_for(&server, "sleep", |server| server.registry().processes()[0].command == "Sleep");
@@ -68,7 +68,7 @@ fn the_process_list_says_who_does_what() {
     assert_eq!((process.user.as_str(), process.database.as_deref()), ("app", Some("shop")));
     assert!(process.host.starts_with("localhost:"));
     assert_eq!(process.info, None);
-    let _stranger = Raw::connect(server.local_addr());
+    let _stranger = RawClient::connect(server.local_addr());
     wait_for(&server, "the stranger", |server| server.registry().len() == 2);
     assert_eq!(server.registry().processes()[1].user, "unauthenticated user");
 }
@@ -76,12 +76,12 @@ fn the_process_list_says_who_does_what() {
 #[test]
 fn a_client_that_hangs_up_has_its_query_interrupted() {
     let (server, backend) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     execute(&server, &mut client, "select something");
     let begin = Instant::now();
     drop(client);
     backend.wait_until_closed();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     client.write(0, b"\x16select prepared");
     client.read().expect("its number");
     client.write(0, &[0x17, 1, 0, 0, 0, 0, 1, 0, 0, 0]);
@@ -98,28 +98,28 @@ fn a_client_that_hangs_up_has_its_query_interrupted() {
 #[test]
 fn shutdown_lets_a_statement_end_and_refuses_the_next() {
     let (server, backend) = serve();
-    let mut holder = Raw::login(server.local_addr());
+    let mut holder = RawClient::login(server.local_addr());
     holder.query("lock");
     holder.read().expect("locked");
-    let mut waiter = Raw::login(server.local_addr());
-    let mut idle = Raw::login(server.local_addr());
+    let mut waiter = RawClient::login(server.local_addr());
+    let mut idle = RawClient::login(server.local_addr());
     execute(&server, &mut waiter, "lock");
     let address = server.local_addr();
     let stopping = std::thread::spawn(move || server.shutdown(Duration::from_secs(10)));
     assert!(idle.read().is_err(), "who has not asked for anything is told nothing");
-    // The statement under way is answered once it can go on.
+    // The running statement completes once it is unblocked.
     *backend.held.lock().expect("no panic") = false;
     backend.released.notify_all();
     assert_eq!(waiter.read().expect("an answer").1[0], 0);
     assert!(stopping.join().expect("no panic"));
-    assert!(std::net::TcpStream::connect(address).is_err(), "nobody listens");
+    assert!(std::net::TcpStream::connect(address).is_err(), "the listener is closed");
     backend.wait_until_closed();
 }
 
 #[test]
-fn shutdown_interrupts_what_does_not_end() {
+fn shutdown_interrupts_statements_after_the_grace_period() {
     let (server, backend) = serve();
-    let mut client = Raw::login(server.local_addr());
+    let mut client = RawClient::login(server.local_addr());
     execute(&server, &mut client, "wait");
     let begin = Instant::now();
     assert!(!server.shutdown(Duration::from_millis(50)));
@@ -131,37 +131,37 @@ fn shutdown_interrupts_what_does_not_end() {
 #[test]
 fn close_all_closes_every_connection_and_accepts_new_ones() {
     let (server, backend) = serve();
-    let mut idle = Raw::login(server.local_addr());
-    let mut busy = Raw::login(server.local_addr());
+    let mut idle = RawClient::login(server.local_addr());
+    let mut busy = RawClient::login(server.local_addr());
     execute(&server, &mut busy, "wait");
     server.close_all();
     assert!(idle.read().is_err() && busy.read().is_err(), "without a word");
     backend.wait_until_closed();
-    Raw::login(server.local_addr()).ping();
+    RawClient::login(server.local_addr()).ping();
 }
 
 #[test]
-fn silence_beyond_the_timeout_ends_a_connection() {
+fn idle_connection_is_closed_after_the_timeout() {
     let limit = Duration::from_millis(100);
     let backend = TestBackend { connect_timeout: limit, wait_timeout: limit, ..TestBackend::default() };
-    let (server, backend) = serve_with(Config::default(), backend);
-    let mut client = Raw::login(server.local_addr());
+    let (server, backend) = serve_with(ServerOptions::default(), backend);
+    let mut client = RawClient::login(server.local_addr());
     assert_eq!(client.read_error().1, 4031);
-    let mut stranger = Raw::connect(server.local_addr());
+    let mut stranger = RawClient::connect(server.local_addr());
     assert!(stranger.is_closed());
     backend.wait_until_closed();
 }
 
 #[test]
-fn connections_beyond_the_limit_and_the_administrators_get_1040() {
+fn connections_over_the_limit_plus_one_get_1040() {
     let backend = TestBackend { max_connections: 2, ..TestBackend::default() };
-    let (server, _) = serve_with(Config::default(), backend);
+    let (server, _) = serve_with(ServerOptions::default(), backend);
     let address = server.local_addr();
-    let mut accepted = [(); 3].map(|()| Raw::login(address));
-    // Refused before anything is said.
-    assert_eq!(Raw::connect(address).greeting, b"\xff\x10\x04Too many connections");
-    accepted.iter_mut().for_each(Raw::ping);
+    let mut accepted = [(); 3].map(|()| RawClient::login(address));
+    // The error is sent instead of the greeting.
+    assert_eq!(RawClient::connect(address).greeting, b"\xff\x10\x04Too many connections");
+    accepted.iter_mut().for_each(RawClient::ping);
     drop(accepted);
     wait_for(&server, "room", |server| server.registry().is_empty());
-    Raw::login(address).ping();
+    RawClient::login(address).ping();
 }

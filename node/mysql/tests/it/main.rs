@@ -1,11 +1,11 @@
-//! The server over real sockets: with a real client, and with clients that break the rules.
+//! Integration tests over real sockets, with a real client and with clients that violate the protocol.
 
 mod backend;
 mod broken_clients;
 mod clients;
-mod crowd;
 mod fuzz;
 mod lifecycle;
+mod many_connections;
 mod raw;
-mod side_door;
+mod socket_handoff;
 mod tls;

@@ -1,4 +1,4 @@
-//! A client without manners: packets by hand.
+//! A low-level client that sends hand-built packets.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -9,19 +9,19 @@ use sha1::{Digest, Sha1};
 /// LONG_PASSWORD, PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION, PS_MULTI_RESULTS, PLUGIN_AUTH, and FOUND_ROWS.
 pub(crate) const CAPABILITIES: u32 = 1 | 2 | 1 << 9 | 1 << 13 | 1 << 15 | 1 << 18 | 1 << 19;
 
-pub(crate) struct Raw<Socket = TcpStream> {
+pub(crate) struct RawClient<Socket = TcpStream> {
     pub(crate) socket: Socket,
     pub(crate) salt: Vec<u8>,
     pub(crate) greeting: Vec<u8>,
 }
 
-impl Raw {
-    /// Connects and takes the greeting.
+impl RawClient {
+    /// Connects and reads the greeting.
     pub(crate) fn connect(address: SocketAddr) -> Self {
-        Self::greeted(TcpStream::connect(address).expect("a server"))
+        Self::from_socket(TcpStream::connect(address).expect("a server"))
     }
-    /// Takes the greeting that comes through a connection.
-    pub(crate) fn greeted(socket: TcpStream) -> Self {
+    /// Reads the greeting from an open socket.
+    pub(crate) fn from_socket(socket: TcpStream) -> Self {
         socket.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
         let mut raw = Self { socket, salt: Vec::new(), greeting: Vec::new() };
         let (_, greeting) = raw.read().expect("a greeting");
@@ -51,14 +51,14 @@ impl Raw {
         let response: Vec<u8> = once.iter().zip(&mask).map(|(a, b)| a ^ b).collect();
         self.send_response(user, &response, "mysql_native_password");
     }
-    /// Whether the server has closed the connection.
+    /// Returns whether the server has closed the connection.
     pub(crate) fn is_closed(&mut self) -> bool {
         matches!(self.socket.read(&mut [0; 16]), Ok(0) | Err(_))
     }
 }
 
-/// What every answer to the greeting begins with.
-pub(crate) fn head(capabilities: u32) -> Vec<u8> {
+/// Builds the fixed prefix of a handshake response.
+pub(crate) fn handshake_prefix(capabilities: u32) -> Vec<u8> {
     let mut payload = capabilities.to_le_bytes().to_vec();
     payload.extend_from_slice(&[0, 0, 0, 1, 45]);
     payload.extend_from_slice(&[0; 23]);
@@ -70,10 +70,10 @@ pub(crate) fn packet(sequence: u8, payload: &[u8]) -> Vec<u8> {
     [&[a, b, c, sequence], payload].concat()
 }
 
-impl<Socket: Read + Write> Raw<Socket> {
-    /// Answers the greeting.
+impl<Socket: Read + Write> RawClient<Socket> {
+    /// Sends a handshake response.
     pub(crate) fn send_response(&mut self, user: &str, response: &[u8], plugin: &str) {
-        let mut payload = head(CAPABILITIES);
+        let mut payload = handshake_prefix(CAPABILITIES);
         payload.extend_from_slice(user.as_bytes());
         payload.extend_from_slice(&[0, response.len() as u8]);
         payload.extend_from_slice(response);
@@ -84,7 +84,7 @@ impl<Socket: Read + Write> Raw<Socket> {
     pub(crate) fn write(&mut self, sequence: u8, payload: &[u8]) {
         self.socket.write_all(&packet(sequence, payload)).expect("the server takes it");
     }
-    /// A packet's sequence number and payload; an error at the end.
+    /// Reads a packet and returns its sequence number and payload. Fails at EOF.
     pub(crate) fn read(&mut self) -> io::Result<(u8, Vec<u8>)> {
         let mut header = [0; 4];
         self.socket.read_exact(&mut header)?;
@@ -93,7 +93,7 @@ impl<Socket: Read + Write> Raw<Socket> {
         self.socket.read_exact(&mut payload)?;
         Ok((sequence, payload))
     }
-    /// Reads an ERR packet: its sequence number, code, and the rest.
+    /// Reads an ERR packet and returns its sequence number, code and remaining text.
     pub(crate) fn read_error(&mut self) -> (u8, u16, String) {
         let (sequence, payload) = self.read().expect("an answer");
         assert_eq!(payload[0], 0xff, "an error");

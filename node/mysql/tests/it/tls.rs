@@ -3,27 +3,27 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_mysql::Config;
+use node_mysql::ServerOptions;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 
 use crate::backend::{TestBackend, serve_with};
-use crate::raw::{CAPABILITIES, Raw, head, packet};
+use crate::raw::{CAPABILITIES, RawClient, handshake_prefix, packet};
 
 const SSL: u32 = 1 << 11;
 
 fn configurations() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
-    let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
-    let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()));
+    let certified = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate");
+    let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der()));
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("versions")
         .with_no_client_auth()
-        .with_single_cert(vec![made.cert.der().clone()], key)
+        .with_single_cert(vec![certified.cert.der().clone()], key)
         .expect("a matching key");
     let mut roots = RootCertStore::empty();
-    roots.add(made.cert.der().clone()).expect("a root");
+    roots.add(certified.cert.der().clone()).expect("a root");
     let client = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")
@@ -32,34 +32,34 @@ fn configurations() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
     (Arc::new(server), Arc::new(client))
 }
 
-/// A login without a password.
+/// Builds a handshake response without a password.
 fn login(user: &str) -> Vec<u8> {
-    let mut payload = head(CAPABILITIES | SSL);
+    let mut payload = handshake_prefix(CAPABILITIES | SSL);
     payload.extend_from_slice(user.as_bytes());
     payload.extend_from_slice(b"\0\0mysql_native_password\0");
     payload
 }
 
-/// Asks for TLS and begins it in the same write, as some clients do.
-fn encrypt(raw: Raw, config: Arc<ClientConfig>) -> Raw<StreamOwned<ClientConnection, TcpStream>> {
+/// Sends the SSLRequest and the ClientHello in one write, as some clients do.
+fn encrypt(raw: RawClient, config: Arc<ClientConfig>) -> RawClient<StreamOwned<ClientConnection, TcpStream>> {
     let name = ServerName::try_from("localhost").expect("a name");
     let mut tls = ClientConnection::new(config, name).expect("a connection");
-    let mut first = packet(1, &head(CAPABILITIES | SSL));
+    let mut first = packet(1, &handshake_prefix(CAPABILITIES | SSL));
     tls.write_tls(&mut first).expect("a hello");
-    let Raw { mut socket, salt, greeting } = raw;
+    let RawClient { mut socket, salt, greeting } = raw;
     socket.write_all(&first).expect("taken");
-    Raw { socket: StreamOwned::new(tls, socket), salt, greeting }
+    RawClient { socket: StreamOwned::new(tls, socket), salt, greeting }
 }
 
 fn server(tls: Option<Arc<ServerConfig>>) -> (node_mysql::Server, Arc<TestBackend>) {
-    serve_with(Config { tls, ..Config::default() }, TestBackend::default())
+    serve_with(ServerOptions { tls, ..ServerOptions::default() }, TestBackend::default())
 }
 
 #[test]
 fn a_login_and_large_answers_go_through_tls() {
     let (tls, client) = configurations();
     let (server, _) = server(Some(tls));
-    let mut raw = encrypt(Raw::connect(server.local_addr()), client);
+    let mut raw = encrypt(RawClient::connect(server.local_addr()), client);
     raw.write(2, &login("careful"));
     let (sequence, answer) = raw.read().expect("an answer");
     assert_eq!((sequence, answer[0]), (3, 0));
@@ -72,19 +72,19 @@ fn a_login_and_large_answers_go_through_tls() {
 }
 
 #[test]
-fn a_token_is_asked_for_where_nobody_listens() {
+fn token_is_requested_only_over_tls() {
     let (tls, client) = configurations();
     let (server, _) = server(Some(tls));
     let token = format!("iam@{}\0", server.local_addr());
     for (token, first) in [(token.as_str(), 0), ("guessed\0", 0xff)] {
-        let mut raw = encrypt(Raw::connect(server.local_addr()), client.clone());
+        let mut raw = encrypt(RawClient::connect(server.local_addr()), client.clone());
         raw.write(2, &login("iam"));
         let (sequence, asked) = raw.read().expect("an answer");
         assert!(asked.starts_with(b"\xfemysql_clear_password\0"), "{asked:?}");
         raw.write(sequence + 1, token.as_bytes());
         assert_eq!(raw.read().expect("an answer").1[0], first);
     }
-    let mut raw = Raw::connect(server.local_addr());
+    let mut raw = RawClient::connect(server.local_addr());
     raw.send_response("iam", b"", "mysql_native_password");
     let (sequence, asked) = raw.read().expect("an answer");
     assert!(asked.starts_with(b"\xfemysql_native_password\0"), "{asked:?}");
@@ -93,20 +93,20 @@ fn a_token_is_asked_for_where_nobody_listens() {
 }
 
 #[test]
-fn a_client_may_take_its_time_between_asking_for_tls_and_beginning_it() {
+fn client_may_pause_between_ssl_request_and_tls_handshake() {
     let (tls, client) = configurations();
-    // In a crowd threads leave a silent client after ten milliseconds.
-    let config = Config { tls: Some(tls), park_above: 0, ..Config::default() };
+    // With many connections, an idle client is parked after ten milliseconds.
+    let config = ServerOptions { tls: Some(tls), park_above: 0, ..ServerOptions::default() };
     let (server, _) = serve_with(config, TestBackend::default());
-    let mut raw = Raw::connect(server.local_addr());
-    raw.write(1, &head(CAPABILITIES | SSL));
+    let mut raw = RawClient::connect(server.local_addr());
+    raw.write(1, &handshake_prefix(CAPABILITIES | SSL));
     raw.socket.set_read_timeout(Some(Duration::from_millis(100))).expect("a timeout");
     assert!(raw.socket.read(&mut [0]).is_err(), "neither an answer nor the end");
     raw.socket.set_read_timeout(None).expect("no timeout");
     let name = ServerName::try_from("localhost").expect("a name");
     let tls = ClientConnection::new(client, name).expect("a connection");
-    let Raw { socket, salt, greeting } = raw;
-    let mut raw = Raw { socket: StreamOwned::new(tls, socket), salt, greeting };
+    let RawClient { socket, salt, greeting } = raw;
+    let mut raw = RawClient { socket: StreamOwned::new(tls, socket), salt, greeting };
     raw.write(2, &login("careful"));
     assert_eq!(raw.read().expect("an answer").1[0], 0);
 }
@@ -115,7 +115,7 @@ fn a_client_may_take_its_time_between_asking_for_tls_and_beginning_it() {
 fn an_account_may_require_tls() {
     let (tls, _) = configurations();
     let (server, _) = server(Some(tls));
-    let mut raw = Raw::connect(server.local_addr());
+    let mut raw = RawClient::connect(server.local_addr());
     raw.send_response("careful", b"", "mysql_native_password");
     assert_eq!(raw.read_error().1, 1045);
 }
@@ -123,21 +123,21 @@ fn an_account_may_require_tls() {
 #[test]
 fn tls_is_not_offered_without_a_certificate_and_refused_if_asked_for() {
     let (server, _) = server(None);
-    let mut raw = Raw::connect(server.local_addr());
+    let mut raw = RawClient::connect(server.local_addr());
     let version = raw.greeting.iter().position(|byte| *byte == 0).expect("a version");
     let low = u16::from_le_bytes([raw.greeting[version + 14], raw.greeting[version + 15]]);
     assert_eq!(u32::from(low) & SSL, 0);
-    raw.write(1, &head(CAPABILITIES | SSL));
+    raw.write(1, &handshake_prefix(CAPABILITIES | SSL));
     assert_eq!(raw.read_error().1, 1043);
 }
 
 #[test]
-fn nonsense_in_place_of_tls_ends_only_its_own_connection() {
+fn invalid_tls_handshake_closes_only_that_connection() {
     let (tls, _) = configurations();
     let (server, _) = server(Some(tls));
-    let mut raw = Raw::connect(server.local_addr());
-    raw.write(1, &head(CAPABILITIES | SSL));
+    let mut raw = RawClient::connect(server.local_addr());
+    raw.write(1, &handshake_prefix(CAPABILITIES | SSL));
     raw.socket.write_all(b"this is no TLS at all").expect("taken");
     while raw.socket.read(&mut [0; 64]).is_ok_and(|count| count > 0) {}
-    Raw::login(server.local_addr()).ping();
+    RawClient::login(server.local_addr()).ping();
 }

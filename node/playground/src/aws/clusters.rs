@@ -1,4 +1,4 @@
-//! All clusters of a data directory, as the API of Amazon RDS wants them run.
+//! The set of clusters that the RDS API manages in one data directory.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,60 +6,61 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
 use crds::cluster::Mode;
 use crds::manifest::AuroraClusterManifest;
-use node_aws::platform::{Done, NewCluster, State};
+use node_aws::platform::{NewCluster, PlatformResult, ResourceState};
 
-use super::keeper::{Job, Keeper, Prepare};
-use crate::Error;
+use super::runner::{ClusterJob, ClusterRunner, FallibleTask};
+use crate::PlaygroundError;
 use crate::args::UpArgs;
-use crate::commands::system;
-use crate::container::Check;
-use crate::control::Order;
-use crate::layout::Layout;
+use crate::commands::system_error;
+use crate::container::ParameterCheck;
+use crate::control::ControlRequest;
+use crate::data_dir::DataDir;
 use crate::manifest;
-use crate::snapshots::Shelf;
+use crate::snapshots::SnapshotDir;
 
-/// What those hear who follow the clusters.
-pub(super) enum News {
+/// A notification to the thread that updates the RDS service.
+pub(super) enum ClusterNotification {
     Changed,
-    /// This one takes orders now, and knows none of those from before.
+    /// The named cluster has started and accepts control requests. It has none of the state from earlier
+    /// requests.
     Started(String),
-    End,
+    Shutdown,
 }
 
-pub(super) struct Clusters {
-    pub(super) root: Layout,
-    pub(super) own: Layout,
-    pub(super) check: Check,
-    /// One cluster, which somebody else runs for clients on other machines.
+pub(super) struct PlaygroundPlatform {
+    pub(super) root: DataDir,
+    pub(super) api_dir: DataDir,
+    pub(super) parameter_check: ParameterCheck,
+    /// Whether there is a single cluster that a container runs, with clients on other hosts.
     pub(super) adopted: bool,
-    news: mpsc::Sender<News>,
-    /// Arguments of `up` that all clusters get.
+    notifications: mpsc::Sender<ClusterNotification>,
+    /// Arguments of `up` common to all clusters.
     arguments: Vec<String>,
-    all: Arc<Mutex<BTreeMap<String, Keeper>>>,
+    all: Arc<Mutex<BTreeMap<String, ClusterRunner>>>,
 }
 
-/// Where there are clusters, or have been.
-fn places(root: &Layout) -> impl Iterator<Item = Layout> {
+/// Returns the directories that hold, or once held, a cluster.
+fn candidate_dirs(root: &DataDir) -> impl Iterator<Item = DataDir> {
     let entries = std::fs::read_dir(root.clusters_dir()).into_iter().flatten().flatten();
     let others = entries
         .filter(|entry| entry.path().is_dir())
-        .filter_map(|entry| Layout::of(Some(&entry.path())).ok());
+        .filter_map(|entry| DataDir::resolve(Some(&entry.path())).ok());
     std::iter::once(root.clone()).chain(others)
 }
 
-/// Where there are clusters.
-pub(super) fn homes(root: &Layout) -> Vec<Layout> {
-    places(root).filter(|home| matches!(home.record(), Ok(Some(_)))).collect()
+/// Returns the directories that currently hold a cluster.
+pub(super) fn cluster_dirs(root: &DataDir) -> Vec<DataDir> {
+    candidate_dirs(root).filter(|cluster_dir| matches!(cluster_dir.record(), Ok(Some(_)))).collect()
 }
 
-impl Clusters {
-    /// Knows of every cluster that is there; none runs yet.
+impl PlaygroundPlatform {
+    /// Discovers the existing clusters without starting them.
     pub(super) fn open(
         args: &UpArgs,
-        root: Layout,
-        check: Check,
-        news: mpsc::Sender<News>,
-    ) -> Result<Clusters, Error> {
+        root: DataDir,
+        check: ParameterCheck,
+        notifications: mpsc::Sender<ClusterNotification>,
+    ) -> Result<PlaygroundPlatform, PlaygroundError> {
         let mut arguments = vec!["--iam".to_owned(), "--wait".to_owned(), args.wait.to_string()];
         match &args.domain {
             Some(domain) => arguments.extend(["--domain".to_owned(), domain.as_str().to_owned()]),
@@ -69,127 +70,163 @@ impl Clusters {
             args.cache_bytes.iter().flat_map(|bytes| ["--cache-bytes".to_owned(), bytes.to_string()]),
         );
         arguments.extend(args.port.iter().flat_map(|port| ["--port".to_owned(), port.to_string()]));
-        let own = root.aws();
-        let clusters = Clusters { adopted: false, own, check, news, arguments, all: Arc::default(), root };
-        for home in homes(&clusters.root) {
-            let record = home.record()?.expect("homes have one");
-            let keeper = clusters.keep(record.cluster, home, State::Stopped)?;
-            clusters.all().insert(keeper.name.clone(), keeper);
+        let api_dir = root.aws_api_dir();
+        let clusters = PlaygroundPlatform {
+            adopted: false,
+            api_dir,
+            parameter_check: check,
+            notifications,
+            arguments,
+            all: Arc::default(),
+            root,
+        };
+        for cluster_dir in cluster_dirs(&clusters.root) {
+            let record = cluster_dir.record()?.expect("a cluster directory has a record");
+            let runner = clusters.new_runner(record.cluster, cluster_dir, ResourceState::Stopped)?;
+            clusters.all().insert(runner.name.clone(), runner);
         }
         Ok(clusters)
     }
 
-    /// The one cluster of a directory, which runs already or soon.
+    /// Manages the single cluster of a directory, which is already running or about to start.
     pub(super) fn adopt(
-        root: Layout,
+        root: DataDir,
         cluster: &str,
-        check: Check,
-        news: mpsc::Sender<News>,
-    ) -> Result<Clusters, Error> {
-        let (own, arguments, all) = (root.aws(), Vec::new(), Arc::default());
-        let clusters = Clusters { adopted: true, own, check, news, arguments, all, root };
-        let keeper = clusters.keep(cluster.to_owned(), clusters.root.clone(), State::Starting)?;
-        keeper.later(Job::Adopt);
-        clusters.all().insert(cluster.to_owned(), keeper);
+        check: ParameterCheck,
+        notifications: mpsc::Sender<ClusterNotification>,
+    ) -> Result<PlaygroundPlatform, PlaygroundError> {
+        let (api_dir, arguments, all) = (root.aws_api_dir(), Vec::new(), Arc::default());
+        let clusters = PlaygroundPlatform {
+            adopted: true,
+            api_dir,
+            parameter_check: check,
+            notifications,
+            arguments,
+            all,
+            root,
+        };
+        let runner =
+            clusters.new_runner(cluster.to_owned(), clusters.root.clone(), ResourceState::Starting)?;
+        runner.enqueue(ClusterJob::Adopt);
+        clusters.all().insert(cluster.to_owned(), runner);
         Ok(clusters)
     }
 
-    /// Refuses what can be done only where this process runs the clusters.
-    pub(super) fn own_only(&self, instead: &str) -> Done {
-        if self.adopted { Err(format!("not in a container: {instead}")) } else { Ok(()) }
+    /// Rejects an operation that requires this process to own the clusters. `instead` tells the user the
+    /// alternative.
+    pub(super) fn reject_in_container(&self, instead: &str) -> PlatformResult {
+        if self.adopted { Err(format!("not supported in a container: {instead}")) } else { Ok(()) }
     }
 
-    pub(super) fn keep(&self, name: String, home: Layout, state: State) -> Result<Keeper, Error> {
-        Keeper::new(name, home, state, self.news.clone()).map_err(system("start a thread"))
+    pub(super) fn new_runner(
+        &self,
+        name: String,
+        cluster_dir: DataDir,
+        state: ResourceState,
+    ) -> Result<ClusterRunner, PlaygroundError> {
+        ClusterRunner::new(name, cluster_dir, state, self.notifications.clone())
+            .map_err(system_error("start a thread"))
     }
 
-    pub(super) fn all(&self) -> MutexGuard<'_, BTreeMap<String, Keeper>> {
+    pub(super) fn all(&self) -> MutexGuard<'_, BTreeMap<String, ClusterRunner>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn keeper(&self, cluster: &str) -> Result<Keeper, String> {
-        self.all().get(cluster).cloned().ok_or_else(|| format!("there is no cluster {cluster}"))
+    pub(super) fn runner(&self, cluster: &str) -> Result<ClusterRunner, String> {
+        self.all().get(cluster).cloned().ok_or_else(|| format!("cluster {cluster} not found"))
     }
 
-    /// All keepers, for whoever removes one later.
-    pub(super) fn keepers(&self) -> Arc<Mutex<BTreeMap<String, Keeper>>> {
+    /// Returns a handle to the map of runners, so that a background job can remove one.
+    pub(super) fn shared_runners(&self) -> Arc<Mutex<BTreeMap<String, ClusterRunner>>> {
         self.all.clone()
     }
 
-    /// Starts the cluster of the manifest, and those that ran before, and waits until they are ready.
-    pub(super) fn begin(&self, args: &UpArgs) -> Result<(), Error> {
+    /// Starts the manifest's cluster and all clusters that were running before, and waits until they are
+    /// ready.
+    pub(super) fn start_all(&self, args: &UpArgs) -> Result<(), PlaygroundError> {
         let mut named = None;
         if let Some(file) = &args.file {
             let (manifest, origin) = manifest::read(Some(file), None)?;
-            let name = manifest::accept(manifest, origin)?.cluster.name.as_str().to_owned();
+            let name = manifest::validate_for_playground(manifest, origin)?.cluster.name.as_str().to_owned();
             if !self.all().contains_key(&name) {
-                let keeper = self.keep(name.clone(), self.free_home(&name), State::Creating)?;
-                self.all().insert(name.clone(), keeper);
+                let runner =
+                    self.new_runner(name.clone(), self.dir_for_new_cluster(&name), ResourceState::Creating)?;
+                self.all().insert(name.clone(), runner);
             }
             named = Some((name, vec!["--file".to_owned(), file.display().to_string()]));
         }
         let (done, started) = mpsc::channel();
         let names: Vec<String> = self.all().keys().cloned().collect();
         for name in names {
-            let asked = named.as_ref().filter(|(asked, _)| *asked == name);
-            if asked.is_some() || !self.stopped_file(&name).exists() {
-                let keeper = self.keeper(&name).map_err(Error::Refused)?;
-                // The directory may be a new one.
-                drop(keeper.layout.prepare()?);
-                let arguments = asked.map(|(_, arguments)| arguments.clone()).unwrap_or_default();
-                self.run(&name, arguments, Box::new(|| Ok(()))).map_err(Error::Refused)?;
-                keeper.later(Job::Order(Order::Ready));
-                keeper.later(Job::Pass(done.clone()));
+            let from_manifest = named.as_ref().filter(|(from_manifest, _)| *from_manifest == name);
+            if from_manifest.is_some() || !self.stopped_marker(&name).exists() {
+                let runner = self.runner(&name).map_err(PlaygroundError::Rejected)?;
+                // The directory may not exist yet.
+                drop(runner.layout.create_and_lock()?);
+                let arguments = from_manifest.map(|(_, arguments)| arguments.clone()).unwrap_or_default();
+                self.enqueue_start(&name, arguments, Box::new(|| Ok(())))
+                    .map_err(PlaygroundError::Rejected)?;
+                runner.enqueue(ClusterJob::Request(ControlRequest::WaitUntilReady));
+                runner.enqueue(ClusterJob::Barrier(done.clone()));
             }
         }
         drop(done);
         for () in started {}
-        let failed =
-            |name: &String| self.keeper(name).is_ok_and(|keeper| keeper.known().state == State::Failed);
+        let failed = |name: &String| {
+            self.runner(name).is_ok_and(|runner| runner.observed().state == ResourceState::Failed)
+        };
         match named.filter(|(name, _)| failed(name)) {
-            Some((name, _)) => Err(Error::Refused(format!("the cluster {name} did not start"))),
+            Some((name, _)) => Err(PlaygroundError::Rejected(format!("the cluster {name} did not start"))),
             None => Ok(()),
         }
     }
 
-    /// There while a cluster is stopped by its owner: it does not start by itself.
-    pub(super) fn stopped_file(&self, cluster: &str) -> PathBuf {
-        self.own.root().join(format!("{cluster}.stopped"))
+    /// Returns the path of a file that marks a cluster as stopped by the user, so that it is not started
+    /// automatically.
+    pub(super) fn stopped_marker(&self, cluster: &str) -> PathBuf {
+        self.api_dir.root().join(format!("{cluster}.stopped"))
     }
 
-    /// Has a cluster start with these arguments of `up`, once something else is done.
-    pub(super) fn run(&self, cluster: &str, more: Vec<String>, first: Prepare) -> Done {
-        let keeper = self.keeper(cluster)?;
-        let mut known = keeper.known();
-        if known.state != State::Creating {
-            known.state = State::Starting;
+    /// Queues a start of the cluster with these extra arguments of `up`. `prepare` runs first.
+    pub(super) fn enqueue_start(
+        &self,
+        cluster: &str,
+        extra_arguments: Vec<String>,
+        prepare: FallibleTask,
+    ) -> PlatformResult {
+        let runner = self.runner(cluster)?;
+        let mut state_guard = runner.observed();
+        if state_guard.state != ResourceState::Creating {
+            state_guard.state = ResourceState::Starting;
         }
-        drop(known);
-        keeper.later(Job::Start([self.arguments.clone(), more].concat(), first));
+        drop(state_guard);
+        runner.enqueue(ClusterJob::Start([self.arguments.clone(), extra_arguments].concat(), prepare));
         Ok(())
     }
 
-    /// Ends all clusters and waits until they have.
-    pub(super) fn end(&self) {
+    /// Stops all clusters and waits for them to exit.
+    pub(super) fn stop_all(&self) {
         let (done, ended) = mpsc::channel();
-        for keeper in self.all().values() {
-            keeper.later(Job::End(done.clone()));
+        for runner in self.all().values() {
+            runner.enqueue(ClusterJob::Shutdown(done.clone()));
         }
         drop(done);
-        // Each has its own copy of the sender, and drops it at its end.
+        // Each runner drops its clone of the sender when its cluster has stopped.
         for () in ended {}
     }
 
-    /// Where a new cluster will be: in the data directory itself if there is none.
-    pub(super) fn free_home(&self, name: &str) -> Layout {
-        let taken = self.all().values().any(|keeper| keeper.layout.root() == self.root.root());
+    /// Returns the directory for a new cluster: the data directory itself if no cluster uses it yet.
+    pub(super) fn dir_for_new_cluster(&self, name: &str) -> DataDir {
+        let taken = self.all().values().any(|runner| runner.layout.root() == self.root.root());
         match taken {
             false => self.root.clone(),
-            true => Layout::of(Some(&self.root.clusters_dir().join(name))).expect("it is absolute"),
+            true => {
+                DataDir::resolve(Some(&self.root.clusters_dir().join(name))).expect("the path is absolute")
+            }
         }
     }
 
-    /// The manifest of a cluster that a client wants.
+    /// Builds and validates the manifest for a cluster requested through the API.
     pub(super) fn manifest(new: &NewCluster) -> Result<AuroraClusterManifest, String> {
         let (mut manifest, _) = manifest::read(None, None).map_err(|error| error.to_string())?;
         manifest.metadata.name.clone_from(&new.name);
@@ -200,20 +237,22 @@ impl Clusters {
         if let Some(database) = &new.database {
             spec.database.clone_from(database);
         }
-        spec.parameters = manifest::as_written(&new.parameters);
-        spec.backtrack_window = new.window();
-        let accepted = manifest::accept(manifest.clone(), PathBuf::from("the request"));
+        spec.parameters = manifest::to_spec_parameters(&new.parameters);
+        spec.backtrack_window = new.backtrack_window_spec();
+        let accepted = manifest::validate_for_playground(manifest.clone(), PathBuf::from("the request"));
         accepted.map(|_| manifest).map_err(|error| error.to_string())
     }
 
-    /// Where a snapshot is, even a damaged one.
-    pub(super) fn shelf_of(&self, snapshot: &str) -> Option<Shelf> {
-        let mut all = self.shelves().into_iter();
-        all.find(|shelf| shelf.names().is_ok_and(|names| names.iter().any(|name| name == snapshot)))
+    /// Finds the directory that contains the named snapshot, even if the snapshot is corrupt.
+    pub(super) fn find_snapshot_dir(&self, snapshot: &str) -> Option<SnapshotDir> {
+        let mut all = self.snapshot_dirs().into_iter();
+        all.find(|snapshot_dir| {
+            snapshot_dir.names().is_ok_and(|names| names.iter().any(|name| name == snapshot))
+        })
     }
 
-    /// Snapshots outlive their clusters.
-    pub(super) fn shelves(&self) -> Vec<Shelf> {
-        places(&self.root).map(|home| Shelf::of(&home)).collect()
+    /// Returns all snapshot directories, including those of deleted clusters.
+    pub(super) fn snapshot_dirs(&self) -> Vec<SnapshotDir> {
+        candidate_dirs(&self.root).map(|cluster_dir| SnapshotDir::new(&cluster_dir)).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What the API of Amazon RDS wants done, as orders to playgrounds.
+//! Implements the RDS API's `Platform` by sending control requests to playgrounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,277 +9,307 @@ use crds::moments::When;
 use crds::node_api::Role;
 use jiff::Timestamp;
 use node_aws::platform::{
-    Cluster, CustomEndpoint, Done, Instance, NewCluster, Origin, Parameters, Platform, Refused, Snapshots,
-    State,
+    ClusterParameters, CustomEndpoint, DbCluster, DbInstance, NewCluster, ParameterRejection, Platform,
+    PlatformResult, ResourceState, RestoreSource, SnapshotListing,
 };
 
-use super::clusters::Clusters;
-use super::keeper::{Job, Keeper, Known, Prepare};
-use crate::clusters::begin_from;
-use crate::container::Refusal;
-use crate::control::Order;
-use crate::customs::Custom;
-use crate::layout::{Layout, LayoutError};
+use super::clusters::PlaygroundPlatform;
+use super::runner::{ClusterJob, ClusterRunner, FallibleTask, ObservedCluster};
+use crate::backup_commands::bootstrap_from_snapshot;
+use crate::container::ParameterError;
+use crate::control::ControlRequest;
+use crate::custom_endpoints::CustomEndpointSpec;
+use crate::data_dir::{DataDir, LayoutError};
 use crate::manifest;
-use crate::moments;
-use crate::snapshots::Shelf;
-use crate::status::{ArchiveReport, InstanceReport, ProcessState, Report};
+use crate::point_in_time;
+use crate::snapshots::SnapshotDir;
+use crate::status::{ArchiveReport, InstanceReport, ProcessState, StatusReport};
 
-/// In the order of their letters on Amazon's side.
+/// Zone names, in the order of AWS's availability zone letters.
 const ZONES: [&str; 3] = ["zone-1", "zone-2", "zone-3"];
 
-fn text(error: impl std::fmt::Display) -> String {
+fn error_text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-impl Platform for Clusters {
-    fn clusters(&self) -> Vec<Cluster> {
-        self.all().values().map(|keeper| shown(keeper, self.adopted)).collect()
+impl Platform for PlaygroundPlatform {
+    fn clusters(&self) -> Vec<DbCluster> {
+        self.all().values().map(|runner| to_db_cluster(runner, self.adopted)).collect()
     }
 
     fn writer(&self, cluster: &str) -> Option<(String, u16)> {
-        let keeper = self.keeper(cluster).ok()?;
-        let known = keeper.known();
-        let all = known.report.as_ref()?.instances.iter();
+        let runner = self.runner(cluster).ok()?;
+        let observed = runner.observed();
+        let all = observed.report.as_ref()?.instances.iter();
         let mut ready = all.filter(|instance| instance.state == ProcessState::Ready);
-        ready.find(|instance| writes(&known, instance)).map(|instance| (instance.host.clone(), instance.port))
+        ready
+            .find(|instance| is_writer(&observed, instance))
+            .map(|instance| (instance.host.clone(), instance.port))
     }
 
-    fn create(&self, new: NewCluster) -> Done {
-        self.own_only("it has one cluster, another one needs another container")?;
-        let manifest = Clusters::manifest(&new)?;
-        let file = self.own.root().join(format!("{}.json", new.name));
-        fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises")).map_err(text)?;
-        let home = self.free_home(&new.name);
-        // The directory is there from now on, with the password.
-        drop(home.prepare().map_err(text)?);
-        let mut more = vec!["--file".to_owned(), file.display().to_string(), "--no-instances".to_owned()];
-        more.extend(["--user".to_owned(), new.user.clone()]);
+    fn create(&self, new: NewCluster) -> PlatformResult {
+        self.reject_in_container(
+            "a container runs one cluster; start another container for another cluster",
+        )?;
+        let manifest = PlaygroundPlatform::manifest(&new)?;
+        let file = self.api_dir.root().join(format!("{}.json", new.name));
+        fs::write(&file, serde_json::to_string(&manifest).expect("plain data serialises"))
+            .map_err(error_text)?;
+        let cluster_dir = self.dir_for_new_cluster(&new.name);
+        // Create the directory now, so that the password can be written to it.
+        drop(cluster_dir.create_and_lock().map_err(error_text)?);
+        let mut extra_arguments =
+            vec!["--file".to_owned(), file.display().to_string(), "--no-instances".to_owned()];
+        extra_arguments.extend(["--user".to_owned(), new.user.clone()]);
         if let Some(port) = new.port {
-            more.extend(["--port".to_owned(), port.to_string()]);
+            extra_arguments.extend(["--port".to_owned(), port.to_string()]);
         }
         if let Some(password) = &new.password {
-            home.write_password(password).map_err(text)?;
+            cluster_dir.write_password(password).map_err(error_text)?;
         }
-        let cluster = manifest::accept(manifest, file).map_err(text)?.cluster;
-        let first: Prepare = match new.from {
+        let cluster = manifest::validate_for_playground(manifest, file).map_err(error_text)?.cluster;
+        let prepare: FallibleTask = match new.from {
             None => Box::new(|| Ok(())),
-            Some(Origin::Snapshot(name)) => {
+            Some(RestoreSource::DbSnapshot(name)) => {
                 let seed = self
-                    .shelf_of(&name)
-                    .ok_or_else(|| format!("there is no snapshot {name}"))?
+                    .find_snapshot_dir(&name)
+                    .ok_or_else(|| format!("snapshot {name} not found"))?
                     .dir()
                     .join(&name);
-                fs::copy(self.password_of(&name), home.password_file()).map_err(text)?;
-                more.extend(["--seed".to_owned(), seed.display().to_string()]);
-                let home = home.clone();
-                Box::new(move || begin_from(&seed, false, &home, &cluster).map_err(text))
-            }
-            Some(origin @ (Origin::Cluster(_) | Origin::Moment(..))) => {
-                let (source, moment) = match origin {
-                    Origin::Moment(source, moment) => (source, Some(moment)),
-                    Origin::Cluster(source) | Origin::Snapshot(source) => (source, None),
-                };
-                let source = self.keeper(&source)?;
-                home.take_password(&source.layout).map_err(text)?;
-                more.extend(["--seed".to_owned(), source.layout.snapshots_dir().display().to_string()]);
-                let home = home.clone();
+                fs::copy(self.snapshot_password_file(&name), cluster_dir.password_file())
+                    .map_err(error_text)?;
+                extra_arguments.extend(["--seed".to_owned(), seed.display().to_string()]);
+                let cluster_dir = cluster_dir.clone();
                 Box::new(move || {
-                    let snapshot = match moment {
-                        Some(moment) => moments::rebuild(&source.layout, When::At(moment)).map_err(text)?.0,
-                        None => source.now(&Order::Snapshot { name: None, hidden: true })?,
+                    bootstrap_from_snapshot(&seed, false, &cluster_dir, &cluster).map_err(error_text)
+                })
+            }
+            Some(origin @ (RestoreSource::LatestState(_) | RestoreSource::PointInTime(..))) => {
+                let (source, target_time) = match origin {
+                    RestoreSource::PointInTime(source, target_time) => (source, Some(target_time)),
+                    RestoreSource::LatestState(source) | RestoreSource::DbSnapshot(source) => (source, None),
+                };
+                let source = self.runner(&source)?;
+                cluster_dir.copy_password_from(&source.layout).map_err(error_text)?;
+                extra_arguments
+                    .extend(["--seed".to_owned(), source.layout.snapshots_dir().display().to_string()]);
+                let cluster_dir = cluster_dir.clone();
+                Box::new(move || {
+                    let snapshot = match target_time {
+                        Some(target_time) => {
+                            point_in_time::rebuild_snapshot(&source.layout, When::At(target_time))
+                                .map_err(error_text)?
+                                .0
+                        }
+                        None => source
+                            .request_and_refresh(&ControlRequest::Snapshot { name: None, hidden: true })?,
                     };
-                    let shelf = Shelf::of(&source.layout);
-                    let begun = begin_from(&shelf.dir().join(&snapshot), moment.is_none(), &home, &cluster)
-                        .map_err(text);
-                    shelf.forget(&snapshot).map_err(text)?;
-                    begun
+                    let snapshot_dir = SnapshotDir::new(&source.layout);
+                    let result = bootstrap_from_snapshot(
+                        &snapshot_dir.dir().join(&snapshot),
+                        target_time.is_none(),
+                        &cluster_dir,
+                        &cluster,
+                    )
+                    .map_err(error_text);
+                    snapshot_dir.remove(&snapshot).map_err(error_text)?;
+                    result
                 })
             }
         };
-        let keeper = self.keep(new.name.clone(), home, State::Creating).map_err(text)?;
-        self.all().insert(new.name.clone(), keeper);
-        self.run(&new.name, more, first)
+        let runner =
+            self.new_runner(new.name.clone(), cluster_dir, ResourceState::Creating).map_err(error_text)?;
+        self.all().insert(new.name.clone(), runner);
+        self.enqueue_start(&new.name, extra_arguments, prepare)
     }
 
-    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> Done {
-        self.own_only("remove the container and its volume")?;
-        let keeper = self.keeper(cluster)?;
-        keeper.known().state = State::Deleting;
-        let (name, layout, all) = (cluster.to_owned(), keeper.layout.clone(), self.keepers());
-        let files = [self.own.root().join(format!("{cluster}.json")), self.stopped_file(cluster)];
+    fn delete(&self, cluster: &str, final_snapshot: Option<&str>) -> PlatformResult {
+        self.reject_in_container("remove the container and its volume")?;
+        let runner = self.runner(cluster)?;
+        runner.observed().state = ResourceState::Deleting;
+        let (name, layout, all) = (cluster.to_owned(), runner.layout.clone(), self.shared_runners());
+        let files = [self.api_dir.root().join(format!("{cluster}.json")), self.stopped_marker(cluster)];
         let remove = Box::new(move || {
             let removed = remove(&layout, &files);
             all.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&name);
             removed
         });
-        keeper.later(Job::Delete { final_snapshot: final_snapshot.map(str::to_owned), remove });
+        runner.enqueue(ClusterJob::Delete { final_snapshot: final_snapshot.map(str::to_owned), remove });
         Ok(())
     }
 
-    fn start(&self, cluster: &str) -> Done {
-        let _ = fs::remove_file(self.stopped_file(cluster));
-        self.run(cluster, Vec::new(), Box::new(|| Ok(())))
+    fn start(&self, cluster: &str) -> PlatformResult {
+        let _ = fs::remove_file(self.stopped_marker(cluster));
+        self.enqueue_start(cluster, Vec::new(), Box::new(|| Ok(())))
     }
 
-    fn stop(&self, cluster: &str) -> Done {
-        self.own_only("stop the container")?;
-        let keeper = self.keeper(cluster)?;
-        fs::write(self.stopped_file(cluster), "").map_err(text)?;
-        keeper.known().state = State::Stopping;
-        keeper.later(Job::Stop);
+    fn stop(&self, cluster: &str) -> PlatformResult {
+        self.reject_in_container("stop the container")?;
+        let runner = self.runner(cluster)?;
+        fs::write(self.stopped_marker(cluster), "").map_err(error_text)?;
+        runner.observed().state = ResourceState::Stopping;
+        runner.enqueue(ClusterJob::Stop);
         Ok(())
     }
 
-    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> Done {
-        self.own_only("BOREALIS_INSTANCES says how many it begins with")?;
-        let keeper = self.keeper(cluster)?;
-        let mut known = keeper.known();
-        let there = known.report.as_ref().map_or(0, |report| report.instances.len());
-        if there + known.adding.len() >= usize::from(crate::roster::INSTANCES_MAX) {
-            return Err(format!("a cluster has {} instances at most", crate::roster::INSTANCES_MAX));
+    fn add_instance(&self, cluster: &str, name: &str, tier: u8) -> PlatformResult {
+        self.reject_in_container("set the number of instances with BOREALIS_INSTANCES")?;
+        let runner = self.runner(cluster)?;
+        let mut observed = runner.observed();
+        let instance_count = observed.report.as_ref().map_or(0, |report| report.instances.len());
+        if instance_count + observed.adding.len() >= usize::from(crate::roster::INSTANCES_MAX) {
+            return Err(format!("a cluster can have at most {} instances", crate::roster::INSTANCES_MAX));
         }
-        known.adding.insert(name.to_owned(), tier);
-        drop(known);
-        keeper.later(Job::Order(Order::AddInstance { name: name.to_owned(), tier }));
+        observed.adding.insert(name.to_owned(), tier);
+        drop(observed);
+        runner.enqueue(ClusterJob::Request(ControlRequest::AddInstance { name: name.to_owned(), tier }));
         Ok(())
     }
 
-    fn remove_instance(&self, cluster: &str, name: &str) -> Done {
-        self.own_only("it keeps its instances")?;
-        let keeper = self.keeper(cluster)?;
-        keeper.known().removing.insert(name.to_owned());
-        keeper.later(Job::Order(Order::RemoveInstance(name.to_owned())));
+    fn remove_instance(&self, cluster: &str, name: &str) -> PlatformResult {
+        self.reject_in_container("instances cannot be removed while the container runs")?;
+        let runner = self.runner(cluster)?;
+        runner.observed().removing.insert(name.to_owned());
+        runner.enqueue(ClusterJob::Request(ControlRequest::RemoveInstance(name.to_owned())));
         Ok(())
     }
 
-    fn restart_instance(&self, cluster: &str, name: &str) -> Done {
-        let keeper = self.keeper(cluster)?;
-        let mut known = keeper.known();
-        let pid = known.report.as_ref().and_then(|report| {
+    fn restart_instance(&self, cluster: &str, name: &str) -> PlatformResult {
+        let runner = self.runner(cluster)?;
+        let mut observed = runner.observed();
+        let pid = observed.report.as_ref().and_then(|report| {
             report.instances.iter().find(|instance| instance.name == name).and_then(|instance| instance.pid)
         });
-        known.restarting.insert(name.to_owned(), pid);
-        drop(known);
-        keeper.later(Job::Restart(name.to_owned()));
+        observed.restarting.insert(name.to_owned(), pid);
+        drop(observed);
+        runner.enqueue(ClusterJob::Restart(name.to_owned()));
         Ok(())
     }
 
-    fn fail_over(&self, cluster: &str, to: Option<&str>) -> Done {
-        self.keeper(cluster)?.now(&Order::FailOver(to.map(str::to_owned))).map(drop)
+    fn fail_over(&self, cluster: &str, to: Option<&str>) -> PlatformResult {
+        self.runner(cluster)?.request_and_refresh(&ControlRequest::FailOver(to.map(str::to_owned))).map(drop)
     }
 
-    fn backtrack(&self, cluster: &str, to: Timestamp) -> Done {
-        let keeper = self.keeper(cluster)?;
-        moments::find(&keeper.layout, When::At(to)).map_err(text)?;
-        keeper.known().state = State::Backtracking;
-        keeper.later(Job::Backtrack(to));
+    fn backtrack(&self, cluster: &str, to: Timestamp) -> PlatformResult {
+        let runner = self.runner(cluster)?;
+        point_in_time::find_restore_point(&runner.layout, When::At(to)).map_err(error_text)?;
+        runner.observed().state = ResourceState::Backtracking;
+        runner.enqueue(ClusterJob::Backtrack(to));
         Ok(())
     }
 
-    fn go_by(
+    fn apply_parameters(
         &self,
         cluster: &str,
-        parameters: Option<&Parameters>,
+        parameters: Option<&ClusterParameters>,
         tiers: &BTreeMap<String, u8>,
-    ) -> Result<Vec<String>, Refused> {
-        let Parameters { values, at_restart } = parameters.cloned().unwrap_or_default();
-        let order =
-            Order::Settings { parameters: parameters.map(|_| values), at_restart, tiers: tiers.clone() };
-        let keeper = self.keeper(cluster)?;
-        let state = keeper.known().state;
+    ) -> Result<Vec<String>, ParameterRejection> {
+        let ClusterParameters { values, pending_reboot: at_restart } =
+            parameters.cloned().unwrap_or_default();
+        let request = ControlRequest::ApplySettings {
+            parameters: parameters.map(|_| values),
+            at_restart,
+            tiers: tiers.clone(),
+        };
+        let runner = self.runner(cluster)?;
+        let state = runner.observed().state;
         let waiting = match state {
-            State::Available => keeper.now(&order)?,
-            State::Stopped | State::Failed => {
-                note(&keeper.layout, parameters.map(|all| &all.values), tiers).map_err(text)?;
+            ResourceState::Available => runner.request_and_refresh(&request)?,
+            ResourceState::Stopped | ResourceState::Failed => {
+                record_settings_while_stopped(&runner.layout, parameters.map(|all| &all.values), tiers)
+                    .map_err(error_text)?;
                 String::new()
             }
-            // As soon as it takes orders.
+            // Apply the settings as soon as the cluster accepts control requests.
             _ => {
-                keeper.later(Job::Order(order));
+                runner.enqueue(ClusterJob::Request(request));
                 String::new()
             }
         };
         Ok(waiting.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect())
     }
 
-    fn change_password(&self, cluster: &str, password: &str) -> Done {
-        self.own_only("ALTER USER changes the password of root")?;
-        self.keeper(cluster)?.now(&Order::Password(password.to_owned())).map(drop)
+    fn change_password(&self, cluster: &str, password: &str) -> PlatformResult {
+        self.reject_in_container("change the root password with ALTER USER")?;
+        self.runner(cluster)?.request_and_refresh(&ControlRequest::SetPassword(password.to_owned())).map(drop)
     }
 
-    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, _: &str) -> Done {
+    fn set_endpoints(&self, cluster: &str, endpoints: Vec<CustomEndpoint>, _: &str) -> PlatformResult {
         let custom = |endpoint: CustomEndpoint| {
             let CustomEndpoint { name, only_readers, instances, except } = endpoint;
-            Custom { name, only_readers, instances, except }
+            CustomEndpointSpec { name, only_readers, instances, except }
         };
-        let order = Order::Customs(endpoints.into_iter().map(custom).collect());
-        self.keeper(cluster)?.now(&order).map(drop)
+        let request = ControlRequest::SetCustomEndpoints(endpoints.into_iter().map(custom).collect());
+        self.runner(cluster)?.request_and_refresh(&request).map(drop)
     }
 
-    fn check_parameter(&self, name: &str, value: &str) -> Done {
-        (self.check)(name, value).map_err(|refusal| match refusal {
-            Refusal::Unknown => format!("Could not find parameter with name: {name}"),
-            Refusal::Value(why) => format!("Invalid parameter value: {value} for: {name}: {why}"),
+    fn check_parameter(&self, name: &str, value: &str) -> PlatformResult {
+        (self.parameter_check)(name, value).map_err(|refusal| match refusal {
+            ParameterError::Unknown => format!("Could not find parameter with name: {name}"),
+            ParameterError::InvalidValue(reason) => {
+                format!("Invalid parameter value: {value} for: {name}: {reason}")
+            }
         })
     }
 
-    fn take_snapshot(&self, cluster: &str, name: &str) -> Done {
-        let keeper = self.keeper(cluster)?;
-        // One that the playground's own command has made would pass for the new one.
-        if let Some(shelf) = self.shelf_of(name) {
+    fn take_snapshot(&self, cluster: &str, name: &str) -> PlatformResult {
+        let runner = self.runner(cluster)?;
+        // A snapshot of the same name created with the CLI would be mistaken for the new one.
+        if let Some(snapshot_dir) = self.find_snapshot_dir(name) {
             return Err(format!(
-                "there is a snapshot {name} in {:?} already: choose another name",
-                shelf.dir()
+                "snapshot {name} already exists in {:?}: choose another name",
+                snapshot_dir.dir()
             ));
         }
-        fs::copy(keeper.layout.password_file(), self.password_of(name)).map_err(text)?;
-        keeper.known().snapshotting.insert(name.to_owned());
-        keeper.later(Job::Snapshot(name.to_owned()));
+        fs::copy(runner.layout.password_file(), self.snapshot_password_file(name)).map_err(error_text)?;
+        runner.observed().snapshotting.insert(name.to_owned());
+        runner.enqueue(ClusterJob::Snapshot(name.to_owned()));
         Ok(())
     }
 
-    fn delete_snapshot(&self, name: &str) -> Done {
-        if self.snapshotting().contains(name) && self.shelf_of(name).is_none() {
-            return Err("it is still being made".to_owned());
+    fn delete_snapshot(&self, name: &str) -> PlatformResult {
+        if self.snapshotting().contains(name) && self.find_snapshot_dir(name).is_none() {
+            return Err("the snapshot is still being created".to_owned());
         }
-        let _ = fs::remove_file(self.password_of(name));
+        let _ = fs::remove_file(self.snapshot_password_file(name));
         // A failed snapshot has no files.
-        self.shelf_of(name).map_or(Ok(()), |shelf| shelf.forget(name).map_err(text))
+        self.find_snapshot_dir(name)
+            .map_or(Ok(()), |snapshot_dir| snapshot_dir.remove(name).map_err(error_text))
     }
 
-    fn snapshots(&self) -> Snapshots {
-        // In this order, so that one that completes in between is not taken for failed.
+    fn snapshots(&self) -> SnapshotListing {
+        // Read the pending snapshots first, so that one that completes in between is not reported as failed.
         let creating = self.snapshotting();
-        let Ok(all) = self.shelves().iter().map(Shelf::all).collect::<Result<Vec<_>, _>>() else {
-            return Snapshots::Unknown;
+        let Ok(all) = self.snapshot_dirs().iter().map(SnapshotDir::list).collect::<Result<Vec<_>, _>>()
+        else {
+            return SnapshotListing::Unknown;
         };
         let complete = all.into_iter().flatten().filter(|(_, seed)| seed.is_some()).map(|(name, _)| name);
-        Snapshots::Ordered { complete: complete.collect(), creating }
+        SnapshotListing::RequestedOnly { complete: complete.collect(), creating }
     }
 }
 
-impl Clusters {
-    /// The snapshots that are being made.
+impl PlaygroundPlatform {
+    /// Returns the names of the snapshots being created.
     fn snapshotting(&self) -> BTreeSet<String> {
-        self.all().values().flat_map(|keeper| keeper.known().snapshotting.clone()).collect()
+        self.all().values().flat_map(|runner| runner.observed().snapshotting.clone()).collect()
     }
 
-    /// The password of the cluster that the snapshot is of.
-    fn password_of(&self, snapshot: &str) -> PathBuf {
-        self.own.root().join(format!("{snapshot}.password"))
+    /// Returns the path of the file that holds the password of the snapshot's source cluster.
+    fn snapshot_password_file(&self, snapshot: &str) -> PathBuf {
+        self.api_dir.root().join(format!("{snapshot}.password"))
     }
 }
 
-/// Writes down what a cluster is to go by that does not run.
-fn note(
-    layout: &Layout,
+/// Saves parameters and promotion tiers for the next start of a stopped cluster.
+fn record_settings_while_stopped(
+    layout: &DataDir,
     parameters: Option<&BTreeMap<String, String>>,
     tiers: &BTreeMap<String, u8>,
 ) -> Result<(), LayoutError> {
     let Some(mut record) = layout.record()? else { return Ok(()) };
     if let Some(parameters) = parameters {
-        record.spec.parameters = manifest::as_written(parameters);
+        record.spec.parameters = manifest::to_spec_parameters(parameters);
     }
     for instance in record.roster.iter_mut().flatten() {
         instance.tier = tiers.get(&instance.name).copied().unwrap_or(instance.tier);
@@ -287,24 +317,24 @@ fn note(
     layout.write_record(&record)
 }
 
-fn remove(layout: &Layout, files: &[PathBuf]) -> Result<(), String> {
-    let held = layout.hold_after_its_end().map_err(text)?;
-    layout.remove(held).map_err(text)?;
+fn remove(layout: &DataDir, files: &[PathBuf]) -> Result<(), String> {
+    let dir_lock = layout.lock_after_supervisor_exits().map_err(error_text)?;
+    layout.remove(dir_lock).map_err(error_text)?;
     for file in files.iter().filter(|file| file.exists()) {
-        fs::remove_file(file).map_err(text)?;
+        fs::remove_file(file).map_err(error_text)?;
     }
     Ok(())
 }
 
-/// A cluster as the API sees it.
-fn shown(keeper: &Keeper, elsewhere: bool) -> Cluster {
-    let known = keeper.known();
-    let record = keeper.layout.record().ok().flatten();
-    let report = known.report.as_ref();
-    // By its name, if it has one.
+/// Converts a cluster's observed state to the RDS API's view of it.
+fn to_db_cluster(runner: &ClusterRunner, in_container: bool) -> DbCluster {
+    let observed = runner.observed();
+    let record = runner.layout.record().ok().flatten();
+    let report = observed.report.as_ref();
+    // Prefer an endpoint's DNS name to its address.
     let host = |address: &str| {
-        if elsewhere {
-            // Clients reach it as they have reached the API.
+        if in_container {
+            // An empty host means the one that the client used to reach the API.
             return String::new();
         }
         let named = report.and_then(|report| report.hosts.iter().find(|host| host.address == address));
@@ -312,22 +342,22 @@ fn shown(keeper: &Keeper, elsewhere: bool) -> Cluster {
     };
     let cluster = report.and_then(|report| report.cluster.as_ref());
     let any = report.and_then(|report| report.instances.first());
-    let mut instances: Vec<Instance> = Vec::new();
+    let mut instances: Vec<DbInstance> = Vec::new();
     for instance in report.into_iter().flat_map(|report| &report.instances) {
-        instances.push(Instance {
+        instances.push(DbInstance {
             name: instance.name.clone(),
-            state: state_of(&known, instance),
-            writer: writes(&known, instance),
+            state: instance_state(&observed, instance),
+            writer: is_writer(&observed, instance),
             host: host(&instance.host),
             port: instance.port,
             zone: ZONES.iter().position(|zone| *zone == instance.zone).map_or(0, |zone| zone as u8),
             tier: instance.tier,
-            run: instance.pid.unwrap_or(0).into(),
+            incarnation: instance.pid.unwrap_or(0).into(),
         });
     }
-    for (name, tier) in &known.adding {
-        let (state, host) = (State::Creating, String::new());
-        instances.push(Instance {
+    for (name, tier) in &observed.adding {
+        let (state, host) = (ResourceState::Creating, String::new());
+        instances.push(DbInstance {
             name: name.clone(),
             state,
             writer: false,
@@ -335,58 +365,65 @@ fn shown(keeper: &Keeper, elsewhere: bool) -> Cluster {
             port: 0,
             zone: 0,
             tier: *tier,
-            run: 0,
+            incarnation: 0,
         });
     }
     let multi_master = match (report, &record) {
-        (Some(Report { mode, .. }), _) => *mode == Mode::MultiMaster,
+        (Some(StatusReport { mode, .. }), _) => *mode == Mode::MultiMaster,
         (None, Some(record)) => record.spec.mode == Mode::MultiMaster,
         (None, None) => false,
     };
     let user = report.map(|report| report.credentials.user.clone());
     let user = user.or_else(|| record.and_then(|record| record.user));
-    Cluster {
-        name: keeper.name.clone(),
-        state: known.state,
+    DbCluster {
+        name: runner.name.clone(),
+        state: observed.state,
         multi_master,
-        user: user.unwrap_or_else(|| crate::commands::USER.to_owned()),
+        user: user.unwrap_or_else(|| crate::commands::DEFAULT_USER.to_owned()),
         port: cluster.map(|at| at.port).or(any.map(|one| one.port)).unwrap_or(3306),
         endpoint: cluster.map(|at| host(&at.host)),
-        // Its port is another one there, which the API cannot say.
+        // In a container the reader endpoint has a different port, which the API cannot express.
         reader: report
             .and_then(|report| report.reader.as_ref())
-            .filter(|_| !elsewhere)
+            .filter(|_| !in_container)
             .map(|at| host(&at.host)),
-        customs: report
+        custom_endpoints: report
             .into_iter()
-            .flat_map(|report| &report.customs)
+            .flat_map(|report| &report.custom_endpoints)
             .map(|custom| (custom.name.clone(), host(&custom.address)))
             .collect(),
         instances,
-        restorable: report.and_then(|report| report.archive.as_ref()).and_then(restorable),
-        backtrack_failed: known.backtrack_failed,
+        restorable_range: report.and_then(|report| report.archive.as_ref()).and_then(restorable_time_range),
+        backtrack_failed: observed.backtrack_failed,
     }
 }
 
-fn restorable(archive: &ArchiveReport) -> Option<(Timestamp, Timestamp)> {
-    let time = |moment: Option<u64>| Timestamp::from_millisecond(i64::try_from(moment?).ok()?).ok();
+fn restorable_time_range(archive: &ArchiveReport) -> Option<(Timestamp, Timestamp)> {
+    let time = |unix_ms: Option<u64>| Timestamp::from_millisecond(i64::try_from(unix_ms?).ok()?).ok();
     Some((time(archive.earliest_restorable_time)?, time(archive.latest_restorable_time)?))
 }
 
-fn writes(known: &Known, instance: &InstanceReport) -> bool {
-    known.state == State::Available && instance.role == Role::Writer
+fn is_writer(observed: &ObservedCluster, instance: &InstanceReport) -> bool {
+    observed.state == ResourceState::Available && instance.role == Role::Writer
 }
 
-fn state_of(known: &Known, instance: &InstanceReport) -> State {
+fn instance_state(observed: &ObservedCluster, instance: &InstanceReport) -> ResourceState {
     let name = &instance.name;
-    match (known.state, instance.state) {
-        _ if known.removing.contains(name) => State::Deleting,
-        (State::Available, _) if known.restarting.contains_key(name) => State::Rebooting,
-        (State::Available | State::Starting, ProcessState::Ready) => State::Available,
-        (State::Available | State::Starting, ProcessState::Starting | ProcessState::Unready) => {
-            if known.served.contains(name) { State::Rebooting } else { State::Creating }
+    match (observed.state, instance.state) {
+        _ if observed.removing.contains(name) => ResourceState::Deleting,
+        (ResourceState::Available, _) if observed.restarting.contains_key(name) => ResourceState::Rebooting,
+        (ResourceState::Available | ResourceState::Starting, ProcessState::Ready) => ResourceState::Available,
+        (
+            ResourceState::Available | ResourceState::Starting,
+            ProcessState::Starting | ProcessState::Unready,
+        ) => {
+            if observed.ever_ready.contains(name) {
+                ResourceState::Rebooting
+            } else {
+                ResourceState::Creating
+            }
         }
-        (State::Available | State::Starting, _) => State::Stopped,
-        (of_cluster, _) => of_cluster,
+        (ResourceState::Available | ResourceState::Starting, _) => ResourceState::Stopped,
+        (cluster_state, _) => cluster_state,
     }
 }

@@ -1,26 +1,34 @@
-//! Where a container keeps its data when MySQL's option `datadir` is set.
+//! Chooses a container's data directory when the MySQL option `datadir` is set.
 //!
-//! Earlier releases ignored the option. A container that started then must still start, with its rows, so the option gives
-//! way, with a warning, to a cluster in the usual directory and wherever it names a directory that cannot be used.
+//! Earlier releases ignored the option, and containers created by them must still find their data. The option
+//! is therefore ignored, with a warning, if the default directory already holds a cluster or if the requested
+//! directory is unusable.
 
 use std::path::Path;
 
-use crate::layout::{Layout, LayoutError};
+use crate::data_dir::{DataDir, LayoutError};
 
-/// The data directory, and the reason if it is not the requested one.
-pub(super) fn choose(usual: &Path, requested: Option<&str>) -> Result<(Layout, Option<String>), LayoutError> {
-    let usual = Layout::of(Some(usual))?;
-    let Some(requested) = requested else { return Ok((usual, None)) };
-    let requested = Layout::of(Some(Path::new(requested)))?;
-    if requested.root() == usual.root() || requested.has_record() {
+/// Returns the data directory, and a warning if it is not the requested one.
+pub(super) fn choose_data_dir(
+    default_dir: &Path,
+    requested: Option<&str>,
+) -> Result<(DataDir, Option<String>), LayoutError> {
+    let default_dir = DataDir::resolve(Some(default_dir))?;
+    let Some(requested) = requested else { return Ok((default_dir, None)) };
+    let requested = DataDir::resolve(Some(Path::new(requested)))?;
+    if requested.root() == default_dir.root() || requested.has_record() {
         return Ok((requested, None));
     }
-    let reason = match usual.has_record() {
-        true => "that directory has a cluster already; to move it, stop the container and move all its files"
-            .to_owned(),
-        false => match requested.prepare() {
-            Ok(_) | Err(LayoutError::Running { .. }) => return Ok((requested, None)),
-            Err(LayoutError::Foreign { .. }) => "the directory has other files; name an empty one".to_owned(),
+    let reason = match default_dir.has_record() {
+        true => {
+            "that directory already holds a cluster; to move it, stop the container and move all its files"
+                .to_owned()
+        }
+        false => match requested.create_and_lock() {
+            Ok(_) | Err(LayoutError::AlreadyRunning { .. }) => return Ok((requested, None)),
+            Err(LayoutError::NotADataDir { .. }) => {
+                "the directory contains other files; specify an empty one".to_owned()
+            }
             Err(LayoutError::Io { action, path, source }) => format!("cannot {action} {path:?}: {source}"),
             Err(error) => return Err(error),
         },
@@ -28,9 +36,9 @@ pub(super) fn choose(usual: &Path, requested: Option<&str>) -> Result<(Layout, O
     let warning = format!(
         "datadir {:?} has no effect, and the data is in {:?}: {reason}",
         requested.root(),
-        usual.root()
+        default_dir.root()
     );
-    Ok((usual, Some(warning)))
+    Ok((default_dir, Some(warning)))
 }
 
 #[cfg(test)]
@@ -40,11 +48,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_option_counts_unless_it_would_hide_a_cluster_or_cannot_be_used() {
+    fn datadir_applies_unless_unusable_or_hiding_an_existing_cluster() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let chosen = |requested: &str| {
             let (layout, warning) =
-                choose(&dir.path().join("usual"), dir.path().join(requested).to_str()).expect("chosen");
+                choose_data_dir(&dir.path().join("usual"), dir.path().join(requested).to_str())
+                    .expect("chosen");
             (
                 layout.root().strip_prefix(dir.path()).expect("it is inside").display().to_string(),
                 warning.is_some(),

@@ -1,5 +1,6 @@
-//! What happens between a cluster that is ready and the first client: accounts, database and scripts of a first start, and the
-//! lines in the log that clients wait for.
+//! Container initialization, which runs after the cluster is ready and before the first client is accepted.
+//! On the first start it creates the accounts and the database and runs the scripts. It also prints the log
+//! lines that clients wait for.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -15,21 +16,21 @@ use flate2::read::MultiGzDecoder;
 use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 
-use super::settings::{FirstStart, RootPassword};
-use super::{ContainerError, Place, USER};
-use crate::Error;
-use crate::control::{self, Answer, ControlError, Order};
-use crate::layout::{LayoutError, random_password};
-use crate::start::Doors;
-use crate::status::Report;
+use super::settings::{InitSettings, RootPassword};
+use super::{ContainerError, INTERNAL_USER, InstanceAddress};
+use crate::PlaygroundError;
+use crate::control::{self, ControlError, ControlRequest, ControlResponse};
+use crate::data_dir::{LayoutError, random_password};
+use crate::start::PendingEndpoints;
+use crate::status::StatusReport;
 
-/// Pause between two looks at whether the cluster listens for orders yet.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// How long one question whether all is ready may take.
-const PATIENCE: Duration = Duration::from_secs(10);
-const END_PATIENCE: Duration = Duration::from_secs(60);
-/// What scripts that are no programs of their own find in the shell, as in MySQL's image.
-const SHELL: &str = r#"
+/// Interval between checks of whether the supervisor accepts control requests.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Timeout for one readiness request.
+const READY_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Shell functions available to sourced (non-executable) scripts, as in the MySQL image.
+const SHELL_PRELUDE: &str = r#"
 mysql_note() { echo "$*"; }
 mysql_warn() { echo "$*" >&2; }
 mysql_error() { echo "$*" >&2; exit 1; }
@@ -40,45 +41,54 @@ docker_process_sql() {
 . "$0"
 "#;
 
-/// The thread of the endpoints, if it came to that.
-pub(super) type Opened = Result<Option<JoinHandle<()>>, Error>;
+/// The endpoint thread, or `None` if the cluster stopped before the endpoints opened.
+pub(super) type InitResult = Result<Option<JoinHandle<()>>, PlaygroundError>;
 
-/// What is needed between the start of the processes and that of the endpoints.
-pub(super) struct FirstStep {
-    /// Where the supervisor takes orders.
+/// Initializes the cluster after its processes start and before its endpoints open.
+pub(super) struct Initializer {
+    /// The supervisor's control socket.
     pub(super) socket: PathBuf,
-    /// Of the cluster's own user.
+    /// Password of the internal account.
     pub(super) password: String,
-    pub(super) instances: Vec<Place>,
+    pub(super) instances: Vec<InstanceAddress>,
     pub(super) scripts: PathBuf,
-    /// A file that is there until a first start is complete.
-    pub(super) unfinished: PathBuf,
+    /// A file that exists until initialization is complete.
+    pub(super) in_progress_marker: PathBuf,
 }
 
-impl FirstStep {
-    /// Waits for the cluster, completes a first start and opens the endpoints, whose thread is the outcome; nothing if the
-    /// cluster ended before. Ends the cluster where that fails.
-    pub(super) fn take(self, first: Option<FirstStart>, doors: Doors, outcome: &Sender<Opened>) {
-        let opened = self.prepare_and_open(first, doors);
+impl Initializer {
+    /// Waits for the cluster, initializes it on the first start, opens the endpoints and sends the result to
+    /// `outcome`. Shuts the cluster down on failure.
+    pub(super) fn run(
+        self,
+        first: Option<InitSettings>,
+        pending_endpoints: PendingEndpoints,
+        outcome: &Sender<InitResult>,
+    ) {
+        let opened = self.initialize_and_open_endpoints(first, pending_endpoints);
         let failed = opened.is_err();
-        // Whoever started this waits for the cluster's end before it looks.
+        // The receiver reads the result only after the cluster has stopped.
         let _ = outcome.send(opened);
         if failed {
-            // If it does not listen any more it ends already.
-            let _ = control::ask(&self.socket, &Order::Down, END_PATIENCE);
+            // If the request fails, the supervisor is already exiting.
+            let _ = control::send_request(&self.socket, &ControlRequest::Down, SHUTDOWN_TIMEOUT);
         }
     }
 
-    fn prepare_and_open(&self, first: Option<FirstStart>, doors: Doors) -> Opened {
-        let Some(report) = self.wait(&doors)? else { return Ok(None) };
+    fn initialize_and_open_endpoints(
+        &self,
+        first: Option<InitSettings>,
+        pending_endpoints: PendingEndpoints,
+    ) -> InitResult {
+        let Some(report) = self.wait_until_ready(&pending_endpoints)? else { return Ok(None) };
         let writer = report.instances.iter().find(|instance| instance.role == Role::Writer);
         let writer = writer.and_then(|writer| self.instances.iter().find(|(name, _)| *name == writer.name));
-        let (_, address) = writer.expect("a cluster that is ready has a writer");
+        let (_, address) = writer.expect("a ready cluster has a writer");
         let login = OptsBuilder::new()
             .ip_or_hostname(Some(address.ip().to_string()))
             .tcp_port(address.port())
             .prefer_socket(false)
-            .user(Some(USER))
+            .user(Some(INTERNAL_USER))
             .pass(Some(&self.password));
         let failed = |statement: &str| {
             let statement = statement.to_owned();
@@ -89,12 +99,12 @@ impl FirstStep {
             session.query_first("SELECT VERSION()").map_err(failed("SELECT VERSION()"))?;
         let version = version.unwrap_or_default();
         if let Some(first) = first {
-            say_ready(&version, 0);
+            log_ready_for_connections(&version, 0);
             let mut run = |statement: String| {
-                session.query_drop(&statement).map_err(failed(without_password(&statement)))
+                session.query_drop(&statement).map_err(failed(redact_password(&statement)))
             };
             let password = match &first.root_password {
-                RootPassword::Given(password) => password.clone(),
+                RootPassword::Explicit(password) => password.clone(),
                 RootPassword::Random => {
                     let password = random_password()?;
                     println!("[Note] [Entrypoint]: GENERATED ROOT PASSWORD: {password}");
@@ -103,30 +113,38 @@ impl FirstStep {
             };
             first.statements(&password).into_iter().try_for_each(&mut run)?;
             for path in scripts(&self.scripts).map_err(LayoutError::io("read", &self.scripts))? {
-                let client =
-                    Client { port: address.port(), password: &password, database: first.database.as_deref() };
+                let client = ScriptRunner {
+                    port: address.port(),
+                    password: &password,
+                    database: first.database.as_deref(),
+                };
                 client.run(&path)?;
             }
-            first.last_statement().into_iter().try_for_each(&mut run)?;
-            std::fs::remove_file(&self.unfinished).map_err(LayoutError::io("remove", &self.unfinished))?;
+            first.final_statement().into_iter().try_for_each(&mut run)?;
+            std::fs::remove_file(&self.in_progress_marker)
+                .map_err(LayoutError::io("remove", &self.in_progress_marker))?;
             println!("[Note] [Entrypoint]: MySQL init process done. Ready for start up.");
         }
-        let endpoints = doors.open()?;
-        say_endpoints(&report);
+        let endpoints = pending_endpoints.open()?;
+        log_endpoints(&report);
         let first = report.cluster.map_or(report.instances[0].port, |cluster| cluster.port);
-        say_ready(&version, first);
+        log_ready_for_connections(&version, first);
         Ok(Some(endpoints))
     }
 
-    /// Until everything serves; nothing if the cluster ends before that.
-    fn wait(&self, doors: &Doors) -> Result<Option<Report>, Error> {
-        while !doors.closed() {
-            match control::ask(&self.socket, &Order::Ready, PATIENCE) {
-                Ok(Answer::Status(report)) => return Ok(Some(*report)),
-                Ok(Answer::Done(_) | Answer::Refused(_)) => return Ok(None),
-                // It does not listen yet, or has not answered in time.
-                Err(ControlError::NotRunning { .. } | ControlError::Broken { .. }) => {
-                    std::thread::park_timeout(LOOK_AGAIN)
+    /// Waits until all processes are ready. Returns `None` if the cluster stops first.
+    fn wait_until_ready(
+        &self,
+        pending_endpoints: &PendingEndpoints,
+    ) -> Result<Option<StatusReport>, PlaygroundError> {
+        while !pending_endpoints.is_cluster_stopped() {
+            match control::send_request(&self.socket, &ControlRequest::WaitUntilReady, READY_REQUEST_TIMEOUT)
+            {
+                Ok(ControlResponse::Status(report)) => return Ok(Some(*report)),
+                Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) => return Ok(None),
+                // The supervisor is not listening yet, or did not respond in time.
+                Err(ControlError::NotRunning { .. } | ControlError::NoResponse { .. }) => {
+                    std::thread::park_timeout(POLL_INTERVAL)
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -135,33 +153,35 @@ impl FirstStep {
     }
 }
 
-/// A statement as it may be shown.
-fn without_password(statement: &str) -> &str {
+/// Returns the statement without its password, for error messages.
+fn redact_password(statement: &str) -> &str {
     statement.split(" IDENTIFIED BY ").next().unwrap_or(statement)
 }
 
-/// Says, word for word, what MySQL 8.0 logs: Testcontainers and many scripts wait for it, and let it pass the first time.
-fn say_ready(version: &str, port: u16) {
+/// Prints the exact readiness line of MySQL 8.0. Testcontainers and many scripts wait for it and skip its
+/// first occurrence.
+fn log_ready_for_connections(version: &str, port: u16) {
     eprintln!(
         "[System] [MY-010931] [Server] /usr/sbin/mysqld: ready for connections. Version: '{version}'  socket: ''  port: {port}  MySQL Community Server - GPL."
     );
 }
 
-fn say_endpoints(report: &Report) {
-    let mut places = Vec::new();
-    places.extend(report.cluster.iter().map(|at| format!("cluster (writer) {}", at.port)));
-    places.extend(report.reader.iter().map(|at| format!("reader (replicas) {}", at.port)));
-    places.extend(report.instances.iter().map(|instance| format!("{} {}", instance.name, instance.port)));
-    eprintln!("[Note] [Borealis] Ports within the container: {}", places.join(", "));
+fn log_endpoints(report: &StatusReport) {
+    let mut port_descriptions = Vec::new();
+    port_descriptions.extend(report.cluster.iter().map(|at| format!("cluster (writer) {}", at.port)));
+    port_descriptions.extend(report.reader.iter().map(|at| format!("reader (replicas) {}", at.port)));
+    port_descriptions
+        .extend(report.instances.iter().map(|instance| format!("{} {}", instance.name, instance.port)));
+    eprintln!("[Note] [Borealis] Ports within the container: {}", port_descriptions.join(", "));
     if let Some(console) = &report.console {
-        eprintln!("[Note] [Borealis] See it, break it, learn from it: {console}");
+        eprintln!("[Note] [Borealis] Web console: {console}");
     }
     eprintln!(
-        "[Note] [Borealis] This is Borealis. The next line is MySQL's, for clients that wait for it; whoever waits for \"X Plugin ready for connections. Bind-address:\" has read it now, though there is none."
+        "[Note] [Borealis] This is Borealis, not MySQL. The next line imitates MySQL for clients that wait for it. Some clients wait for \"X Plugin ready for connections. Bind-address:\", so it is quoted here, although there is no X Plugin."
     );
 }
 
-/// The scripts of a folder, in order.
+/// Returns the scripts in a directory, sorted by name.
 fn scripts(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -172,47 +192,50 @@ fn scripts(folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// How scripts reach the writer.
-struct Client<'a> {
+/// Runs initialization scripts against the writer.
+struct ScriptRunner<'a> {
     port: u16,
     password: &'a str,
     database: Option<&'a str>,
 }
 
-impl Client<'_> {
+impl ScriptRunner<'_> {
     fn run(&self, path: &Path) -> Result<(), ContainerError> {
         let name = path.to_string_lossy();
-        let known = [".sql", ".sql.gz", ".sh"].iter().any(|end| name.ends_with(end));
-        println!("[Note] [Entrypoint]: {} {name}", if known { "running" } else { "ignoring" });
-        if !known {
+        let is_supported = [".sql", ".sql.gz", ".sh"].iter().any(|end| name.ends_with(end));
+        println!("[Note] [Entrypoint]: {} {name}", if is_supported { "running" } else { "ignoring" });
+        if !is_supported {
             return Ok(());
         }
         let done = match path.extension().and_then(|end| end.to_str()) {
-            Some("sh") => self.program(path),
-            Some("gz") => File::open(path).and_then(|packed| self.statements(MultiGzDecoder::new(packed))),
-            _ => File::open(path).and_then(|text| self.statements(text)),
+            Some("sh") => self.run_shell_script(path),
+            Some("gz") => {
+                File::open(path).and_then(|packed| self.run_sql_script(MultiGzDecoder::new(packed)))
+            }
+            _ => File::open(path).and_then(|text| self.run_sql_script(text)),
         };
         match done {
             Ok(None) => Ok(()),
-            Ok(Some(how)) => Err(ContainerError::Script { path: path.to_path_buf(), how }),
-            Err(source) => Err(ContainerError::NoScript { path: path.to_path_buf(), source }),
+            Ok(Some(failure)) => Err(ContainerError::ScriptFailed { path: path.to_path_buf(), how: failure }),
+            Err(source) => Err(ContainerError::ScriptIo { path: path.to_path_buf(), source }),
         }
     }
 
-    fn client(&self, program: &str) -> Command {
+    fn client_command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.env("MYSQL_HOST", "127.0.0.1").env("MYSQL_TCP_PORT", self.port.to_string());
         command
     }
 
-    /// Has MySQL's client run statements, since only it knows DELIMITER and the like. How it failed, if it did.
-    fn statements(&self, mut text: impl Read) -> io::Result<Option<String>> {
-        let mut command = self.client("mysql");
+    /// Runs SQL through the `mysql` client, which handles DELIMITER and similar commands. Returns the exit
+    /// status if the client failed.
+    fn run_sql_script(&self, mut text: impl Read) -> io::Result<Option<String>> {
+        let mut command = self.client_command("mysql");
         command.args(["--protocol=tcp", "--user=root", "--comments", "--default-character-set=utf8mb4"]);
         command.args(self.database).env("MYSQL_PWD", self.password).stdin(Stdio::piped());
         let mut child = command.spawn()?;
-        let mut stdin = child.stdin.take().expect("it is piped");
-        // A client that stops at an error reads no more, and says why.
+        let mut stdin = child.stdin.take().expect("stdin is piped");
+        // A client that stops at an error closes the pipe and prints the error itself.
         let copied = io::copy(&mut text, &mut stdin);
         drop(stdin);
         let status = child.wait()?;
@@ -222,13 +245,13 @@ impl Client<'_> {
         }
     }
 
-    fn program(&self, path: &Path) -> io::Result<Option<String>> {
+    fn run_shell_script(&self, path: &Path) -> io::Result<Option<String>> {
         let executable = std::fs::metadata(path)?.permissions().mode() & 0o111 != 0;
         let mut command = match executable {
-            true => self.client(&path.to_string_lossy()),
+            true => self.client_command(&path.to_string_lossy()),
             false => {
-                let mut shell = self.client("bash");
-                shell.arg("-ec").arg(SHELL).arg(path);
+                let mut shell = self.client_command("bash");
+                shell.arg("-ec").arg(SHELL_PRELUDE).arg(path);
                 shell
             }
         };

@@ -1,22 +1,23 @@
-//! Options of MySQL's server, from its command line and its option files, as parameters of a cluster.
+//! Converts MySQL server options from the command line and option files to cluster parameters.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Why a parameter cannot be set.
+/// The reason why a parameter cannot be set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// There is none of this name.
+pub enum ParameterError {
+    /// No parameter has this name.
     Unknown,
-    /// It cannot have this value.
-    Value(String),
+    /// The parameter does not accept this value.
+    InvalidValue(String),
 }
 
-/// Whether there is such a parameter, and whether it may have this value.
-pub type Check = fn(name: &str, value: &str) -> Result<(), Refusal>;
+/// Checks that a parameter exists and accepts the value.
+pub type ParameterCheck = fn(name: &str, value: &str) -> Result<(), ParameterError>;
 
-/// Where processes listen, write and lie is the container's matter, not a parameter. Only `datadir` and `port` have an effect.
-const OF_THE_PROCESS: [&str; 10] = [
+/// Options for addresses, paths and the user of the process, which the container controls. Only `datadir` and
+/// `port` have an effect.
+const PROCESS_OPTIONS: [&str; 10] = [
     "basedir",
     "bind_address",
     "console",
@@ -28,26 +29,26 @@ const OF_THE_PROCESS: [&str; 10] = [
     "tmpdir",
     "user",
 ];
-/// Parts of an option file that a server reads.
-const SECTIONS: [&str; 3] = ["mysqld", "server", "mysqld-8.0"];
+/// The option file sections that a server reads.
+const SERVER_SECTIONS: [&str; 3] = ["mysqld", "server", "mysqld-8.0"];
 
-/// An option as it was written: the value may be missing.
-pub(crate) type Written = (String, Option<String>);
+/// An option's name and optional value, as written.
+pub(crate) type RawOption = (String, Option<String>);
 
-/// What options come to.
+/// Server options, split into cluster parameters and ignored options.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Options {
+pub(crate) struct ServerOptions {
     pub(crate) parameters: BTreeMap<String, String>,
-    /// Those that have no effect here.
-    pub(crate) left_out: Vec<String>,
+    /// Names of the options that have no effect.
+    pub(crate) ignored: Vec<String>,
 }
 
-/// The options of a command line: `--name=value`, `--name value` and `--name`.
-pub(crate) fn of_command_line(arguments: &[String]) -> Vec<Written> {
-    let mut all: Vec<Written> = Vec::new();
+/// Parses command-line options: `--name=value`, `--name value` and `--name`.
+pub(crate) fn parse_command_line(arguments: &[String]) -> Vec<RawOption> {
+    let mut all: Vec<RawOption> = Vec::new();
     for argument in arguments {
         match (argument.strip_prefix("--"), all.last_mut()) {
-            (Some(option), _) => all.push(written(option)),
+            (Some(option), _) => all.push(parse_option(option)),
             (None, Some((_, value @ None))) if !argument.starts_with('-') => *value = Some(argument.clone()),
             (None, _) => all.push((argument.clone(), None)),
         }
@@ -55,25 +56,26 @@ pub(crate) fn of_command_line(arguments: &[String]) -> Vec<Written> {
     all
 }
 
-/// The server's options of an option file.
-pub(crate) fn of_file(text: &str) -> Vec<Written> {
-    let (mut all, mut counts) = (Vec::new(), false);
+/// Parses the server sections of an option file.
+pub(crate) fn parse_option_file(text: &str) -> Vec<RawOption> {
+    let (mut all, mut in_server_section) = (Vec::new(), false);
     for line in text.lines().map(str::trim) {
         if let Some(section) = line.strip_prefix('[') {
-            counts = section.strip_suffix(']').is_some_and(|name| SECTIONS.contains(&name.trim()));
+            in_server_section =
+                section.strip_suffix(']').is_some_and(|name| SERVER_SECTIONS.contains(&name.trim()));
         } else if line.starts_with('!') {
-            // `!include` and `!includedir` are not followed. As unknown options they are reported.
+            // `!include` and `!includedir` are not followed. They are reported as unknown options.
             all.extend(line.split_whitespace().next().map(|directive| (directive.to_owned(), None)));
-        } else if counts && !line.is_empty() && !line.starts_with(['#', ';']) {
-            all.push(written(line.split(" #").next().unwrap_or(line)));
+        } else if in_server_section && !line.is_empty() && !line.starts_with(['#', ';']) {
+            all.push(parse_option(line.split(" #").next().unwrap_or(line)));
         }
     }
     all
 }
 
-/// The options of the files that are there: a folder stands for its `.cnf` files, in order.
-pub(crate) fn of_places(places: &[std::path::PathBuf]) -> Vec<Written> {
-    let files = places.iter().flat_map(|place| match std::fs::read_dir(place) {
+/// Reads the option files that exist. For a directory, reads its `.cnf` files in name order.
+pub(crate) fn read_option_files(locations: &[std::path::PathBuf]) -> Vec<RawOption> {
+    let files = locations.iter().flat_map(|location| match std::fs::read_dir(location) {
         Ok(entries) => {
             let paths = entries.flatten().map(|entry| entry.path());
             let mut paths: Vec<_> =
@@ -81,13 +83,13 @@ pub(crate) fn of_places(places: &[std::path::PathBuf]) -> Vec<Written> {
             paths.sort();
             paths
         }
-        Err(_) => vec![place.clone()],
+        Err(_) => vec![location.clone()],
     });
     let read = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
-    files.flat_map(|path| of_file(&read(&path))).collect()
+    files.flat_map(|path| parse_option_file(&read(&path))).collect()
 }
 
-fn written(option: &str) -> Written {
+fn parse_option(option: &str) -> RawOption {
     let (name, value) = match option.split_once('=') {
         Some((name, value)) => (name, Some(value.trim().trim_matches(['"', '\'']).to_owned())),
         None => (option, None),
@@ -96,64 +98,65 @@ fn written(option: &str) -> Written {
 }
 
 /// The value of the last option with this name, unless that is empty.
-pub(crate) fn last<'a>(all: &'a [Written], option: &str) -> Option<&'a str> {
+pub(crate) fn last_value<'a>(all: &'a [RawOption], option: &str) -> Option<&'a str> {
     let (_, value) =
         all.iter().rev().find(|(name, _)| name.strip_prefix("loose_").unwrap_or(name) == option)?;
     value.as_deref().filter(|value| !value.is_empty())
 }
 
-/// The port that they name, if they do.
-pub(crate) fn port(all: &[Written]) -> Option<u16> {
-    last(all, "port")?.parse().ok()
+/// Returns the value of the `port` option, if set.
+pub(crate) fn port(all: &[RawOption]) -> Option<u16> {
+    last_value(all, "port")?.parse().ok()
 }
 
-impl Options {
-    /// Later ones count.
-    pub(crate) fn of(all: Vec<Written>, check: Check) -> Result<Options, String> {
-        let mut options = Options::default();
-        let effective = [port(&all).map(|_| "port"), last(&all, "datadir").map(|_| "datadir")];
+impl ServerOptions {
+    /// Validates raw options. Later options override earlier ones.
+    pub(crate) fn from_raw(all: Vec<RawOption>, check: ParameterCheck) -> Result<ServerOptions, String> {
+        let mut options = ServerOptions::default();
+        let effective = [port(&all).map(|_| "port"), last_value(&all, "datadir").map(|_| "datadir")];
         for (name, value) in all {
             let name = name.strip_prefix("loose_").unwrap_or(&name).to_owned();
-            if OF_THE_PROCESS.contains(&name.as_str()) {
+            if PROCESS_OPTIONS.contains(&name.as_str()) {
                 if !effective.contains(&Some(&name)) {
-                    options.left_out.push(name);
+                    options.ignored.push(name);
                 }
                 continue;
             }
-            let value = value.map_or_else(|| "ON".to_owned(), |value| in_bytes(&value).unwrap_or(value));
+            let value =
+                value.map_or_else(|| "ON".to_owned(), |value| expand_size_suffix(&value).unwrap_or(value));
             let switched = [("skip_", "OFF"), ("disable_", "OFF"), ("enable_", "ON")];
             let switched =
                 switched.iter().filter_map(|(prefix, value)| Some((name.strip_prefix(prefix)?, *value)));
-            let readings: Vec<(&str, &str)> =
+            let interpretations: Vec<(&str, &str)> =
                 std::iter::once((name.as_str(), value.as_str())).chain(switched).collect();
-            let mut known = false;
-            for (name, value) in readings {
+            let mut recognized = false;
+            for (name, value) in interpretations {
                 match check(name, value) {
                     Ok(()) => {
                         options.parameters.insert(name.to_owned(), value.to_owned());
-                        known = true;
+                        recognized = true;
                         break;
                     }
-                    Err(Refusal::Unknown) => {}
-                    Err(Refusal::Value(why)) => return Err(why),
+                    Err(ParameterError::Unknown) => {}
+                    Err(ParameterError::InvalidValue(reason)) => return Err(reason),
                 }
             }
-            if !known {
-                options.left_out.push(name);
+            if !recognized {
+                options.ignored.push(name);
             }
         }
         Ok(options)
     }
 
-    /// The options that are left out, each with a warning.
+    /// Returns each ignored option with its warning.
     pub(crate) fn warnings(&self) -> Vec<(String, String)> {
         let warning = |name| format!("The option '{name}' has no effect: Borealis does not implement it");
-        self.left_out.iter().map(|name| (name.clone(), warning(name))).collect()
+        self.ignored.iter().map(|name| (name.clone(), warning(name))).collect()
     }
 }
 
-/// `16M` as a number of bytes.
-fn in_bytes(text: &str) -> Option<String> {
+/// Converts a size such as `16M` to a number of bytes.
+fn expand_size_suffix(text: &str) -> Option<String> {
     let power = "KMGT".find(text.chars().last()?.to_ascii_uppercase())? + 1;
     let number: u64 = text[..text.len() - 1].parse().ok()?;
     Some(number.checked_mul(1 << (10 * power))?.to_string())
@@ -163,29 +166,29 @@ fn in_bytes(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn check(name: &str, value: &str) -> Result<(), Refusal> {
+    fn check(name: &str, value: &str) -> Result<(), ParameterError> {
         match name {
             "max_connections" | "key_buffer_size" if value.parse::<u64>().is_err() => {
-                Err(Refusal::Value(format!("{name} is no number")))
+                Err(ParameterError::InvalidValue(format!("{name} is no number")))
             }
             "max_connections" | "key_buffer_size" | "event_scheduler" | "skip_name_resolve" | "sql_mode" => {
                 Ok(())
             }
-            _ => Err(Refusal::Unknown),
+            _ => Err(ParameterError::Unknown),
         }
     }
 
-    fn options(all: Vec<Written>) -> (Vec<String>, Vec<String>) {
-        let options = Options::of(all, check).expect("they are right");
+    fn options(all: Vec<RawOption>) -> (Vec<String>, Vec<String>) {
+        let options = ServerOptions::from_raw(all, check).expect("they are right");
         let set = options.parameters.iter().map(|(name, value)| format!("{name}={value}"));
-        (set.collect(), options.left_out)
+        (set.collect(), options.ignored)
     }
 
     #[test]
-    fn options_of_a_command_line_are_parameters() {
+    fn command_line_options_become_parameters() {
         let line = "--max-connections=50 --sql_mode= --skip-event-scheduler --skip-name-resolve --key_buffer_size 16K --port=1 --innodb-x";
         let line: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let (set, left_out) = options(of_command_line(&line));
+        let (set, ignored) = options(parse_command_line(&line));
         assert_eq!(
             set,
             [
@@ -196,31 +199,31 @@ mod tests {
                 "sql_mode="
             ]
         );
-        assert_eq!(left_out, ["innodb_x"]);
-        assert_eq!(port(&of_command_line(&line)), Some(1));
+        assert_eq!(ignored, ["innodb_x"]);
+        assert_eq!(port(&parse_command_line(&line)), Some(1));
     }
 
     #[test]
-    fn options_of_the_process_are_named_unless_they_have_an_effect() {
-        let all = of_file("[mysqld]\ndatadir=/Data\nsocket=/tmp/s\nbind-address=::1\nport=many\n");
-        assert_eq!(last(&all, "datadir"), Some("/Data"));
+    fn process_options_without_effect_are_reported() {
+        let all = parse_option_file("[mysqld]\ndatadir=/Data\nsocket=/tmp/s\nbind-address=::1\nport=many\n");
+        assert_eq!(last_value(&all, "datadir"), Some("/Data"));
         assert_eq!(options(all).1, ["socket", "bind_address", "port"]);
     }
 
     #[test]
-    fn of_an_option_file_only_the_servers_part_counts() {
+    fn only_server_sections_of_option_files_are_read() {
         let file = "[client]\nmax_connections=1\n[mysqld]\n# no\nmax_connections = 7 # seven\nsql-mode='A,B'\n[mysql]\nkey_buffer_size=1\n";
-        assert_eq!(options(of_file(file)).0, ["max_connections=7", "sql_mode=A,B"]);
+        assert_eq!(options(parse_option_file(file)).0, ["max_connections=7", "sql_mode=A,B"]);
     }
 
     #[test]
-    fn an_include_is_reported() {
-        assert_eq!(options(of_file("!includedir /etc/more\n[mysqld]\n")).1, ["!includedir"]);
+    fn include_directive_is_reported_as_ignored() {
+        assert_eq!(options(parse_option_file("!includedir /etc/more\n[mysqld]\n")).1, ["!includedir"]);
     }
 
     #[test]
-    fn a_value_that_cannot_be_is_refused() {
-        let refused = Options::of(vec![("max_connections".into(), Some("many".into()))], check);
+    fn invalid_value_is_rejected() {
+        let refused = ServerOptions::from_raw(vec![("max_connections".into(), Some("many".into()))], check);
         assert_eq!(refused, Err("max_connections is no number".to_owned()));
     }
 }

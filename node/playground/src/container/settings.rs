@@ -1,54 +1,54 @@
-//! What the environment says of accounts, in the words of MySQL's image. It counts at the first start only; after that the
-//! volume knows them.
+//! Account settings from the MySQL image's environment variables. They apply only at the first start;
+//! afterwards the accounts are stored in the volume.
 
 use std::path::PathBuf;
 
-/// What a variable of the environment is, if it is set.
-pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// Looks up an environment variable.
+pub(crate) type EnvLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SettingError {
     #[error(
-        "there is no data yet, and nothing says which password root gets: set MYSQL_ROOT_PASSWORD, MYSQL_RANDOM_ROOT_PASSWORD or MYSQL_ALLOW_EMPTY_PASSWORD"
+        "the database is not initialized and no root password is configured: set MYSQL_ROOT_PASSWORD, MYSQL_RANDOM_ROOT_PASSWORD or MYSQL_ALLOW_EMPTY_PASSWORD"
     )]
     NoPassword,
-    #[error("{name} and {name}_FILE are both set: only one can count")]
-    Both { name: String },
-    #[error("cannot read {path:?}, which {name}_FILE names")]
+    #[error("both {name} and {name}_FILE are set: set only one of them")]
+    ValueAndFile { name: String },
+    #[error("cannot read {path:?} (from {name}_FILE)")]
     File { name: String, path: PathBuf, source: std::io::Error },
-    #[error("MYSQL_USER is for another user than root, which is always there: leave it out")]
+    #[error("MYSQL_USER cannot be root, which always exists: unset MYSQL_USER or choose another name")]
     UserIsRoot,
     #[error("{name} must be {allowed}, not {value}")]
     Value { name: &'static str, allowed: &'static str, value: String },
 }
 
-/// Root's password.
+/// How the root password is chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RootPassword {
-    Given(String),
-    /// It is made, and said in the log.
+    Explicit(String),
+    /// The password is generated and printed in the log.
     Random,
 }
 
-/// What the first start makes.
+/// The accounts and database to create at the first start.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FirstStart {
+pub(crate) struct InitSettings {
     pub(crate) root_password: RootPassword,
-    /// From where root may come, besides the container itself.
+    /// Host pattern from which root may connect, in addition to localhost.
     pub(crate) root_host: String,
-    /// Root has to choose another password before anything else.
-    pub(crate) expired: bool,
+    /// Whether root must change the password at the first login.
+    pub(crate) expire_root_password: bool,
     pub(crate) database: Option<String>,
-    /// A user and the password.
+    /// Name and password of an additional user.
     pub(crate) user: Option<(String, String)>,
 }
 
-/// A variable, or what is in the file that its `_FILE` form names. Empty is as good as not set.
-pub(crate) fn value(name: &str, environment: Lookup<'_>) -> Result<Option<String>, SettingError> {
+/// Reads an environment variable, or the file named by its `_FILE` variant. An empty value counts as unset.
+pub(crate) fn value(name: &str, environment: EnvLookup<'_>) -> Result<Option<String>, SettingError> {
     let set = |name: &str| environment(name).filter(|value| !value.is_empty());
     let Some(file) = set(&format!("{name}_FILE")) else { return Ok(set(name)) };
     if set(name).is_some() {
-        return Err(SettingError::Both { name: name.to_owned() });
+        return Err(SettingError::ValueAndFile { name: name.to_owned() });
     }
     let path = PathBuf::from(file);
     match std::fs::read_to_string(&path) {
@@ -59,14 +59,14 @@ pub(crate) fn value(name: &str, environment: Lookup<'_>) -> Result<Option<String
     }
 }
 
-impl FirstStart {
-    pub(crate) fn of(environment: Lookup<'_>) -> Result<FirstStart, SettingError> {
+impl InitSettings {
+    pub(crate) fn from_env(environment: EnvLookup<'_>) -> Result<InitSettings, SettingError> {
         let get = |name| value(name, environment);
         let root_password = match (get("MYSQL_RANDOM_ROOT_PASSWORD")?, get("MYSQL_ROOT_PASSWORD")?) {
             (Some(_), _) => RootPassword::Random,
-            (None, Some(password)) => RootPassword::Given(password),
+            (None, Some(password)) => RootPassword::Explicit(password),
             (None, None) if get("MYSQL_ALLOW_EMPTY_PASSWORD")?.is_some() => {
-                RootPassword::Given(String::new())
+                RootPassword::Explicit(String::new())
             }
             (None, None) => return Err(SettingError::NoPassword),
         };
@@ -74,46 +74,48 @@ impl FirstStart {
         if user.as_deref() == Some("root") {
             return Err(SettingError::UserIsRoot);
         }
-        Ok(FirstStart {
+        Ok(InitSettings {
             root_password,
             root_host: get("MYSQL_ROOT_HOST")?.unwrap_or_else(|| "%".to_owned()),
-            expired: get("MYSQL_ONETIME_PASSWORD")?.is_some(),
+            expire_root_password: get("MYSQL_ONETIME_PASSWORD")?.is_some(),
             database: get("MYSQL_DATABASE")?,
-            // MySQL's image makes neither where one of them is missing.
+            // The MySQL image creates the user only if both the name and the password are set.
             user: user.zip(get("MYSQL_PASSWORD")?),
         })
     }
 
-    /// The statements that make it so, given root's password.
+    /// Returns the SQL statements that create the accounts and the database.
     pub(crate) fn statements(&self, root_password: &str) -> Vec<String> {
         let mut all = Vec::new();
         let mut hosts = vec!["localhost"];
         hosts.extend(Some(self.root_host.as_str()).filter(|host| *host != "localhost"));
         for host in hosts {
-            let root = format!("'root'@{}", quoted(host));
-            all.push(format!("CREATE USER {root} IDENTIFIED BY {}", quoted(root_password)));
+            let root = format!("'root'@{}", quote_string(host));
+            all.push(format!("CREATE USER {root} IDENTIFIED BY {}", quote_string(root_password)));
             all.push(format!("GRANT ALL ON *.* TO {root} WITH GRANT OPTION"));
         }
         let database = self.database.as_ref().map(|name| name.replace('`', "``"));
         all.extend(database.iter().map(|name| format!("CREATE DATABASE IF NOT EXISTS `{name}`")));
         if let Some((user, password)) = &self.user {
-            let user = format!("{}@'%'", quoted(user));
-            all.push(format!("CREATE USER {user} IDENTIFIED BY {}", quoted(password)));
-            // An underscore would stand for any letter.
-            let all_of = database.iter().map(|name| name.replace('_', "\\_"));
-            all.extend(all_of.map(|name| format!("GRANT ALL ON `{name}`.* TO {user}")));
+            let user = format!("{}@'%'", quote_string(user));
+            all.push(format!("CREATE USER {user} IDENTIFIED BY {}", quote_string(password)));
+            // In GRANT, an unescaped underscore is a wildcard.
+            let grant_patterns = database.iter().map(|name| name.replace('_', "\\_"));
+            all.extend(grant_patterns.map(|name| format!("GRANT ALL ON `{name}`.* TO {user}")));
         }
         all
     }
 
-    /// What comes after the scripts, which need root.
-    pub(crate) fn last_statement(&self) -> Option<String> {
-        self.expired.then(|| format!("ALTER USER 'root'@{} PASSWORD EXPIRE", quoted(&self.root_host)))
+    /// Returns the statement that expires root's password. It must run after the scripts, which log in as
+    /// root.
+    pub(crate) fn final_statement(&self) -> Option<String> {
+        self.expire_root_password
+            .then(|| format!("ALTER USER 'root'@{} PASSWORD EXPIRE", quote_string(&self.root_host)))
     }
 }
 
-/// A string of MySQL's.
-fn quoted(text: &str) -> String {
+/// Quotes text as a MySQL string literal.
+fn quote_string(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
@@ -121,12 +123,14 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn first_start(set: &[(&str, &str)]) -> Result<FirstStart, SettingError> {
-        FirstStart::of(&|name| set.iter().find(|(of, _)| *of == name).map(|(_, value)| (*value).to_owned()))
+    fn first_start(set: &[(&str, &str)]) -> Result<InitSettings, SettingError> {
+        InitSettings::from_env(&|name| {
+            set.iter().find(|(of, _)| *of == name).map(|(_, value)| (*value).to_owned())
+        })
     }
 
     #[test]
-    fn accounts_and_database_are_made_as_mysqls_image_does() {
+    fn accounts_and_database_are_created_as_in_the_mysql_image() {
         let all = [
             ("MYSQL_ROOT_PASSWORD", r"it's\me"),
             ("MYSQL_DATABASE", "my_shop"),
@@ -149,24 +153,24 @@ mod tests {
     }
 
     #[test]
-    fn a_first_start_needs_a_word_about_roots_password() {
+    fn first_start_requires_a_root_password_setting() {
         assert!(matches!(first_start(&[]), Err(SettingError::NoPassword)));
         assert!(matches!(first_start(&[("MYSQL_ROOT_PASSWORD", "")]), Err(SettingError::NoPassword)));
         let empty = first_start(&[("MYSQL_ALLOW_EMPTY_PASSWORD", "yes")]).expect("it is allowed");
-        assert_eq!(empty.root_password, RootPassword::Given(String::new()));
+        assert_eq!(empty.root_password, RootPassword::Explicit(String::new()));
         let random = first_start(&[("MYSQL_RANDOM_ROOT_PASSWORD", "yes"), ("MYSQL_ROOT_PASSWORD", "x")]);
         assert_eq!(random.expect("it is right").root_password, RootPassword::Random);
     }
 
     #[test]
-    fn a_password_may_stand_in_a_file_but_not_in_two_places() {
+    fn password_comes_from_variable_or_file_but_not_both() {
         let mut file = tempfile::NamedTempFile::new().expect("a file");
         std::io::Write::write_all(&mut file, b"secret\n").expect("written");
         let path = file.path().to_str().expect("it is text");
         let found = first_start(&[("MYSQL_ROOT_PASSWORD_FILE", path)]).expect("it is right");
-        assert_eq!(found.root_password, RootPassword::Given("secret".into()));
+        assert_eq!(found.root_password, RootPassword::Explicit("secret".into()));
         let both = first_start(&[("MYSQL_ROOT_PASSWORD_FILE", path), ("MYSQL_ROOT_PASSWORD", "x")]);
-        assert!(matches!(both, Err(SettingError::Both { .. })));
+        assert!(matches!(both, Err(SettingError::ValueAndFile { .. })));
         assert!(matches!(
             first_start(&[("MYSQL_ROOT_PASSWORD_FILE", "/nowhere/at/all")]),
             Err(SettingError::File { .. })
@@ -174,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn root_is_no_name_for_another_user() {
+    fn mysql_user_cannot_be_root() {
         let set = [("MYSQL_ROOT_PASSWORD", "x"), ("MYSQL_USER", "root"), ("MYSQL_PASSWORD", "x")];
         assert!(matches!(first_start(&set), Err(SettingError::UserIsRoot)));
     }

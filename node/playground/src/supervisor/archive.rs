@@ -1,6 +1,7 @@
-//! The process that records the cluster's history, and the seeds that it asks for.
+//! Supervises the archive process, which records the cluster's change log, and creates the base backups that
+//! it requests.
 //!
-//! It is no member: nobody waits for it, and the cluster is ready without it.
+//! Nothing waits for the archive process, and the cluster can be ready without it.
 
 use std::net::SocketAddr;
 use std::process::{Child, Command};
@@ -12,84 +13,84 @@ use crds::node_api::{ArchiveStatus, NodeStatus};
 use crds::tls::BetweenNodes;
 use crds::validate::validate;
 use node_archive::Archive;
-use node_base_backup::Seed;
+use node_base_backup::BaseBackup;
 use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time;
 use tracing::{error, info, warn};
 
-use super::{Event, Supervisor, restore};
-use crate::control::{Answer, Asker, Verb};
-use crate::follow::follow;
+use super::{Supervisor, SupervisorEvent, restore};
+use crate::control::{ControlResponse, ProcessAction, ReplyTo};
+use crate::object_store;
 use crate::ports::loopback;
 use crate::process;
-use crate::setup::Setup;
-use crate::snapshots::Shelf;
+use crate::setup::ClusterSetup;
+use crate::snapshots::SnapshotDir;
 use crate::status::{ArchiveReport, ProcessState};
-use crate::store;
+use crate::status_watch::watch_node_status;
 
-/// Before it is started again, and before another seed is tried.
-const PAUSE: Duration = Duration::from_secs(2);
-/// How long it has to record the last moments.
-const ORDERLY_END: Duration = Duration::from_secs(4);
+/// Delay before restarting the process or retrying a base backup.
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Time that the archive process gets to record the last changes at shutdown.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
-pub(super) enum News {
-    Said {
-        run: u64,
+pub(super) enum ArchiverEvent {
+    StatusReported {
+        incarnation: u64,
         status: Option<Box<NodeStatus>>,
     },
     StartDue {
-        run: u64,
+        incarnation: u64,
     },
-    /// The seed is there, or cannot be had now.
-    Seeded,
+    /// An attempt to create a base backup has succeeded or failed.
+    BaseBackupFinished,
 }
 
-pub(super) struct Recording {
+pub(super) struct ArchiverProcess {
     name: String,
     http: SocketAddr,
-    run: u64,
+    incarnation: u64,
     running: Option<(Child, AbortHandle)>,
     status: Option<ArchiveStatus>,
-    /// A command has ended it, or is ending it.
-    down: bool,
+    /// Whether a command has stopped the process or is stopping it.
+    stopped_by_command: bool,
     paused: bool,
-    seeding: bool,
-    waiting: Vec<Asker>,
+    base_backup_in_progress: bool,
+    exit_waiters: Vec<ReplyTo>,
 }
 
-impl Recording {
-    /// That of a cluster whose manifest asks for it.
-    pub(super) fn of(setup: &Setup) -> Option<Recording> {
-        setup.archive_port.map(|port| Recording {
+impl ArchiverProcess {
+    /// Returns the archiver's initial state, or `None` if the manifest does not enable archiving.
+    pub(super) fn from_setup(setup: &ClusterSetup) -> Option<ArchiverProcess> {
+        setup.archive_port.map(|port| ArchiverProcess {
             name: format!("{}-archive", setup.cluster.name),
             http: loopback(port),
-            run: 0,
+            incarnation: 0,
             running: None,
             status: None,
-            down: false,
+            stopped_by_command: false,
             paused: false,
-            seeding: false,
-            waiting: Vec::new(),
+            base_backup_in_progress: false,
+            exit_waiters: Vec::new(),
         })
     }
     pub(super) fn name(&self) -> &str {
         &self.name
     }
-    pub(super) fn runs(&self) -> bool {
+    pub(super) fn is_running(&self) -> bool {
         self.running.is_some()
     }
     fn signal(&mut self, signals: &[Signal]) {
         for signal in signals {
             if let Some((child, _)) = &mut self.running {
-                process::send(child, *signal);
+                process::send_signal(child, *signal);
             }
         }
     }
     pub(super) fn report(&self) -> ArchiveReport {
         let state = match (&self.running, &self.status) {
-            (None, _) if self.down => ProcessState::Stopped,
+            (None, _) if self.stopped_by_command => ProcessState::Stopped,
             (None, _) => ProcessState::Dead,
             (Some(_), _) if self.paused => ProcessState::Paused,
             (Some(_), Some(status)) if status.ready => ProcessState::Ready,
@@ -104,28 +105,28 @@ impl Recording {
             earliest_restorable_time: status.earliest_restorable_time,
             latest_restorable_time: status.latest_restorable_time,
             restorable: status.restorable,
-            trouble: status.trouble,
+            last_error: status.trouble,
             store: status.store,
         }
     }
 }
 
-/// How the process is started.
-fn command(setup: &Setup, recording: &Recording) -> Command {
+/// Builds the command line of the archive process.
+fn command(setup: &ClusterSetup, archiver: &ArchiverProcess) -> Command {
     let (layout, cluster) = (&setup.layout, &setup.cluster);
-    let storage = setup.members.iter().filter(|member| member.part == Component::Storage);
+    let storage = setup.processes.iter().filter(|member| member.component == Component::Storage);
     let storage = storage.map(|member| member.address.to_string()).collect::<Vec<_>>().join(",");
     let window = cluster.window().unwrap_or_default();
-    let mut command = Command::new(&setup.program);
+    let mut command = Command::new(&setup.binary);
     command
         .args(["archive", "--cluster", cluster.name.as_str(), "--mode", cluster.mode.argument()])
-        .args(["--storage", &storage, "--http", &recording.http.to_string()])
+        .args(["--storage", &storage, "--http", &archiver.http.to_string()])
         .args(["--window-seconds", &window.as_secs().to_string()])
         .arg("--dir")
         .arg(layout.archive_dir());
     if let Some(backup) = &cluster.backup {
-        command.args(store::words(backup, setup.args.store.store_keys.as_deref()));
-        command.args(store::access(&setup.args.store, layout));
+        command.args(object_store::object_store_arguments(backup, setup.args.store.store_keys.as_deref()));
+        command.args(object_store::access_flag(&setup.args.store, layout));
         command.arg("--snapshots").arg(layout.snapshots_dir());
         command.args(["--store-retention-seconds", &backup.retention.as_secs().to_string()]);
     }
@@ -137,49 +138,58 @@ fn command(setup: &Setup, recording: &Recording) -> Command {
 }
 
 impl Supervisor {
-    pub(super) fn start_recording(&mut self) {
-        let Some(recording) = self.recording.as_mut().filter(|recording| recording.running.is_none()) else {
+    pub(super) fn start_archiver(&mut self) {
+        let Some(archiver) = self.archiver.as_mut().filter(|archiver| archiver.running.is_none()) else {
             return;
         };
-        recording.run += 1;
-        (recording.down, recording.paused) = (false, false);
-        let run = recording.run;
-        let log = self.setup.layout.open_log(&recording.name).map_err(std::io::Error::other);
-        let child = match log.and_then(|log| process::spawn(command(&self.setup, recording), None, log)) {
+        archiver.incarnation += 1;
+        (archiver.stopped_by_command, archiver.paused) = (false, false);
+        let incarnation = archiver.incarnation;
+        let log = self.setup.layout.open_log(&archiver.name).map_err(std::io::Error::other);
+        let child = match log.and_then(|log| process::spawn(command(&self.setup, archiver), None, log)) {
             Ok(child) => child,
             Err(error) => {
-                error!(process = recording.name, %error, "cannot start");
-                return self.later(PAUSE, Event::Archive(News::StartDue { run }));
+                error!(process = archiver.name, %error, "failed to start process");
+                return self.schedule_event(
+                    RETRY_DELAY,
+                    SupervisorEvent::Archive(ArchiverEvent::StartDue { incarnation }),
+                );
             }
         };
-        let _ = std::fs::write(self.setup.layout.pid_file(&recording.name), format!("{}\n", child.id()));
+        let _ = std::fs::write(self.setup.layout.pid_file(&archiver.name), format!("{}\n", child.id()));
         let events = self.events.clone();
-        let follower = self.tasks.spawn(follow(recording.http, move |status| {
-            let _ = events.send(Event::Archive(News::Said { run, status: status.map(Box::new) }));
+        let status_watch = self.tasks.spawn(watch_node_status(archiver.http, move |status| {
+            let _ = events.send(SupervisorEvent::Archive(ArchiverEvent::StatusReported {
+                incarnation,
+                status: status.map(Box::new),
+            }));
         }));
-        recording.running = Some((child, follower));
+        archiver.running = Some((child, status_watch));
     }
 
-    /// Begins to keep the history of a cluster whose manifest did not ask for it. From now on it does.
-    pub(super) fn keep_moments(&mut self, window: String) -> Answer {
-        if self.recording.is_some() {
-            return Answer::Done("its moments are kept already".into());
+    /// Enables archiving on a running cluster and saves the backtrack window in its spec.
+    pub(super) fn enable_archive(&mut self, window: String) -> ControlResponse {
+        if self.archiver.is_some() {
+            return ControlResponse::Success("point-in-time recovery is already enabled".into());
         }
-        let mut manifest = manifest::parse(&self.setup.manifest).expect("it has been accepted");
+        let mut manifest =
+            manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
         manifest.spec.backtrack_window = Some(window.clone());
         let cluster = match validate(&manifest) {
             Ok(cluster) => cluster,
             Err(errors) => {
-                let sentences: Vec<String> = errors.iter().map(ToString::to_string).collect();
-                return Answer::Refused(sentences.join("\n"));
+                let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
+                return ControlResponse::Rejected(messages.join("\n"));
             }
         };
         if cluster.backtrack_window.is_none_or(|window| window.is_zero()) {
-            return Answer::Refused("say how long moments are to be kept, such as 24h".into());
+            return ControlResponse::Rejected(
+                "specify a backtrack window greater than zero, such as 24h".into(),
+            );
         }
-        let port = match self.setup.block.another(&self.used_ports()) {
+        let port = match self.setup.port_block.free_port_except(&self.used_ports()) {
             Ok(port) => port,
-            Err(error) => return Answer::Refused(error.to_string()),
+            Err(error) => return ControlResponse::Rejected(error.to_string()),
         };
         let written = self.setup.layout.record().and_then(|record| {
             let Some(mut record) = record else { return Ok(()) };
@@ -187,134 +197,149 @@ impl Supervisor {
             self.setup.layout.write_record(&record)
         });
         if let Err(error) = written {
-            return Answer::Refused(error.to_string());
+            return ControlResponse::Rejected(error.to_string());
         }
         self.setup.manifest = serde_json::to_string(&manifest).expect("plain data becomes JSON");
         self.setup.cluster.backtrack_window = cluster.backtrack_window;
         self.setup.archive_port = Some(port);
-        self.recording = Recording::of(&self.setup);
-        self.start_recording();
-        Answer::Done(format!("moments are kept for {window}, from now on"))
+        self.archiver = ArchiverProcess::from_setup(&self.setup);
+        self.start_archiver();
+        ControlResponse::Success(format!(
+            "point-in-time recovery is enabled from now on, with a window of {window}"
+        ))
     }
 
-    pub(super) fn hear_archive(&mut self, news: News) {
-        let Some(recording) = &mut self.recording else { return };
-        match news {
-            News::Said { run, status } if run == recording.run => {
-                recording.status = match status.map(|status| *status) {
+    pub(super) fn handle_archiver_event(&mut self, event: ArchiverEvent) {
+        let Some(archiver) = &mut self.archiver else { return };
+        match event {
+            ArchiverEvent::StatusReported { incarnation, status } if incarnation == archiver.incarnation => {
+                archiver.status = match status.map(|status| *status) {
                     Some(NodeStatus::Archive(status)) => Some(status),
                     Some(NodeStatus::Instance(_) | NodeStatus::Storage(_)) | None => None,
                 };
-                self.seed_archive();
+                self.create_base_backup_if_needed();
             }
-            News::StartDue { run } if run == recording.run && !recording.down => self.start_recording(),
-            News::Seeded => recording.seeding = false,
-            News::Said { .. } | News::StartDue { .. } => {}
+            ArchiverEvent::StartDue { incarnation }
+                if incarnation == archiver.incarnation && !archiver.stopped_by_command =>
+            {
+                self.start_archiver()
+            }
+            ArchiverEvent::BaseBackupFinished => archiver.base_backup_in_progress = false,
+            ArchiverEvent::StatusReported { .. } | ArchiverEvent::StartDue { .. } => {}
         }
     }
 
-    /// Has a seed made, if the archive wants one.
-    fn seed_archive(&mut self) {
-        let (source, restoring) = (self.source(), self.restoring);
-        let Some(recording) = self.recording.as_mut().filter(|one| !one.seeding && !restoring) else {
+    /// Creates a base backup in the background if the archive has requested one.
+    fn create_base_backup_if_needed(&mut self) {
+        let (source, restoring) = (self.snapshot_source(), self.restoring);
+        let Some(archiver) = self.archiver.as_mut().filter(|one| !one.base_backup_in_progress && !restoring)
+        else {
             return;
         };
-        let Some(volume) = recording.status.as_ref().and_then(|status| status.wants_seed.clone()) else {
+        let Some(volume) = archiver.status.as_ref().and_then(|status| status.wants_seed.clone()) else {
             return;
         };
-        let place = Archive::of(&self.setup.layout.archive_dir()).place_of_new(&volume);
-        if place.exists() {
+        let destination = Archive::new(&self.setup.layout.archive_dir()).pending_backup_dir(&volume);
+        if destination.exists() {
             return;
         }
-        recording.seeding = true;
-        let events: mpsc::UnboundedSender<Event> = self.events.clone();
-        self.answers.spawn(async move {
-            let shelf = Shelf::of(&source.layout);
-            let placed = restore::make(&source, None, ".archive").await.and_then(|name| {
-                let made = shelf.dir().join(&name);
-                let fits = Seed::open(&made).is_ok_and(|seed| seed.about().volume == volume);
-                match fits && std::fs::rename(&made, &place).is_ok() {
+        archiver.base_backup_in_progress = true;
+        let events: mpsc::UnboundedSender<SupervisorEvent> = self.events.clone();
+        self.response_tasks.spawn(async move {
+            let snapshot_dir = SnapshotDir::new(&source.layout);
+            let placed = restore::create_snapshot(&source, None, ".archive").await.and_then(|name| {
+                let backup_path = snapshot_dir.dir().join(&name);
+                let is_same_volume =
+                    BaseBackup::open(&backup_path).is_ok_and(|backup| backup.manifest().volume == volume);
+                match is_same_volume && std::fs::rename(&backup_path, &destination).is_ok() {
                     true => Ok(()),
-                    false => shelf.forget(&name).map_err(|error| error.to_string()),
+                    false => snapshot_dir.remove(&name).map_err(|error| error.to_string()),
                 }
             });
             if let Err(reason) = placed {
-                warn!(reason, "the archive gets no seed yet");
-                time::sleep(PAUSE).await;
+                warn!(reason, "failed to create a base backup for the archive; retrying");
+                time::sleep(RETRY_DELAY).await;
             }
-            let _ = events.send(Event::Archive(News::Seeded));
+            let _ = events.send(SupervisorEvent::Archive(ArchiverEvent::BaseBackupFinished));
         });
     }
 
-    /// Looks whether the process has ended, and has it started again if that was nobody's wish.
-    pub(super) fn look_at_archive(&mut self) {
-        let Some(recording) = &mut self.recording else { return };
-        let Some((child, follower)) = &mut recording.running else { return };
+    /// Checks whether the archive process has exited, and schedules a restart unless a command stopped it.
+    pub(super) fn reap_archiver(&mut self) {
+        let Some(archiver) = &mut self.archiver else { return };
+        let Some((child, status_watch)) = &mut archiver.running else { return };
         let how = match child.try_wait() {
             Ok(None) => return,
             Ok(Some(status)) => status.to_string(),
             Err(error) => error.to_string(),
         };
-        follower.abort();
-        (recording.running, recording.status) = (None, None);
-        let _ = std::fs::remove_file(self.setup.layout.pid_file(&recording.name));
-        info!(process = recording.name, how, "ended");
-        let (run, down, name) = (recording.run, recording.down, recording.name.clone());
-        for asker in std::mem::take(&mut recording.waiting) {
-            self.answer(asker, Answer::Done(format!("{name} ended ({how})")));
+        status_watch.abort();
+        (archiver.running, archiver.status) = (None, None);
+        let _ = std::fs::remove_file(self.setup.layout.pid_file(&archiver.name));
+        info!(process = archiver.name, how, "process exited");
+        let (incarnation, stopped_by_command, name) =
+            (archiver.incarnation, archiver.stopped_by_command, archiver.name.clone());
+        for reply_to in std::mem::take(&mut archiver.exit_waiters) {
+            self.respond(reply_to, ControlResponse::Success(format!("{name} exited ({how})")));
         }
-        if !down {
-            self.later(PAUSE, Event::Archive(News::StartDue { run }));
+        if !stopped_by_command {
+            self.schedule_event(
+                RETRY_DELAY,
+                SupervisorEvent::Archive(ArchiverEvent::StartDue { incarnation }),
+            );
         }
     }
 
-    /// Does to the process what is done to members.
-    pub(super) fn act_on_archive(&mut self, verb: Verb, asker: Asker) {
-        let Some(recording) = &mut self.recording else { return };
-        let name = recording.name.clone();
-        let runs = recording.runs();
-        let answer = match verb {
-            Verb::Start => {
-                self.start_recording();
+    /// Starts, stops, kills, pauses or resumes the archive process.
+    pub(super) fn apply_action_to_archiver(&mut self, action: ProcessAction, reply_to: ReplyTo) {
+        let Some(archiver) = &mut self.archiver else { return };
+        let name = archiver.name.clone();
+        let was_running = archiver.is_running();
+        let message = match action {
+            ProcessAction::Start => {
+                self.start_archiver();
                 format!("{name} started")
             }
-            Verb::Kill | Verb::Stop => {
-                recording.down = true;
-                if runs {
-                    let kill = verb == Verb::Kill;
-                    recording.signal(if kill { &[Signal::KILL] } else { &[Signal::TERM, Signal::CONT] });
-                    return recording.waiting.push(asker);
+            ProcessAction::Kill | ProcessAction::Stop => {
+                archiver.stopped_by_command = true;
+                if was_running {
+                    let kill = action == ProcessAction::Kill;
+                    archiver.signal(if kill { &[Signal::KILL] } else { &[Signal::TERM, Signal::CONT] });
+                    return archiver.exit_waiters.push(reply_to);
                 }
-                format!("{name} was not running; it stays down until it is started")
+                format!("{name} was not running; it stays down until you start it")
             }
-            Verb::Pause | Verb::Resume if runs => {
-                recording.paused = verb == Verb::Pause;
-                recording.signal(&[if recording.paused { Signal::STOP } else { Signal::CONT }]);
-                format!("{name} {}", if recording.paused { "paused" } else { "resumed" })
+            ProcessAction::Pause | ProcessAction::Resume if was_running => {
+                archiver.paused = action == ProcessAction::Pause;
+                archiver.signal(&[if archiver.paused { Signal::STOP } else { Signal::CONT }]);
+                format!("{name} {}", if archiver.paused { "paused" } else { "resumed" })
             }
-            Verb::Pause | Verb::Resume => {
-                return self.answer(asker, Answer::Refused(format!("{name} is not running: start it first")));
+            ProcessAction::Pause | ProcessAction::Resume => {
+                return self.respond(
+                    reply_to,
+                    ControlResponse::Rejected(format!("{name} is not running: start it first")),
+                );
             }
-            Verb::LoseDisk => {
-                let text = format!("{name} has no disk: name a storage node");
-                return self.answer(asker, Answer::Refused(text));
+            ProcessAction::LoseDisk => {
+                let text = format!("{name} is not a storage node: only a storage node can lose its disk");
+                return self.respond(reply_to, ControlResponse::Rejected(text));
             }
         };
-        self.answer(asker, Answer::Done(answer));
+        self.respond(reply_to, ControlResponse::Success(message));
     }
 
-    /// Ends the process while there are storage nodes that tell it the last moments.
-    pub(super) async fn end_archive(&mut self, incoming: &mut mpsc::UnboundedReceiver<Event>) {
-        let Some(recording) = &mut self.recording else { return };
-        recording.down = true;
-        recording.signal(&[Signal::TERM, Signal::CONT]);
-        let deadline = time::Instant::now() + ORDERLY_END;
-        while self.recording.as_ref().is_some_and(Recording::runs) {
+    /// Stops the archive process while the storage nodes can still send it the last changes.
+    pub(super) async fn stop_archiver(&mut self, incoming: &mut mpsc::UnboundedReceiver<SupervisorEvent>) {
+        let Some(archiver) = &mut self.archiver else { return };
+        archiver.stopped_by_command = true;
+        archiver.signal(&[Signal::TERM, Signal::CONT]);
+        let deadline = time::Instant::now() + SHUTDOWN_GRACE_PERIOD;
+        while self.archiver.as_ref().is_some_and(ArchiverProcess::is_running) {
             match time::timeout_at(deadline, incoming.recv()).await {
-                Ok(Some(Event::Ended)) => self.look_who_ended(),
-                Ok(event) => self.hear_while_ending(event),
+                Ok(Some(SupervisorEvent::ChildExited)) => self.reap_children(),
+                Ok(event) => self.handle_event_during_shutdown(event),
                 Err(_) => {
-                    self.recording.iter_mut().for_each(|recording| recording.signal(&[Signal::KILL]));
+                    self.archiver.iter_mut().for_each(|archiver| archiver.signal(&[Signal::KILL]));
                     return;
                 }
             }

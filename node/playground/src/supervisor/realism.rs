@@ -1,4 +1,4 @@
-//! `realism`: has the instances that run, and those that start later, go by other manners.
+//! The `realism` command: changes the Aurora simulation settings of running and future instances.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,55 +9,61 @@ use crds::validate::validate;
 use tokio::time::{self, Instant};
 
 use super::Supervisor;
-use super::http::ask;
-use crate::control::{Answer, Asker};
-use crate::layout::LayoutError;
+use super::http::request_status;
+use crate::control::{ControlResponse, ReplyTo};
+use crate::data_dir::LayoutError;
 
-/// How long an instance may take until it can be told anything.
-const SERVES: Duration = Duration::from_secs(5);
-const AGAIN: Duration = Duration::from_millis(100);
+/// How long to wait for a starting instance to accept settings.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Supervisor {
-    /// Without words: says what there is.
-    pub(super) fn realism(&mut self, words: &[String], asker: Asker) {
-        let mut manifest = manifest::parse(&self.setup.manifest).expect("it has been accepted");
+    /// Applies the realism settings in `words`. With no words, reports the current settings.
+    pub(super) fn set_realism(&mut self, words: &[String], reply_to: ReplyTo) {
+        let mut manifest =
+            manifest::parse(&self.setup.manifest).expect("the manifest was validated at startup");
         if words.is_empty() {
-            return self.answer(asker, Answer::Done(RealismSpec::describe(manifest.spec.realism.as_ref())));
+            return self.respond(
+                reply_to,
+                ControlResponse::Success(RealismSpec::describe(manifest.spec.realism.as_ref())),
+            );
         }
         let before = manifest.spec.realism.clone();
-        let wanted = RealismSpec::of_words(words.iter().map(String::as_str)).and_then(|realism| {
+        let validation = RealismSpec::of_words(words.iter().map(String::as_str)).and_then(|realism| {
             manifest.spec.realism = realism;
-            let sentences = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect::<Vec<_>>();
-            validate(&manifest).map(drop).map_err(|errors| sentences(errors).join("\n"))
+            let to_messages = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect::<Vec<_>>();
+            validate(&manifest).map(drop).map_err(|errors| to_messages(errors).join("\n"))
         });
-        if let Err(text) = wanted {
-            return self.answer(asker, Answer::Refused(text));
+        if let Err(text) = validation {
+            return self.respond(reply_to, ControlResponse::Rejected(text));
         }
-        if let Err(error) = self.remember(&manifest, before.as_ref()) {
-            return self.answer(asker, Answer::Refused(error.to_string()));
+        if let Err(error) = self.persist_realism(&manifest, before.as_ref()) {
+            return self.respond(reply_to, ControlResponse::Rejected(error.to_string()));
         }
         let text = RealismSpec::describe(manifest.spec.realism.as_ref());
-        let told = self.settings(|member| member.running().is_some_and(|running| !running.paused));
-        self.answers.spawn(async move {
-            let mut late = Vec::new();
-            for (name, address, request) in told {
-                if !tell(address, &request).await {
-                    late.push(name);
+        let requests =
+            self.build_settings_requests(|member| member.running().is_some_and(|running| !running.paused));
+        self.response_tasks.spawn(async move {
+            let mut unreachable = Vec::new();
+            for (name, address, request) in requests {
+                if !send_settings_with_retry(address, &request).await {
+                    unreachable.push(name);
                 }
             }
-            let answer = match late.is_empty() {
-                true => Answer::Done(text),
-                false => Answer::Refused(format!(
-                    "{} cannot be told and will learn it when started again; for the others: {text}",
-                    late.join(", ")
+            let response = match unreachable.is_empty() {
+                true => ControlResponse::Success(text),
+                false => ControlResponse::Rejected(format!(
+                    "could not update {}; the settings apply there after a restart. On the other instances: {text}",
+                    unreachable.join(", ")
                 )),
             };
-            asker.answer(answer).await;
+            reply_to.send(response).await;
         });
     }
 
-    /// For instances that start later, for snapshots, and for the next `up` without a manifest.
-    fn remember(
+    /// Saves the realism settings for instances that start later, for snapshots, and for the next `up`
+    /// without a manifest.
+    fn persist_realism(
         &mut self,
         manifest: &AuroraClusterManifest,
         before: Option<&RealismSpec>,
@@ -67,10 +73,11 @@ impl Supervisor {
             record.spec.realism.clone_from(&realism);
             self.setup.layout.write_record(&record)?;
         }
-        let made = |realism: Option<&RealismSpec>| realism.map(RealismSpec::parameters).unwrap_or_default();
-        let (old, new) = (made(before), made(realism.as_ref()));
+        let to_parameters =
+            |realism: Option<&RealismSpec>| realism.map(RealismSpec::parameters).unwrap_or_default();
+        let (old, new) = (to_parameters(before), to_parameters(realism.as_ref()));
         let now = &mut self.setup.cluster.parameters;
-        // What was given another value since, or stands in the manifest, counts before it.
+        // A parameter that was changed since, or that is set in the manifest, overrides the realism settings.
         now.retain(|name, value| old.get(name) != Some(value) || manifest.spec.parameters.contains_key(name));
         for (name, value) in new {
             now.entry(name).or_insert(value);
@@ -80,14 +87,15 @@ impl Supervisor {
     }
 }
 
-/// One that has just started takes no settings before it serves.
-async fn tell(address: SocketAddr, request: &str) -> bool {
-    let deadline = Instant::now() + SERVES;
+/// Sends settings to an instance and returns whether it accepted them. Retries, because an instance rejects
+/// settings until it has started.
+async fn send_settings_with_retry(address: SocketAddr, request: &str) -> bool {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     loop {
-        match ask(address, request).await {
+        match request_status(address, request).await {
             Ok(status) if status.starts_with('2') => return true,
             Ok(_) | Err(_) if Instant::now() >= deadline => return false,
-            Ok(_) | Err(_) => time::sleep(AGAIN).await,
+            Ok(_) | Err(_) => time::sleep(RETRY_INTERVAL).await,
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Snapshots of a running cluster, and its way back to one: everything that the supervisor does for them beside its other
-//! work.
+//! Creates snapshots of a running cluster and restores it from them, in background tasks of the supervisor.
 //!
-//! To go back, instances end, the state is kept and verified, storage nodes end, and other disks take the place of theirs at
-//! once. Ports, endpoints and console stay; what was stopped, paused or cut off works again.
+//! A restore stops the instances, saves and verifies the current state, stops the storage nodes, and replaces
+//! all their disks atomically. Ports, endpoints and the console are kept. Stopped and paused processes run
+//! again afterwards, and network partitions are healed.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,50 +11,51 @@ use std::time::{Duration, Instant};
 
 use crds::names::Component;
 use crds::node_api::{NodeStatus, SeedRequest};
-use node_base_backup::Seed;
+use node_base_backup::BaseBackup;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
-use super::http::ask_for_body;
-use super::{Event, Supervisor};
-use crate::control::{Answer, Asker, Order, Verb};
-use crate::layout::Layout;
-use crate::member::State;
-use crate::snapshots::{Shelf, SnapshotError, UNDO_KEPT};
+use super::http::request_status_and_body;
+use super::{Supervisor, SupervisorEvent};
+use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
+use crate::data_dir::DataDir;
+use crate::managed_process::LifecycleState;
+use crate::snapshots::{MAX_UNDO_SNAPSHOTS, SnapshotDir, SnapshotError};
 use crate::status::ProcessState;
 
-/// How long a storage node may take to make a snapshot.
-const MADE: Duration = Duration::from_secs(60);
+/// Timeout for a storage node to create a snapshot.
+const SNAPSHOT_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What is needed to make one.
+/// The inputs needed to create a snapshot.
 #[derive(Clone)]
-pub(super) struct Source {
-    pub(super) layout: Layout,
-    /// The cluster's manifest, which goes with it.
+pub(super) struct SnapshotSource {
+    pub(super) layout: DataDir,
+    /// The cluster's manifest, which is stored in the snapshot.
     manifest: String,
-    /// Storage nodes that serve.
+    /// The ready storage nodes.
     nodes: Vec<(String, SocketAddr)>,
-    /// Why a storage node takes no writes, such as a full disk. All nodes share one disk, so one reason is enough.
+    /// The reason why a storage node rejects writes, such as a full disk. All nodes share one disk, so one
+    /// reason is enough.
     refusal: Option<String>,
 }
 
-impl Source {
-    /// Whether anybody could make one now.
-    pub(super) fn serves(&self) -> bool {
+impl SnapshotSource {
+    /// Returns whether any storage node is ready to create a snapshot.
+    pub(super) fn has_ready_node(&self) -> bool {
         !self.nodes.is_empty()
     }
 }
 
 impl Supervisor {
-    /// What a snapshot is made of.
-    pub(super) fn source(&self) -> Source {
-        let storage = self.setup.members.iter().filter(|member| member.part == Component::Storage);
+    /// Collects the inputs for a snapshot from the cluster's current state.
+    pub(super) fn snapshot_source(&self) -> SnapshotSource {
+        let storage = self.setup.processes.iter().filter(|member| member.component == Component::Storage);
         let refusal = storage.clone().find_map(|member| match &member.running()?.status {
             Some(NodeStatus::Storage(status)) => status.refusing.clone(),
             _ => None,
         });
         let ready = storage.filter(|member| member.process_state() == ProcessState::Ready);
-        Source {
+        SnapshotSource {
             layout: self.setup.layout.clone(),
             manifest: self.setup.manifest.clone(),
             refusal,
@@ -62,198 +63,227 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn snapshot(&mut self, name: Option<String>, hidden: bool, asker: Asker) {
-        let source = self.source();
-        self.answers.spawn(async move {
-            let otherwise = if hidden { ".clone" } else { "snapshot" };
-            let made = make(&source, name.as_deref(), otherwise).await;
-            asker.answer(made.map_or_else(Answer::Refused, Answer::Done)).await;
+    pub(super) fn snapshot(&mut self, name: Option<String>, hidden: bool, reply_to: ReplyTo) {
+        let source = self.snapshot_source();
+        self.response_tasks.spawn(async move {
+            let default_prefix = if hidden { ".clone" } else { "snapshot" };
+            let result = create_snapshot(&source, name.as_deref(), default_prefix).await;
+            reply_to.send(result.map_or_else(ControlResponse::Rejected, ControlResponse::Success)).await;
         });
     }
 
-    pub(super) fn restore(&mut self, name: String, called: String, force: bool, asker: Asker) {
+    pub(super) fn restore(&mut self, name: String, label: String, force: bool, reply_to: ReplyTo) {
         self.restoring = true;
-        let members = &self.setup.members;
+        let members = &self.setup.processes;
         let names =
-            |part| members.iter().filter(|one| one.part == part).map(|one| one.name.clone()).collect();
-        let archive = self.recording.iter().filter(|one| one.runs()).map(|one| one.name().to_owned());
-        let way = WayBack {
-            source: self.source(),
+            |part| members.iter().filter(|one| one.component == part).map(|one| one.name.clone()).collect();
+        let archive = self.archiver.iter().filter(|one| one.is_running()).map(|one| one.name().to_owned());
+        let job = RestoreJob {
+            source: self.snapshot_source(),
             instances: names(Component::Instance),
             storage: names(Component::Storage),
             archive: archive.collect(),
             running: members
                 .iter()
-                .filter(|one| !matches!(one.state, State::Ended(_)))
+                .filter(|one| !matches!(one.state, LifecycleState::Terminated(_)))
                 .map(|one| one.name.clone())
                 .collect(),
-            patience: Duration::from_secs(self.setup.args.wait),
+            timeout: Duration::from_secs(self.setup.args.wait),
             events: self.events.clone(),
         };
-        self.answers.spawn(async move {
-            let restored = way.restore(&name, &called, force).await;
-            asker.answer(restored.map_or_else(Answer::Refused, Answer::Done)).await;
+        self.response_tasks.spawn(async move {
+            let restored = job.restore(&name, &label, force).await;
+            reply_to.send(restored.map_or_else(ControlResponse::Rejected, ControlResponse::Success)).await;
         });
     }
 }
 
-/// Asks one storage node after the other until one has made a snapshot that passes verification. Returns its name.
-pub(super) async fn make(source: &Source, name: Option<&str>, otherwise: &str) -> Result<String, String> {
-    let shelf = Shelf::of(&source.layout);
-    let text = |error: SnapshotError| full_text(&error);
-    let (name, hidden) = shelf.begin(name, otherwise).map_err(text)?;
-    let made = make_in(source, &shelf, &hidden).await.and_then(|()| shelf.keep(&hidden, &name).map_err(text));
-    if made.is_err() {
-        // Otherwise the name would stay taken. The next start removes whatever cannot be removed now.
-        let _ = shelf.forget(&hidden);
+/// Tries the storage nodes in turn until one creates a snapshot that passes verification. Returns its name.
+pub(super) async fn create_snapshot(
+    source: &SnapshotSource,
+    name: Option<&str>,
+    default_prefix: &str,
+) -> Result<String, String> {
+    let snapshot_dir = SnapshotDir::new(&source.layout);
+    let text = |error: SnapshotError| error_chain(&error);
+    let (name, hidden) = snapshot_dir.reserve_name(name, default_prefix).map_err(text)?;
+    let result = create_in_staging(source, &snapshot_dir, &hidden)
+        .await
+        .and_then(|()| snapshot_dir.commit(&hidden, &name).map_err(text));
+    if result.is_err() {
+        // Release the reserved name. The next start removes whatever cannot be removed now.
+        let _ = snapshot_dir.remove(&hidden);
     }
-    made.map(|()| name)
+    result.map(|()| name)
 }
 
-async fn make_in(source: &Source, shelf: &Shelf, hidden: &str) -> Result<(), String> {
-    let dir = shelf.dir().join(hidden);
+async fn create_in_staging(
+    source: &SnapshotSource,
+    snapshot_dir: &SnapshotDir,
+    hidden: &str,
+) -> Result<(), String> {
+    let dir = snapshot_dir.dir().join(hidden);
     let mut reasons = Vec::new();
     for (node, address) in &source.nodes {
-        shelf.empty(hidden).map_err(|error| full_text(&error))?;
-        let made = match ask(*address, &SeedRequest { into: hidden.to_owned() }).await {
-            Ok(None) => verify_and_describe(dir.clone(), source.manifest.clone()).await,
+        snapshot_dir.clear_staging(hidden).map_err(|error| error_chain(&error))?;
+        let result = match request_base_backup(*address, &SeedRequest { into: hidden.to_owned() }).await {
+            Ok(None) => verify_and_attach_manifest(dir.clone(), source.manifest.clone()).await,
             Ok(Some(reason)) => Err(reason),
             Err(error) => Err(format!("the request failed: {error}")),
         };
-        let Err(reason) = made else { return Ok(()) };
-        // The snapshot's files are links to those of the node, and only those still exist when the user reads this.
+        let Err(reason) = result else { return Ok(()) };
+        // Report the node's paths: the snapshot's files are hard links to them and will be gone when the user
+        // reads the error.
         let rows = |dir: &Path| dir.join("rows").display().to_string();
         let reason = reason.replace(&rows(&dir), &rows(&source.layout.storage_dir(node)));
-        warn!(node, reason, "this storage node cannot make a snapshot");
-        reasons.push(format!("{node} makes no snapshot: {reason}"));
+        warn!(node, reason, "storage node failed to create a snapshot");
+        reasons.push(format!("{node} failed to create a snapshot: {reason}"));
     }
     reasons.extend(source.refusal.clone());
     if reasons.is_empty() {
-        let (status, start) = (source.layout.hint("status"), source.layout.hint("start NAME"));
+        let (status, start) =
+            (source.layout.command_hint("status"), source.layout.command_hint("start NAME"));
         reasons.push(format!("no storage node is ready: see {status}, and start stopped ones with {start}"));
     }
     Err(reasons.join("; "))
 }
 
-/// Reads every file of a new snapshot, because its checksums are those that the tables had when they were written.
-async fn verify_and_describe(dir: PathBuf, manifest: String) -> Result<(), String> {
+/// Verifies a new snapshot and stores the manifest in it. Every file is read, because the checksums date from
+/// when the tables were written.
+async fn verify_and_attach_manifest(dir: PathBuf, manifest: String) -> Result<(), String> {
     let verified = tokio::task::spawn_blocking(move || {
-        let mut seed = Seed::open(&dir)?;
-        seed.verify()?;
-        seed.describe(manifest)
+        let mut backup = BaseBackup::open(&dir)?;
+        backup.verify()?;
+        backup.set_cluster_manifest(manifest)
     });
-    verified.await.map_err(|error| error.to_string())?.map_err(|error| full_text(&error))
+    verified.await.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))
 }
 
-/// Why the storage node makes none, if so.
-async fn ask(address: SocketAddr, request: &SeedRequest) -> io::Result<Option<String>> {
-    let (status, reason) = ask_for_body(address, &request.http(&address.to_string()), MADE).await?;
+/// Asks a storage node for a base backup. Returns the reason if it fails to create one.
+async fn request_base_backup(address: SocketAddr, request: &SeedRequest) -> io::Result<Option<String>> {
+    let (status, reason) =
+        request_status_and_body(address, &request.http(&address.to_string()), SNAPSHOT_REQUEST_TIMEOUT)
+            .await?;
     Ok((!status.starts_with("201")).then_some(reason))
 }
 
-/// An error with all its reasons.
-fn full_text(error: &dyn std::error::Error) -> String {
+/// Formats an error with all its causes.
+fn error_chain(error: &dyn std::error::Error) -> String {
     match error.source() {
-        Some(source) => format!("{error}: {}", full_text(source)),
+        Some(source) => format!("{error}: {}", error_chain(source)),
         None => error.to_string(),
     }
 }
 
-/// What it takes to go back to a snapshot.
-struct WayBack {
-    source: Source,
+/// An in-place restore from a snapshot.
+struct RestoreJob {
+    source: SnapshotSource,
     instances: Vec<String>,
     storage: Vec<String>,
-    /// What records the history, if it runs.
+    /// The name of the archive process, if it is running.
     archive: Vec<String>,
-    /// Instances and storage nodes that ran at first, or were about to be restarted.
+    /// The instances and storage nodes that were running, or about to restart, when the restore began.
     running: Vec<String>,
-    /// How long the cluster may take to be ready again.
-    patience: Duration,
-    events: mpsc::UnboundedSender<Event>,
+    /// Timeout for the cluster to become ready again.
+    timeout: Duration,
+    events: mpsc::UnboundedSender<SupervisorEvent>,
 }
 
-impl WayBack {
-    /// What to tell whoever asked.
-    async fn restore(&self, name: &str, called: &str, force: bool) -> Result<String, String> {
+impl RestoreJob {
+    /// Runs the restore and returns the message for the user.
+    async fn restore(&self, name: &str, label: &str, force: bool) -> Result<String, String> {
         let began = Instant::now();
-        let replaced = self.replace(name, force).await;
+        let replaced = self.stop_and_replace_disks(name, force).await;
         match replaced {
             Ok(_) => {
-                self.obey(Order::Heal { name: None, other: None }).await;
-                self.all(Verb::Start, &self.storage).await;
-                self.all(Verb::Start, &self.instances).await;
+                self.send_request(ControlRequest::Heal { name: None, other: None }).await;
+                self.apply_to_all(ProcessAction::Start, &self.storage).await;
+                self.apply_to_all(ProcessAction::Start, &self.instances).await;
             }
-            Err(_) => self.all(Verb::Start, &self.running).await,
+            Err(_) => self.apply_to_all(ProcessAction::Start, &self.running).await,
         }
-        self.all(Verb::Start, &self.archive).await;
-        // A cluster that does not come up may need orders.
-        let _ = self.events.send(Event::Restored);
-        let undoing = match replaced.map_err(|why| format!("the cluster is as it was: {why}"))? {
-            Some(before) => self.keep_undo(&before, name),
-            None => "What it had before could not be kept.".to_owned(),
+        self.apply_to_all(ProcessAction::Start, &self.archive).await;
+        // Accept control requests again now, because a cluster that fails to come up may need them.
+        let _ = self.events.send(SupervisorEvent::RestoreFinished);
+        let undo_message = match replaced
+            .map_err(|reason| format!("the restore failed and the cluster is unchanged: {reason}"))?
+        {
+            Some(before) => self.rotate_undo_snapshots(&before, name),
+            None => "The previous state could not be saved.".to_owned(),
         };
-        if tokio::time::timeout(self.patience, self.obey(Order::Ready)).await.is_err() {
-            let (seconds, status) = (self.patience.as_secs(), self.source.layout.hint("status"));
+        if tokio::time::timeout(self.timeout, self.send_request(ControlRequest::WaitUntilReady))
+            .await
+            .is_err()
+        {
+            let (seconds, status) = (self.timeout.as_secs(), self.source.layout.command_hint("status"));
             return Err(format!(
-                "the cluster is back at {called}, but not ready after {seconds} s: see {status}. {undoing}"
+                "restored the cluster to {label}, but it is not ready after {seconds} s: see {status}. {undo_message}"
             ));
         }
         Ok(format!(
-            "The cluster is back at {called}, after {:.1} s. {undoing}",
+            "Restored the cluster to {label} in {:.1} s. {undo_message}",
             began.elapsed().as_secs_f64()
         ))
     }
 
-    /// Rotates the snapshots that undo a restore, and says how to use the new one.
-    fn keep_undo(&self, before: &str, restored: &str) -> String {
+    /// Rotates the undo snapshots and returns a message that explains how to undo the restore.
+    fn rotate_undo_snapshots(&self, before: &str, restored: &str) -> String {
         let layout = &self.source.layout;
-        let undo = format!("{} undoes that.", layout.hint(&format!("restore {before}")));
-        match Shelf::of(layout).rotate_undo(before, restored) {
+        let undo = format!("To undo this, run {}.", layout.command_hint(&format!("restore {before}")));
+        match SnapshotDir::new(layout).rotate_undo(before, restored) {
             Ok(removed) if removed.is_empty() => undo,
             Ok(removed) => format!(
-                "{undo} The last {UNDO_KEPT} such snapshots are kept; removed: {}.",
+                "{undo} Only the last {MAX_UNDO_SNAPSHOTS} undo snapshots are kept. Deleted: {}.",
                 removed.join(", ")
             ),
-            Err(error) => format!("{undo} Older such snapshots were not removed: {}.", full_text(&error)),
+            Err(error) => {
+                format!("{undo} Older undo snapshots could not be deleted: {}.", error_chain(&error))
+            }
         }
     }
 
-    /// Ends all processes and gives the storage nodes other disks. The snapshot that has what was on theirs.
-    async fn replace(&self, name: &str, force: bool) -> Result<Option<String>, String> {
-        let shelf = Shelf::of(&self.source.layout);
-        let seed = shelf.find(name).map_err(|error| full_text(&error))?;
-        self.all(Verb::Stop, &self.instances).await;
-        // Nobody writes any more: it is all there.
-        let undo = shelf.next_undo_name().map_err(|error| full_text(&error))?;
-        let before = match make(&self.source, Some(&undo), "").await {
-            Err(why) if !force => {
+    /// Stops all processes and replaces the storage nodes' disks. Returns the name of the snapshot of the
+    /// previous state, if one was saved.
+    async fn stop_and_replace_disks(&self, name: &str, force: bool) -> Result<Option<String>, String> {
+        let snapshot_dir = SnapshotDir::new(&self.source.layout);
+        let backup = snapshot_dir.find(name).map_err(|error| error_chain(&error))?;
+        self.apply_to_all(ProcessAction::Stop, &self.instances).await;
+        // The instances are stopped, so the undo snapshot contains every write.
+        let undo = snapshot_dir.next_undo_name().map_err(|error| error_chain(&error))?;
+        let before = match create_snapshot(&self.source, Some(&undo), "").await {
+            Err(reason) if !force => {
                 return Err(format!(
-                    "what it has now cannot be kept ({why}). --force goes back without that"
+                    "cannot save the current state as a snapshot ({reason}). Pass --force to restore without saving it"
                 ));
             }
             before => before.ok(),
         };
-        // It gets the last moments, which can be reached as well.
-        self.all(Verb::Stop, &self.archive).await;
-        self.all(Verb::Stop, &self.storage).await;
+        // Stop the archive process before the storage nodes, so that it records the last changes and they
+        // stay restorable.
+        self.apply_to_all(ProcessAction::Stop, &self.archive).await;
+        self.apply_to_all(ProcessAction::Stop, &self.storage).await;
         let (layout, names) = (self.source.layout.clone(), self.storage.clone());
-        let replaced = tokio::task::spawn_blocking(move || layout.replace_disks(&seed, &names)).await;
-        replaced.map_err(|error| error.to_string())?.map_err(|error| full_text(&error))?;
+        let replaced = tokio::task::spawn_blocking(move || layout.replace_disks(&backup, &names)).await;
+        replaced.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
         Ok(before)
     }
 
-    /// Has the supervisor do something at once; the answer comes when that is done, or never will be.
-    fn obey(&self, order: Order) -> impl Future<Output = ()> + use<> {
-        let (reply, answer) = oneshot::channel();
-        let _ = self.events.send(Event::Needed { order, asker: Asker::Console(reply) });
-        async { drop(answer.await) }
+    /// Sends a request to the supervisor immediately. The future completes when the request has been handled
+    /// or dropped.
+    fn send_request(&self, request: ControlRequest) -> impl Future<Output = ()> + use<> {
+        let (reply, response) = oneshot::channel();
+        let _ =
+            self.events.send(SupervisorEvent::InternalRequest { request, reply_to: ReplyTo::Channel(reply) });
+        async { drop(response.await) }
     }
 
-    async fn all(&self, verb: Verb, names: &[String]) {
-        let orders: Vec<_> = names.iter().map(|name| self.obey(Order::Process(verb, name.clone()))).collect();
-        for order in orders {
-            order.await;
+    async fn apply_to_all(&self, action: ProcessAction, names: &[String]) {
+        let pending: Vec<_> = names
+            .iter()
+            .map(|name| self.send_request(ControlRequest::Process(action, name.clone())))
+            .collect();
+        for request in pending {
+            request.await;
         }
     }
 }

@@ -1,46 +1,46 @@
-//! Snapshots that are made by themselves, as the manifest asks (`spec.backup.snapshots`).
+//! Scheduled snapshots, as configured in `spec.backup.snapshots`.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 use tracing::{info, warn};
 
-use super::{Event, Supervisor, restore};
-use crate::snapshots::Shelf;
+use super::{Supervisor, SupervisorEvent, restore};
+use crate::snapshots::SnapshotDir;
 
-/// Between two looks at the clock.
-const LOOK_EVERY: Duration = Duration::from_secs(20);
+/// Interval between checks of the snapshot schedule.
+const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 
 impl Supervisor {
-    /// Does what is due, and looks again in a while.
-    pub(super) fn keep_schedule(&mut self) {
+    /// Creates and deletes the snapshots that are due, and schedules the next check.
+    pub(super) fn run_snapshot_schedule(&mut self) {
         let Some(schedule) = self.setup.cluster.snapshots.clone() else { return };
-        let (source, events) = (self.source(), self.events.clone());
-        if self.restoring || self.is_moved() || !source.serves() {
-            return self.later(LOOK_EVERY, Event::ScheduleDue);
+        let (source, events) = (self.snapshot_source(), self.events.clone());
+        if self.restoring || self.is_data_dir_moved() || !source.has_ready_node() {
+            return self.schedule_event(CHECK_INTERVAL, SupervisorEvent::ScheduleDue);
         }
-        // Nobody waits for it at the end.
+        // Use `tasks`, which shutdown does not wait for.
         self.tasks.spawn(async move {
-            let shelf = Shelf::of(&source.layout);
-            match shelf.names() {
+            let snapshot_dir = SnapshotDir::new(&source.layout);
+            match snapshot_dir.names() {
                 Ok(names) => {
                     let due = schedule.due(names.iter().map(String::as_str), Timestamp::now());
                     if let Some(name) = due.make {
-                        match restore::make(&source, Some(&name), "").await {
-                            Ok(name) => info!(name, "a scheduled snapshot is made"),
-                            Err(reason) => warn!(reason, "a scheduled snapshot cannot be made now"),
+                        match restore::create_snapshot(&source, Some(&name), "").await {
+                            Ok(name) => info!(name, "created scheduled snapshot"),
+                            Err(reason) => warn!(reason, "failed to create scheduled snapshot"),
                         }
                     }
                     for name in due.remove {
-                        if let Err(error) = shelf.forget(&name) {
-                            warn!(name, %error, "an old snapshot stays");
+                        if let Err(error) = snapshot_dir.remove(&name) {
+                            warn!(name, %error, "failed to delete expired snapshot");
                         }
                     }
                 }
-                Err(error) => warn!(%error, "the schedule of snapshots cannot be kept"),
+                Err(error) => warn!(%error, "failed to list snapshots for the snapshot schedule"),
             }
-            tokio::time::sleep(LOOK_EVERY).await;
-            let _ = events.send(Event::ScheduleDue);
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let _ = events.send(SupervisorEvent::ScheduleDue);
         });
     }
 }

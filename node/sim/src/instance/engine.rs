@@ -1,95 +1,95 @@
-//! The cache, the snapshots and the row locks of an instance: as `node/instance/src/engine`, whose decisions
-//! they are, in one thread.
+//! The cache, snapshots and row locks of a simulated instance. This is a single-threaded equivalent of
+//! `node/instance/src/engine`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use node_core::cache::{Cache, Fed, FetchId, Horizon, InstallError};
-use node_core::ids::{Height, Key, Seat, Vector};
-use node_core::locks::{LockTable, Owner};
-use node_core::quorum::Mode;
+use node_core::cache::{ApplyOutcome, Cache, FetchId, InstallError, SnapshotHorizon};
+use node_core::ids::{Height, Key, VersionVector, WriterSlot};
+use node_core::locks::{LockOwner, LockTable};
+use node_core::quorum::ClusterMode;
 use node_core::txn::Txn;
-use node_core::wire::{Block, FeedItem};
+use node_core::wire::{FeedItem, RowBlock};
 
-/// The feed is applied this many items at a time.
-const BATCH: usize = 32;
+/// Number of feed items applied per batch.
+const APPLY_BATCH_ITEMS: usize = 32;
 
-/// What others tell a transaction that holds or wants locks.
+/// Notifications for a transaction that holds or waits for locks.
 #[derive(Debug, Default)]
-pub(super) struct Cell {
+pub(super) struct LockOwnerInbox {
     pub(super) session: usize,
     pub(super) granted: bool,
-    /// Keys that others have committed while it had them locked.
+    /// Keys that other transactions committed while this one had them locked.
     pub(super) changes: Vec<(Key, Height)>,
     sealed: Vec<Key>,
-    /// Sealed keys that others have checked.
+    /// Sealed keys on which other transactions have committed a read check.
     pub(super) checked: Vec<Key>,
     pub(super) fenced: bool,
     pub(super) reset: bool,
 }
 
-impl Cell {
-    pub(super) fn news(&self) -> bool {
+impl LockOwnerInbox {
+    pub(super) fn has_notifications(&self) -> bool {
         self.fenced || self.reset || !self.changes.is_empty() || !self.checked.is_empty()
     }
 }
 
-pub(crate) struct Engine {
-    pub(super) mode: Mode,
+pub(crate) struct SimEngine {
+    pub(super) mode: ClusterMode,
     pub(super) cache: Cache,
     pub(super) cache_bytes: usize,
-    /// What a new snapshot is. Each covers those before it.
-    published: Arc<Vector>,
-    /// Snapshots from before, oldest first: open while a transaction has them.
-    older: Vec<Weak<Vector>>,
+    /// The version vector for new snapshots. Each one covers all earlier ones.
+    published: Arc<VersionVector>,
+    /// Earlier snapshots, oldest first. A snapshot is open while a transaction references it.
+    older: Vec<Weak<VersionVector>>,
     pub(super) locks: LockTable,
-    pub(super) cells: BTreeMap<Owner, Cell>,
+    pub(super) inboxes: BTreeMap<LockOwner, LockOwnerInbox>,
     next_owner: u64,
     pub(crate) writer: bool,
-    /// Multi-master: the instance's own.
-    seat: Option<Seat>,
-    /// Resets that may have lost changes.
+    /// The instance's own writer slot in multi-master mode.
+    writer_slot: Option<WriterSlot>,
+    /// Number of cache resets that may have skipped changes.
     pub(super) resets: u64,
 }
 
-impl Engine {
-    pub(super) fn new(mode: Mode, seat: Seat, cache_bytes: usize) -> Engine {
-        Engine {
-            seat: Some(seat).filter(|_| mode == Mode::MultiMaster),
+impl SimEngine {
+    pub(super) fn new(mode: ClusterMode, writer_slot: WriterSlot, cache_bytes: usize) -> SimEngine {
+        SimEngine {
+            writer_slot: Some(writer_slot).filter(|_| mode == ClusterMode::MultiMaster),
             mode,
-            cache: Cache::new(Vector::new()),
+            cache: Cache::new(VersionVector::new()),
             cache_bytes,
             published: Arc::default(),
             older: Vec::new(),
             locks: LockTable::new(),
-            cells: BTreeMap::new(),
+            inboxes: BTreeMap::new(),
             next_owner: 1,
             writer: false,
             resets: 0,
         }
     }
-    pub(crate) fn applied(&self) -> &Vector {
+    pub(crate) fn applied(&self) -> &VersionVector {
         &self.published
     }
-    pub(super) fn snapshot(&self) -> Arc<Vector> {
+    pub(super) fn snapshot(&self) -> Arc<VersionVector> {
         self.published.clone()
     }
-    fn open(&self) -> impl Iterator<Item = Arc<Vector>> {
+    fn open_snapshots(&self) -> impl Iterator<Item = Arc<VersionVector>> {
         self.older.iter().filter_map(Weak::upgrade).chain([self.published.clone()])
     }
-    /// The oldest open snapshot, or what a new one would be.
-    pub(super) fn low(&self) -> Vector {
-        self.open().next().map(|oldest| (*oldest).clone()).unwrap_or_default()
+    /// Returns the oldest open snapshot, or the current one if none is older.
+    pub(super) fn low_water_mark(&self) -> VersionVector {
+        self.open_snapshots().next().map(|oldest| (*oldest).clone()).unwrap_or_default()
     }
-    /// To be dropped before anybody asks what is open: it has all of it.
-    fn horizon(&self) -> Horizon {
-        Horizon::new(self.open().collect())
+    /// Returns the open snapshots. The result keeps all of them open, so drop it before querying them again.
+    fn horizon(&self) -> SnapshotHorizon {
+        SnapshotHorizon::new(self.open_snapshots().collect())
     }
-    pub(super) fn install(&mut self, id: FetchId, block: Block) -> Result<(), InstallError> {
+    pub(super) fn install(&mut self, id: FetchId, block: RowBlock) -> Result<(), InstallError> {
         let horizon = self.horizon();
         self.cache.install(id, block, &horizon)
     }
-    /// Snapshots are of all that is applied from here on.
+    /// Makes everything applied so far visible to new snapshots.
     fn publish(&mut self) {
         let applied = self.cache.applied();
         if *self.published != *applied {
@@ -99,43 +99,46 @@ impl Engine {
         }
     }
 
-    /// Applies decided history. Returns the sessions that have news.
+    /// Applies decided transactions. Returns the sessions that have new notifications.
     pub(super) fn apply(&mut self, items: &[FeedItem]) -> Vec<usize> {
         let mut woken = Vec::new();
-        for batch in items.chunks(BATCH) {
+        for batch in items.chunks(APPLY_BATCH_ITEMS) {
             let horizon = self.horizon();
             let mut new = Vec::new();
             for item in batch {
-                if let (Fed::New, FeedItem::Commit(txn)) = (self.cache.feed(item, &horizon), item) {
+                if let (ApplyOutcome::Applied, FeedItem::Commit(txn)) =
+                    (self.cache.apply_feed_item(item, &horizon), item)
+                {
                     new.push(txn);
                 }
             }
             self.cache.evict(self.cache_bytes);
             for write in new.iter().flat_map(|txn| &txn.writes) {
                 for (owner, _) in self.locks.holders(&write.key) {
-                    if let Some(cell) = self.cells.get_mut(&owner) {
-                        cell.changes.push((write.key.clone(), write.height()));
-                        woken.push(cell.session);
+                    if let Some(inbox) = self.inboxes.get_mut(&owner) {
+                        inbox.changes.push((write.key.clone(), write.height()));
+                        woken.push(inbox.session);
                     }
                 }
             }
-            for cell in self.cells.values_mut().filter(|cell| !cell.sealed.is_empty()) {
+            for inbox in self.inboxes.values_mut().filter(|inbox| !inbox.sealed.is_empty()) {
                 let checks =
                     |txn: &Txn, key: &Key| txn.bulk.is_some() || txn.checks.iter().any(|it| it.key == *key);
                 let checked = |key: &&Key| new.iter().any(|txn| checks(txn, key));
-                cell.checked.extend(cell.sealed.iter().filter(checked).cloned());
-                woken.push(cell.session);
+                inbox.checked.extend(inbox.sealed.iter().filter(checked).cloned());
+                woken.push(inbox.session);
             }
-            // Of another instance's large transaction only the ranges are known.
-            let foreign =
-                new.iter().filter(|txn| self.mode == Mode::MultiMaster && Some(txn.id.seat) != self.seat);
+            // Only the key ranges of another instance's large transaction are known.
+            let foreign = new.iter().filter(|txn| {
+                self.mode == ClusterMode::MultiMaster && Some(txn.id.writer_slot) != self.writer_slot
+            });
             for (key, owner) in foreign
                 .filter_map(|txn| txn.bulk.as_ref())
                 .flat_map(|bulk| self.locks.holders_within(&bulk.ranges))
             {
-                if let Some(cell) = self.cells.get_mut(&owner) {
-                    cell.changes.push((key.clone(), Height(u64::MAX)));
-                    woken.push(cell.session);
+                if let Some(inbox) = self.inboxes.get_mut(&owner) {
+                    inbox.changes.push((key.clone(), Height(u64::MAX)));
+                    woken.push(inbox.session);
                 }
             }
             self.publish();
@@ -143,8 +146,8 @@ impl Engine {
         woken
     }
 
-    /// The history up to the vector is gone: starts over from there.
-    pub(super) fn reset(&mut self, at: &Vector) -> Vec<usize> {
+    /// Resets the cache to `at`, because the history before it is no longer available.
+    pub(super) fn reset(&mut self, at: &VersionVector) -> Vec<usize> {
         let missed = !self.published.covers(at);
         self.cache.reset(at);
         self.publish();
@@ -152,58 +155,61 @@ impl Engine {
             return Vec::new();
         }
         self.resets += 1;
-        // Storage keeps nothing for them any more: reads that ask for as much would be refused for ever.
+        // Storage no longer has versions for the old snapshots, so reads that include them would always be
+        // rejected.
         self.older.clear();
-        self.cells.values_mut().for_each(|cell| cell.reset = true);
-        self.cells.values().map(|cell| cell.session).collect()
+        self.inboxes.values_mut().for_each(|inbox| inbox.reset = true);
+        self.inboxes.values().map(|inbox| inbox.session).collect()
     }
 
-    /// The seat is lost.
+    /// Notifies all lock owners that the writer slot is lost. Returns their sessions.
     pub(super) fn fence(&mut self) -> Vec<usize> {
         self.writer = false;
-        self.cells.values_mut().for_each(|cell| cell.fenced = true);
-        self.cells.values().map(|cell| cell.session).collect()
+        self.inboxes.values_mut().for_each(|inbox| inbox.fenced = true);
+        self.inboxes.values().map(|inbox| inbox.session).collect()
     }
 
-    /// From here on the owner is told of commits that have checked the key.
-    pub(super) fn seal(&mut self, owner: Owner, key: Key) {
-        if let Some(cell) = self.cells.get_mut(&owner).filter(|cell| !cell.sealed.contains(&key)) {
-            cell.sealed.push(key);
+    /// Subscribes the owner to commits that have a read check on the key.
+    pub(super) fn seal(&mut self, owner: LockOwner, key: Key) {
+        if let Some(inbox) = self.inboxes.get_mut(&owner).filter(|inbox| !inbox.sealed.contains(&key)) {
+            inbox.sealed.push(key);
         }
     }
-    /// A new owner of locks.
-    pub(super) fn register(&mut self, session: usize) -> Owner {
-        let owner = Owner(self.next_owner);
+    pub(super) fn register_lock_owner(&mut self, session: usize) -> LockOwner {
+        let owner = LockOwner(self.next_owner);
         self.next_owner += 1;
-        self.cells.insert(owner, Cell { session, ..Cell::default() });
+        self.inboxes.insert(owner, LockOwnerInbox { session, ..LockOwnerInbox::default() });
         owner
     }
-    /// Gives up all locks of the owner, and the owner. Returns the sessions that may go on.
-    pub(super) fn release(&mut self, owner: Owner) -> Vec<usize> {
+    /// Releases all of the owner's locks and unregisters it. Returns the sessions that can continue.
+    pub(super) fn release(&mut self, owner: LockOwner) -> Vec<usize> {
         let woken = self.locks.release_all(owner);
-        self.cells.remove(&owner);
+        self.inboxes.remove(&owner);
         self.grant(&woken)
     }
     /// Marks the owners as granted. Returns their sessions.
-    pub(super) fn grant(&mut self, owners: &[Owner]) -> Vec<usize> {
+    pub(super) fn grant(&mut self, owners: &[LockOwner]) -> Vec<usize> {
         let mut sessions = Vec::new();
         for owner in owners {
-            if let Some(cell) = self.cells.get_mut(owner) {
-                cell.granted = true;
-                sessions.push(cell.session);
+            if let Some(inbox) = self.inboxes.get_mut(owner) {
+                inbox.granted = true;
+                sessions.push(inbox.session);
             }
         }
         sessions
     }
-    /// No key is locked by a transaction that has ended.
+    /// Asserts that no finished transaction holds a lock.
     pub(super) fn check_locks(&self, keys: &[Key]) {
         for key in keys {
             for (owner, _) in self.locks.holders(key) {
-                assert!(self.cells.contains_key(&owner), "an ended transaction holds a lock of {key:?}");
+                assert!(self.inboxes.contains_key(&owner), "a finished transaction holds a lock on {key:?}");
             }
         }
-        if self.cells.is_empty() {
-            assert!(self.locks.is_empty() && self.locks.waiting() == 0, "locks are held by nobody");
+        if self.inboxes.is_empty() {
+            assert!(
+                self.locks.is_empty() && self.locks.waiting() == 0,
+                "locks remain although no transaction is open"
+            );
         }
     }
 }

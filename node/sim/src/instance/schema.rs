@@ -1,53 +1,53 @@
-//! A table with an index that is rebuilt again and again while its rows are written, as `node_sql::ddl` does it
-//! (`docs/rfcs/0015-schema-changes.md`).
+//! Simulates a table whose index is rebuilt repeatedly while its rows are written, in the same way as
+//! `node_sql::ddl` (`docs/rfcs/0015-schema-changes.md`).
 //!
-//! A writer checks the definition, and writes a row together with its entry in the current index. A schema change makes the
-//! table read-only in one transaction. In a second one it passes the barrier, reads the rows without locks, writes the other
-//! index, and makes that the current one.
+//! A writer adds a read check on the table definition, and writes a row together with its entry in the
+//! current index. A schema change makes the table read-only in one transaction. In a second transaction it
+//! passes the barrier, reads the rows without locks, builds the other index, and makes that index current.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use node_core::cache::View;
+use node_core::cache::ReadView;
 use node_core::ids::{Height, Key};
-use node_core::instance::Ask;
+use node_core::instance::SessionRequest;
 use node_core::locks::LockMode;
 use node_core::purge::is_floor;
-use node_core::quorum::Mode;
+use node_core::quorum::ClusterMode;
 use node_core::txn::SharedTxn;
 
-use super::Instance;
-use super::session::{State, Stepped, Stop, Txn};
+use super::SimInstance;
+use super::session::{SessionWait, SimTxn, StatementInterrupt, StepResult};
 use super::workload::key;
-use crate::context::Context;
-use crate::faults::Plant;
+use crate::context::SimContext;
+use crate::faults::SimBug;
 
 pub(super) const ROWS: u64 = 6;
 
-/// A statement on the table.
+/// A statement on the table whose index is rebuilt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SchemaOp {
     Write(u64),
-    /// Makes the table read-only for the change with this number, also if an earlier change has not ended.
+    /// Makes the table read-only for the change with this number, even if an earlier change is unfinished.
     Begin(u32),
-    /// Ends the change with this number, unless another one has taken its place.
+    /// Finishes the change with this number, unless another change has superseded it.
     Finish(u32),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Definition {
+struct SimTableDefinition {
     /// Which of the two indexes is the current one.
     index: u8,
     /// The change for which the table is read-only.
     change: Option<u32>,
 }
 
-impl Definition {
-    fn decode(value: Option<&Bytes>) -> Definition {
+impl SimTableDefinition {
+    fn decode(value: Option<&Bytes>) -> SimTableDefinition {
         let Some((index, change)) = value.and_then(|value| value.split_first()) else {
-            return Definition::default();
+            return SimTableDefinition::default();
         };
-        Definition { index: *index, change: change.try_into().ok().map(u32::from_be_bytes) }
+        SimTableDefinition { index: *index, change: change.try_into().ok().map(u32::from_be_bytes) }
     }
     fn encode(self) -> Bytes {
         [self.index].into_iter().chain(self.change.into_iter().flat_map(u32::to_be_bytes)).collect()
@@ -67,37 +67,42 @@ pub(super) fn keys() -> impl Iterator<Item = Key> {
     (0..ROWS).flat_map(|row| [row_key(row), entry_key(0, row), entry_key(1, row)]).chain([definition_key()])
 }
 
-/// How far a statement has come. It runs again from its beginning after every wait.
+/// Progress of a statement, which is restarted from the beginning after every wait.
 #[derive(Default)]
 pub(super) struct SchemaProgress {
-    /// The barrier has been asked for. The session goes on only when that request has succeeded.
-    asked: bool,
-    definition: Option<Definition>,
+    /// The barrier has been requested. The session continues only once that request has succeeded.
+    barrier_requested: bool,
+    definition: Option<SimTableDefinition>,
     rows: u64,
     /// The value for the next index entry.
     value: Option<Bytes>,
 }
 
-impl Instance {
-    pub(super) fn schema_statement(&mut self, txn: &mut Txn, op: SchemaOp, context: &mut Context) -> Stepped {
+impl SimInstance {
+    pub(super) fn run_schema_statement(
+        &mut self,
+        txn: &mut SimTxn,
+        op: SchemaOp,
+        context: &mut SimContext,
+    ) -> StepResult {
         let definition = match txn.schema.definition {
             Some(definition) => definition,
             None => {
                 let mode =
                     if matches!(op, SchemaOp::Write(_)) { LockMode::Shared } else { LockMode::Exclusive };
-                let value = self.hold(txn, &definition_key(), mode, true, context)?;
-                *txn.schema.definition.insert(Definition::decode(value.as_ref()))
+                let value = self.lock_and_read(txn, &definition_key(), mode, true, context)?;
+                *txn.schema.definition.insert(SimTableDefinition::decode(value.as_ref()))
             }
         };
         let next = match op {
             SchemaOp::Write(row) if definition.change.is_none() => {
                 return self.write_row(txn, definition, row, context);
             }
-            SchemaOp::Begin(change) => Definition { change: Some(change), ..definition },
+            SchemaOp::Begin(change) => SimTableDefinition { change: Some(change), ..definition },
             SchemaOp::Finish(change) if definition.change == Some(change) => {
-                self.barrier(txn, context)?;
+                self.await_barrier(txn, context)?;
                 self.build_index(txn, 1 - definition.index, context)?;
-                Definition { index: 1 - definition.index, change: None }
+                SimTableDefinition { index: 1 - definition.index, change: None }
             }
             SchemaOp::Write(_) | SchemaOp::Finish(_) => return Ok(()),
         };
@@ -107,11 +112,11 @@ impl Instance {
 
     fn write_row(
         &mut self,
-        txn: &mut Txn,
-        definition: Definition,
+        txn: &mut SimTxn,
+        definition: SimTableDefinition,
         row: u64,
-        context: &mut Context,
-    ) -> Stepped {
+        context: &mut SimContext,
+    ) -> StepResult {
         if txn.schema.value.is_none() {
             let value = Bytes::copy_from_slice(&context.now.to_be_bytes());
             self.write(txn, row_key(row), |_| Some(value.clone()), context)?;
@@ -121,22 +126,24 @@ impl Instance {
         self.write(txn, entry_key(definition.index, row), |_| value, context)
     }
 
-    /// As `Store::barrier`.
-    fn barrier(&mut self, txn: &mut Txn, context: &mut Context) -> Stepped {
-        let skipped = context.plant == Plant::BarrierTrustsLease && self.has_present(context);
-        if std::mem::replace(&mut txn.schema.asked, true) || self.engine.mode == Mode::SingleMaster || skipped
+    /// Waits for the schema change barrier, like `Store::barrier`.
+    fn await_barrier(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
+        let skipped = context.injected_bug == SimBug::BarrierTrustsLease && self.has_read_lease(context);
+        if std::mem::replace(&mut txn.schema.barrier_requested, true)
+            || self.engine.mode == ClusterMode::SingleMaster
+            || skipped
         {
             return Ok(());
         }
-        self.ask(Ask::Present(txn.session), context);
-        Err(Stop::Wait(State::Present))
+        self.queue_request(SessionRequest::ReadIndex(txn.session), context);
+        Err(StatementInterrupt::Wait(SessionWait::ReadIndex))
     }
 
-    fn build_index(&mut self, txn: &mut Txn, index: u8, context: &mut Context) -> Stepped {
+    fn build_index(&mut self, txn: &mut SimTxn, index: u8, context: &mut SimContext) -> StepResult {
         while txn.schema.rows < ROWS {
             let row = txn.schema.rows;
             if txn.schema.value.is_none() {
-                let version = self.point(txn.session, &row_key(row), View::Newest, context)?;
+                let version = self.read_row(txn.session, &row_key(row), ReadView::Newest, context)?;
                 txn.schema.value = Some(version.and_then(|version| version.value).unwrap_or_default());
             }
             let value = txn.schema.value.clone();
@@ -147,31 +154,39 @@ impl Instance {
     }
 }
 
-/// Every index that was built has the rows as they were written under all earlier definitions. Returns how many were built.
+/// Asserts that every rebuilt index contains the rows written under all earlier definitions. Returns the
+/// number of index builds.
 pub(crate) fn check_indexes<'t>(committed: impl Iterator<Item = &'t SharedTxn> + Clone) -> u64 {
     let definition = definition_key();
     // The versions of each row, with the definition that each was written under.
     let mut rows: BTreeMap<&Key, BTreeMap<Height, (Height, &Option<Bytes>)>> = BTreeMap::new();
     for txn in committed.clone() {
         let Some(check) = txn.checks.iter().find(|check| check.key == definition) else { continue };
-        // The definition is never deleted, so a floor stands for the time before it was first written.
-        let under = if is_floor(check.base) { Height(0) } else { check.height() };
+        // The definition is never deleted, so a floor means that it had not been written yet.
+        let definition_height = if is_floor(check.base) { Height(0) } else { check.height() };
         for write in &txn.writes {
-            rows.entry(&write.key).or_default().insert(write.height(), (under, &write.value));
+            rows.entry(&write.key).or_default().insert(write.height(), (definition_height, &write.value));
         }
     }
     let mut built = 0;
     for txn in committed {
         let written = |key: &Key| txn.writes.iter().find(|write| write.key == *key);
         let Some(change) = written(&definition) else { continue };
-        let Definition { index, change: None } = Definition::decode(change.value.as_ref()) else { continue };
+        let SimTableDefinition { index, change: None } = SimTableDefinition::decode(change.value.as_ref())
+        else {
+            continue;
+        };
         built += 1;
         for row in 0..ROWS {
             let mut versions =
                 rows.get(&row_key(row)).into_iter().flat_map(|versions| versions.values().rev());
-            let Some((_, value)) = versions.find(|(under, _)| *under < change.height()) else { continue };
+            let Some((_, value)) =
+                versions.find(|(definition_height, _)| *definition_height < change.height())
+            else {
+                continue;
+            };
             let entry = written(&entry_key(index, row)).map(|entry| &entry.value);
-            assert_eq!(entry, Some(*value), "the index that {} has built disagrees with row {row}", txn.id);
+            assert_eq!(entry, Some(*value), "the index built by {} disagrees with row {row}", txn.id);
         }
     }
     built

@@ -1,126 +1,128 @@
-//! A client's session and its transactions: as `node/instance/src/engine/{txn,locking,reads}.rs`, as a state
-//! machine instead of a thread that blocks.
+//! Simulates a client session and its transactions. It mirrors the transactions, locking and reads of
+//! `node/instance/src/engine`, as a state machine instead of a blocking thread.
 //!
-//! A statement is run again from its beginning after every wait; whatever it has achieved by then (its lock,
-//! its snapshot, rows read) stays with the transaction.
+//! A statement is restarted from the beginning after every wait. Its progress so far (locks, snapshot and
+//! rows read) is kept in the transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use consistency_checker::Outcome;
-use consistency_checker::lists::{Action, Isolation, Operation, Transaction};
-use node_core::cache::{FetchId, Gap, InstallError, Lookup, ScanEnd, View};
+use consistency_checker::ClientOutcome;
+use consistency_checker::lists::{Isolation, ListAction, Operation, Transaction};
+use node_core::cache::{CacheGap, CacheLookup, FetchId, InstallError, ReadView, ScanEnd};
 use node_core::coordinator::Proposal;
-use node_core::held::{self, Held};
-use node_core::ids::{Key, KeyMap, TxnId, Vector};
-use node_core::instance::{Ask, CommitError};
-use node_core::locks::{Acquired, LockMode, Owner};
+use node_core::ids::{Key, KeyMap, TxnId, VersionVector};
+use node_core::instance::{CommitError, SessionRequest};
+use node_core::locked_keys::{self, LockedKey};
+use node_core::locks::{AcquireResult, LockMode, LockOwner};
 use node_core::purge;
-use node_core::quorum::Mode;
-use node_core::txn::{BulkRecord, changes_bytes};
-use node_core::wire::{Block, ReadBlock, RowVersion};
+use node_core::quorum::ClusterMode;
+use node_core::txn::{BulkPayload, changes_bytes};
+use node_core::wire::{BlockRequest, RowBlock, RowVersion};
 
 use super::schema::{SchemaOp, SchemaProgress};
 use super::workload::{
-    CHILDREN, Op, Script, appended, child, elements, list, list_number, pad, table_end, table_start, unfit,
+    CHILDREN, TxnScript, WorkloadOp, appended, child_key, elements, invalid_key, list_key, list_number,
+    padding_key, table_end, table_start,
 };
-use super::{Fetch, Instance};
-use crate::context::Context;
-use crate::net::{Event, MS, Micros};
+use super::{PendingFetch, SimInstance};
+use crate::context::SimContext;
+use crate::net::{MS, Micros, SimEvent};
 
-/// `innodb_lock_wait_timeout`, shorter than usual.
-const LOCK_WAIT: Micros = 1_500 * MS;
-/// How long a read waits for a writer's lapsed lease.
-const LEASE_WAIT: Micros = 1_500 * MS;
-const LEASE_POLL: Micros = 5 * MS;
-/// How often an autocommit statement is tried again.
+/// `innodb_lock_wait_timeout`, shorter than the default.
+const LOCK_WAIT_TIMEOUT: Micros = 1_500 * MS;
+/// How long a read waits for the writer's expired lease to be renewed.
+const LEASE_WAIT_TIMEOUT: Micros = 1_500 * MS;
+const LEASE_POLL_INTERVAL: Micros = 5 * MS;
+/// Maximum number of retries of an autocommit statement.
 const RETRIES_MAX: u32 = 5;
 const POINT_BYTES: u32 = 256;
 const SCAN_BYTES: u32 = 512;
-/// More than an instance has: numbers of connections are made with it.
+/// Upper bound on the sessions per instance, used to derive unique connection IDs.
 const SESSIONS_MAX: u64 = 100;
 
-/// Why a transaction ended without success.
+/// Why a transaction failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(super) enum TxnFailure {
     Conflict,
     Deadlock,
     LockTimeout,
     ReadOnly,
     Unavailable,
-    /// No storage node gave the rows: it may be for the age of a snapshot that somebody here still has.
-    Unread,
+    /// No storage node returned the rows, possibly because a snapshot that is still open here is too old.
+    ReadFailed,
     Unknown,
 }
 
 /// What a session waits for, and until when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
-    /// The next transaction, or the next statement.
+pub(super) enum SessionWait {
+    /// The client's think time before its next transaction or statement.
     Thinking(Micros),
     Running,
     Fetch,
-    Present,
+    ReadIndex,
     Lock(Micros),
     Lease(Micros),
     Commit,
 }
 
-/// Why a statement does not go on.
-pub(super) enum Stop {
-    Wait(State),
-    Failed(Failed),
+/// Why a statement cannot continue now.
+pub(super) enum StatementInterrupt {
+    Wait(SessionWait),
+    TxnFailure(TxnFailure),
 }
 
-impl From<Failed> for Stop {
-    fn from(why: Failed) -> Stop {
-        Stop::Failed(why)
+impl From<TxnFailure> for StatementInterrupt {
+    fn from(failure: TxnFailure) -> StatementInterrupt {
+        StatementInterrupt::TxnFailure(failure)
     }
 }
 
-pub(super) type Stepped<T = ()> = Result<T, Stop>;
+pub(super) type StepResult<T = ()> = Result<T, StatementInterrupt>;
 
 #[derive(Default)]
-pub(super) struct Txn {
+pub(super) struct SimTxn {
     pub(super) session: usize,
     record: usize,
-    script: Script,
+    script: TxnScript,
     at: usize,
-    snapshot: Option<Arc<Vector>>,
-    /// The snapshot was taken; whether the lease held then is not known yet.
-    unleased: bool,
+    snapshot: Option<Arc<VersionVector>>,
+    /// The snapshot has been taken, but the lease has not been verified for it yet.
+    needs_lease_check: bool,
     fresh: bool,
-    /// When the statement began.
+    /// Start time of the current statement.
     since: Micros,
     pub(super) overlay: BTreeMap<Key, Option<Bytes>>,
-    held: KeyMap<Held>,
-    owner: Option<Owner>,
-    observed: Vector,
+    held: KeyMap<LockedKey>,
+    owner: Option<LockOwner>,
+    observed: VersionVector,
     resets: u64,
     /// What the statement has read so far.
     read: Vec<(u32, Vec<u32>)>,
-    /// Rows that the statement has asked for so far, and whether they are there: a small cache may not keep two of them.
+    /// Whether each row that the statement has looked up so far exists. A small cache may be unable to hold
+    /// two of them at once.
     found: Vec<bool>,
-    walk: Option<(Key, Vec<(Key, RowVersion)>)>,
+    partial_scan: Option<(Key, Vec<(Key, RowVersion)>)>,
     waiting_lease: Option<Micros>,
     pub(super) schema: SchemaProgress,
 }
 
-pub(crate) struct Session {
+pub(crate) struct SimSession {
     number: usize,
-    state: State,
-    txn: Option<Box<Txn>>,
-    again: Option<Script>,
+    state: SessionWait,
+    txn: Option<Box<SimTxn>>,
+    next_script: Option<TxnScript>,
     retries: u32,
 }
 
-impl Session {
-    pub(crate) fn new(number: usize) -> Session {
-        Session { number, state: State::Thinking(0), txn: None, again: None, retries: 0 }
+impl SimSession {
+    pub(crate) fn new(number: usize) -> SimSession {
+        SimSession { number, state: SessionWait::Thinking(0), txn: None, next_script: None, retries: 0 }
     }
-    /// No transaction is under way.
-    pub(crate) fn idle(&self) -> bool {
+    /// Returns whether no transaction is open.
+    pub(crate) fn is_idle(&self) -> bool {
         self.txn.is_none()
     }
     pub(crate) fn describe(&self) -> String {
@@ -129,153 +131,169 @@ impl Session {
     }
 }
 
-impl Instance {
-    /// Takes the session out of the instance while something happens to both.
-    fn with_session(&mut self, number: usize, act: impl FnOnce(&mut Instance, &mut Session)) {
-        let mut session = std::mem::replace(&mut self.sessions[number], Session::new(number));
+impl SimInstance {
+    /// Temporarily takes the session out of the instance, so that `act` can mutate both.
+    fn with_session(&mut self, number: usize, act: impl FnOnce(&mut SimInstance, &mut SimSession)) {
+        let mut session = std::mem::replace(&mut self.sessions[number], SimSession::new(number));
         act(self, &mut session);
         self.sessions[number] = session;
     }
 
-    /// Something that the session waited for may have happened.
-    pub(crate) fn session(&mut self, number: usize, context: &mut Context) {
+    /// Resumes a session whose wait may be over.
+    pub(crate) fn resume_session(&mut self, number: usize, context: &mut SimContext) {
         self.with_session(number, |instance, session| instance.drive(session, context));
     }
 
-    fn drive(&mut self, session: &mut Session, context: &mut Context) {
+    fn drive(&mut self, session: &mut SimSession, context: &mut SimContext) {
         loop {
             match session.state {
-                State::Thinking(until) if until > context.now => return,
-                State::Thinking(_) if session.txn.is_some() => session.state = State::Running,
-                State::Thinking(_) => {
-                    if self.closing || context.oracle.quiet {
+                SessionWait::Thinking(until) if until > context.now => return,
+                SessionWait::Thinking(_) if session.txn.is_some() => session.state = SessionWait::Running,
+                SessionWait::Thinking(_) => {
+                    if self.shutting_down || context.oracle.clients_stopped {
                         return;
                     }
-                    self.begin(session, context);
+                    self.begin_transaction(session, context);
                 }
-                State::Fetch | State::Present | State::Commit => return,
-                State::Lease(until) if until > context.now => return,
-                State::Lease(_) => session.state = State::Running,
-                State::Lock(until) => match self.lock_news(session, until, context) {
-                    Ok(true) => session.state = State::Running,
+                SessionWait::Fetch | SessionWait::ReadIndex | SessionWait::Commit => return,
+                SessionWait::Lease(until) if until > context.now => return,
+                SessionWait::Lease(_) => session.state = SessionWait::Running,
+                SessionWait::Lock(until) => match self.poll_lock_wait(session, until, context) {
+                    Ok(true) => session.state = SessionWait::Running,
                     Ok(false) => return,
-                    Err(why) => self.end(session, Err(why), context),
+                    Err(failure) => self.end_transaction(session, Err(failure), context),
                 },
-                State::Running => match self.statement(session, context) {
+                SessionWait::Running => match self.run_statement(session, context) {
                     Ok(()) => self.next_statement(session, context),
-                    Err(Stop::Wait(state)) => {
+                    Err(StatementInterrupt::Wait(state)) => {
                         session.state = state;
-                        if let State::Lock(until) | State::Lease(until) | State::Thinking(until) = state {
+                        if let SessionWait::Lock(until)
+                        | SessionWait::Lease(until)
+                        | SessionWait::Thinking(until) = state
+                        {
                             self.wake_at(session.number, until, context);
                         }
                         return;
                     }
-                    Err(Stop::Failed(why)) => self.end(session, Err(why), context),
+                    Err(StatementInterrupt::TxnFailure(failure)) => {
+                        self.end_transaction(session, Err(failure), context)
+                    }
                 },
             }
         }
     }
 
-    fn wake_at(&self, session: usize, at: Micros, context: &mut Context) {
-        context.net.schedule(at, Event::Session { instance: self.address(), session });
+    fn wake_at(&self, session: usize, at: Micros, context: &mut SimContext) {
+        context.net.schedule(at, SimEvent::Session { instance: self.address(), session });
     }
 
-    pub(super) fn wake_all(&mut self, sessions: Vec<usize>, context: &mut Context) {
+    pub(super) fn wake_all(&mut self, sessions: Vec<usize>, context: &mut SimContext) {
         for session in sessions {
             let at = context.now + context.random.below(300);
             self.wake_at(session, at, context);
         }
     }
 
-    fn begin(&mut self, session: &mut Session, context: &mut Context) {
-        let script = session.again.take().unwrap_or_else(|| {
+    fn begin_transaction(&mut self, session: &mut SimSession, context: &mut SimContext) {
+        let script = session.next_script.take().unwrap_or_else(|| {
             session.retries = 0;
-            context.oracle.workload.script(self.engine.writer, &mut context.random)
+            context.oracle.workload.random_script(self.engine.writer, &mut context.random)
         });
         let record = context.oracle.history.transactions.len();
         context.oracle.history.transactions.push(Transaction {
             client: session.number as u32,
-            connection: self.run * SESSIONS_MAX + session.number as u64,
-            place: self.run as usize,
+            connection: self.incarnation * SESSIONS_MAX + session.number as u64,
+            instance: self.incarnation as usize,
             began: context.now,
             ended: context.now,
-            outcome: Outcome::Unknown,
-            // A snapshot may still show that it is not.
-            fresh: script.global || self.engine.mode == Mode::SingleMaster,
+            outcome: ClientOutcome::Unknown,
+            // Taking a snapshot may still clear this flag.
+            fresh: script.global || self.engine.mode == ClusterMode::SingleMaster,
             isolation: match script {
-                Script { committed: true, .. } => Isolation::ReadCommitted,
-                Script { isolated: true, .. } => Isolation::Snapshot,
+                TxnScript { committed: true, .. } => Isolation::ReadCommitted,
+                TxnScript { isolated: true, .. } => Isolation::Snapshot,
                 _ => Isolation::RepeatableRead,
             },
             operations: Vec::new(),
         });
         let (since, resets) = (context.now, self.engine.resets);
-        let txn = Txn { session: session.number, record, script, since, resets, ..Txn::default() };
+        let txn = SimTxn { session: session.number, record, script, since, resets, ..SimTxn::default() };
         session.txn = Some(Box::new(txn));
-        session.state = State::Running;
+        session.state = SessionWait::Running;
     }
 
-    fn next_statement(&mut self, session: &mut Session, context: &mut Context) {
+    fn next_statement(&mut self, session: &mut SimSession, context: &mut SimContext) {
         let Some(txn) = &mut session.txn else { return };
-        // A client's own time between two statements.
+        // The client's think time between two statements.
         let pause = if txn.script.autocommit { 0 } else { context.random.below(2_000) };
         txn.at += 1;
         txn.since = context.now + pause;
         txn.fresh = false;
         txn.read.clear();
         txn.found.clear();
-        txn.walk = None;
+        txn.partial_scan = None;
         txn.waiting_lease = None;
         if txn.script.committed {
             txn.snapshot = None;
         }
-        session.state = State::Thinking(context.now + pause);
+        session.state = SessionWait::Thinking(context.now + pause);
         self.wake_at(session.number, context.now + pause, context);
     }
 
-    /// Ends the transaction, and begins to think.
-    fn end(&mut self, session: &mut Session, how: Result<(), Failed>, context: &mut Context) {
+    /// Ends the transaction and starts the client's think time.
+    fn end_transaction(
+        &mut self,
+        session: &mut SimSession,
+        result: Result<(), TxnFailure>,
+        context: &mut SimContext,
+    ) {
         let Some(mut txn) = session.txn.take() else { return };
-        self.let_go(&mut txn, context);
-        let outcome = match how {
-            Ok(()) => Outcome::Committed,
-            Err(Failed::Unknown) => Outcome::Unknown,
-            Err(_) => Outcome::Refused,
+        self.release_resources(&mut txn, context);
+        let outcome = match result {
+            Ok(()) => ClientOutcome::Committed,
+            Err(TxnFailure::Unknown) => ClientOutcome::Unknown,
+            Err(_) => ClientOutcome::Refused,
         };
-        context.oracle.told(txn.record, outcome, context.now);
-        context.note(|| {
-            format!("i{}r{}s{} txn {} ends: {how:?}", self.index, self.run, session.number, txn.record)
+        context.oracle.record_client_outcome(txn.record, outcome, context.now);
+        context.log(|| {
+            format!(
+                "i{}r{}s{} txn {} ends: {result:?}",
+                self.index, self.incarnation, session.number, txn.record
+            )
         });
         let counts = &mut context.oracle.counts;
-        let count = match how {
+        let count = match result {
             Ok(()) => &mut counts.committed,
-            Err(Failed::Conflict) => &mut counts.conflicts,
-            Err(Failed::Deadlock) => &mut counts.deadlocks,
-            Err(Failed::Unknown) => &mut counts.unknown,
-            Err(Failed::ReadOnly) => &mut counts.read_only,
-            Err(Failed::LockTimeout | Failed::Unavailable | Failed::Unread) => &mut counts.unavailable,
+            Err(TxnFailure::Conflict) => &mut counts.conflicts,
+            Err(TxnFailure::Deadlock) => &mut counts.deadlocks,
+            Err(TxnFailure::Unknown) => &mut counts.unknown,
+            Err(TxnFailure::ReadOnly) => &mut counts.read_only,
+            Err(TxnFailure::LockTimeout | TxnFailure::Unavailable | TxnFailure::ReadFailed) => {
+                &mut counts.unavailable
+            }
         };
         *count += 1;
-        if let Err(why @ (Failed::Unavailable | Failed::Unknown)) = how {
-            context.oracle.unserved(txn.record, &format!("{why:?}"));
+        if let Err(failure @ (TxnFailure::Unavailable | TxnFailure::Unknown)) = result {
+            context.oracle.assert_failure_allowed(txn.record, &format!("{failure:?}"));
         }
-        if let (Ok(()), [Op::Schema(SchemaOp::Begin(change))]) = (how, &txn.script.ops[..]) {
-            // The change goes on at once: what it must not miss is still on its way.
-            session.again = Some(Script::schema(SchemaOp::Finish(*change), txn.script.global));
-            session.state = State::Thinking(context.now + 1);
+        if let (Ok(()), [WorkloadOp::Schema(SchemaOp::Begin(change))]) = (result, &txn.script.ops[..]) {
+            // Continue the schema change at once, while the commits that it must not miss are still in
+            // flight.
+            session.next_script = Some(TxnScript::schema(SchemaOp::Finish(*change), txn.script.global));
+            session.state = SessionWait::Thinking(context.now + 1);
             return self.wake_at(session.number, context.now + 1, context);
         }
-        let lost = matches!(how, Err(Failed::Conflict | Failed::Deadlock));
+        let lost = matches!(result, Err(TxnFailure::Conflict | TxnFailure::Deadlock));
         if lost && txn.script.autocommit && session.retries < RETRIES_MAX {
             session.retries += 1;
-            session.again = Some(txn.script);
+            session.next_script = Some(txn.script);
         }
         let until = context.now + 1 + context.random.below(context.oracle.workload.pause);
-        session.state = State::Thinking(until);
+        session.state = SessionWait::Thinking(until);
         self.wake_at(session.number, until, context);
     }
 
-    fn let_go(&mut self, txn: &mut Txn, context: &mut Context) {
+    fn release_resources(&mut self, txn: &mut SimTxn, context: &mut SimContext) {
         txn.snapshot = None;
         if let Some(owner) = txn.owner.take() {
             let woken = self.engine.release(owner);
@@ -284,166 +302,179 @@ impl Instance {
         self.engine.check_locks(&context.oracle.keys);
     }
 
-    /// The process crashes: what was proposed may have happened, the rest has not.
-    pub(crate) fn abandon_sessions(&mut self, context: &mut Context) {
+    /// Records the outcomes after a crash: unknown for proposed transactions, and rejected for all others.
+    pub(crate) fn abandon_sessions(&mut self, context: &mut SimContext) {
         for session in &mut self.sessions {
-            let proposed = session.state == State::Commit;
+            let proposed = session.state == SessionWait::Commit;
             if let Some(txn) = session.txn.take() {
-                let outcome = if proposed { Outcome::Unknown } else { Outcome::Refused };
-                context.oracle.told(txn.record, outcome, context.now);
+                let outcome = if proposed { ClientOutcome::Unknown } else { ClientOutcome::Refused };
+                context.oracle.record_client_outcome(txn.record, outcome, context.now);
             }
         }
     }
 
     // ---- statements ----
 
-    fn statement(&mut self, session: &mut Session, context: &mut Context) -> Stepped {
+    fn run_statement(&mut self, session: &mut SimSession, context: &mut SimContext) -> StepResult {
         let Some(txn) = &mut session.txn else { return Ok(()) };
-        self.alive(txn)?;
+        self.ensure_not_doomed(txn)?;
         let Some(op) = txn.script.ops.get(txn.at).cloned() else {
             return self.commit(session, context);
         };
         match op {
-            Op::Think(time) => {
+            WorkloadOp::Think(time) => {
                 let until = txn.since + time;
-                if context.now >= until { Ok(()) } else { Err(Stop::Wait(State::Thinking(until))) }
+                if context.now >= until {
+                    Ok(())
+                } else {
+                    Err(StatementInterrupt::Wait(SessionWait::Thinking(until)))
+                }
             }
-            Op::Get(keys) => self.get(txn, &keys, context),
-            Op::Scan => self.scan(txn, context),
-            Op::Lock(key, mode) => self.locking_read(txn, key, mode, context),
-            Op::Append(key) => self.append(txn, key, context),
-            Op::Pad(row, size) => {
+            WorkloadOp::Get(keys) => self.get(txn, &keys, context),
+            WorkloadOp::Scan => self.scan(txn, context),
+            WorkloadOp::Lock(key, mode) => self.locking_read(txn, key, mode, context),
+            WorkloadOp::Append(key) => self.append(txn, key, context),
+            WorkloadOp::WritePadding(row, size) => {
                 let value = Some(Bytes::from(vec![context.random.below(256) as u8; size + 1]));
-                self.write(txn, pad(row), |_| value, context)
+                self.write(txn, padding_key(row), |_| value, context)
             }
-            Op::Child(row, number) => self.add_child(txn, (row, number), context),
-            Op::Unpad(row) => self.unpad(txn, row, context),
-            Op::Schema(op) => self.schema_statement(txn, op, context),
-            Op::Unfit => {
-                let key = unfit(context.oracle.workload.bulk_bytes.is_some());
+            WorkloadOp::InsertChild(row, number) => self.add_child(txn, (row, number), context),
+            WorkloadOp::DeletePadding(row) => self.delete_padding_row(txn, row, context),
+            WorkloadOp::Schema(op) => self.run_schema_statement(txn, op, context),
+            WorkloadOp::WriteInvalidKey => {
+                let key = invalid_key(context.oracle.workload.bulk_bytes.is_some());
                 self.write(txn, key, |_| Some(Bytes::new()), context)
             }
         }
     }
 
-    /// An error unless the transaction may go on.
-    fn alive(&mut self, txn: &mut Txn) -> Result<(), Failed> {
-        self.hear_news(txn)?;
+    /// Returns an error if the transaction has been doomed or fenced.
+    fn ensure_not_doomed(&mut self, txn: &mut SimTxn) -> Result<(), TxnFailure> {
+        self.process_notifications(txn)?;
         if txn.resets != self.engine.resets {
             if txn.snapshot.is_some() || txn.owner.is_some() {
-                return Err(Failed::Conflict);
+                return Err(TxnFailure::Conflict);
             }
             txn.resets = self.engine.resets;
         }
         Ok(())
     }
 
-    fn hear_news(&mut self, txn: &mut Txn) -> Result<(), Failed> {
-        let Some(cell) = txn.owner.and_then(|owner| self.engine.cells.get_mut(&owner)) else { return Ok(()) };
+    fn process_notifications(&mut self, txn: &mut SimTxn) -> Result<(), TxnFailure> {
+        let Some(cell) = txn.owner.and_then(|owner| self.engine.inboxes.get_mut(&owner)) else {
+            return Ok(());
+        };
         if cell.fenced {
-            return Err(Failed::ReadOnly);
+            return Err(TxnFailure::ReadOnly);
         }
         if cell.reset {
-            return Err(Failed::Conflict);
+            return Err(TxnFailure::Conflict);
         }
         let (changes, checked) = (std::mem::take(&mut cell.changes), std::mem::take(&mut cell.checked));
         if checked.iter().any(|key| txn.overlay.contains_key(key)) {
-            return Err(Failed::Conflict);
+            return Err(TxnFailure::Conflict);
         }
         let overtaken =
             changes.iter().any(|(key, height)| txn.held.get(key).is_some_and(|held| held.height() < *height));
-        if overtaken { Err(Failed::Conflict) } else { Ok(()) }
+        if overtaken { Err(TxnFailure::Conflict) } else { Ok(()) }
     }
 
-    /// Once per statement, with global freshness: everything acknowledged before is applied.
-    fn refresh(&mut self, txn: &mut Txn, context: &mut Context) -> Stepped {
-        if txn.fresh || !txn.script.global || self.has_present(context) {
+    /// For globally consistent reads, waits once per statement until all earlier acknowledged commits are
+    /// applied.
+    fn await_read_index(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
+        if txn.fresh || !txn.script.global || self.has_read_lease(context) {
             txn.fresh = true;
             return Ok(());
         }
-        self.ask(Ask::Present(txn.session), context);
-        Err(Stop::Wait(State::Present))
+        self.queue_request(SessionRequest::ReadIndex(txn.session), context);
+        Err(StatementInterrupt::Wait(SessionWait::ReadIndex))
     }
 
-    /// The question for the present is answered, or was given up.
-    pub(super) fn present_reached(&mut self, number: usize, reached: bool, context: &mut Context) {
+    /// Handles the completion or timeout of a read index request.
+    pub(super) fn on_read_index(&mut self, number: usize, reached: bool, context: &mut SimContext) {
         self.with_session(number, |instance, session| match &mut session.txn {
-            Some(txn) if reached && session.state == State::Present => {
+            Some(txn) if reached && session.state == SessionWait::ReadIndex => {
                 txn.fresh = true;
-                session.state = State::Running;
+                session.state = SessionWait::Running;
                 instance.wake_at(number, context.now + 10, context);
             }
-            _ if session.state == State::Present => {
-                instance.end(session, Err(Failed::Unavailable), context);
+            _ if session.state == SessionWait::ReadIndex => {
+                instance.end_transaction(session, Err(TxnFailure::Unavailable), context);
             }
             _ => {}
         });
-        self.turn_soon(context);
+        self.schedule_tick_soon(context);
     }
 
-    /// The transaction's snapshot, taken now if there is none yet.
-    fn snapshot(&mut self, txn: &mut Txn, context: &mut Context) -> Stepped<Arc<Vector>> {
+    /// Returns the transaction's snapshot, taking it first if necessary.
+    fn snapshot(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult<Arc<VersionVector>> {
         let snapshot = match &txn.snapshot {
             Some(snapshot) => snapshot.clone(),
             None => {
-                self.refresh(txn, context)?;
-                // The one writer's is the present.
-                let writes_alone = self.engine.mode == Mode::SingleMaster && self.engine.writer;
+                self.await_read_index(txn, context)?;
+                // A snapshot on the single writer is always current.
+                let writes_alone = self.engine.mode == ClusterMode::SingleMaster && self.engine.writer;
                 context.oracle.history.transactions[txn.record].fresh &= txn.script.global || writes_alone;
-                txn.unleased = true;
+                txn.needs_lease_check = true;
                 txn.snapshot.insert(self.engine.snapshot()).clone()
             }
         };
-        if txn.unleased {
-            // Only then: it is the present if nobody else could write until now.
+        if txn.needs_lease_check {
+            // Check the lease after taking the snapshot: it is current only if no other instance could write
+            // until now.
             self.await_lease(txn, context)?;
-            txn.unleased = false;
+            txn.needs_lease_check = false;
         }
         Ok(snapshot)
     }
 
-    /// Goes on once what has been read was the present: a single-master writer asks its lease.
-    fn await_lease(&mut self, txn: &mut Txn, context: &Context) -> Stepped {
-        let needed = self.engine.mode == Mode::SingleMaster && self.engine.writer;
+    /// On a single-master writer, waits for a valid lease, which proves that the preceding read was current.
+    fn await_lease(&mut self, txn: &mut SimTxn, context: &SimContext) -> StepResult {
+        let needed = self.engine.mode == ClusterMode::SingleMaster && self.engine.writer;
         if !needed {
-            // Who waited for it has lost the seat meanwhile.
+            // If the transaction was waiting for the lease, the instance has since lost the writer slot.
             return match txn.waiting_lease.take() {
-                Some(_) => Err(Failed::ReadOnly.into()),
+                Some(_) => Err(TxnFailure::ReadOnly.into()),
                 None => Ok(()),
             };
         }
-        if self.lease_valid(context) {
+        if self.is_lease_valid(context) {
             txn.waiting_lease = None;
             return Ok(());
         }
-        let deadline = *txn.waiting_lease.get_or_insert(context.now + LEASE_WAIT);
+        let deadline = *txn.waiting_lease.get_or_insert(context.now + LEASE_WAIT_TIMEOUT);
         if context.now >= deadline {
-            return Err(Failed::Unavailable.into());
+            return Err(TxnFailure::Unavailable.into());
         }
-        Err(Stop::Wait(State::Lease(context.now + LEASE_POLL)))
+        Err(StatementInterrupt::Wait(SessionWait::Lease(context.now + LEASE_POLL_INTERVAL)))
     }
 
-    fn record(txn: &Txn, action: Action, context: &mut Context) {
+    fn record(txn: &SimTxn, action: ListAction, context: &mut SimContext) {
         let operation = Operation { began: txn.since, ended: context.now, action };
         context.oracle.history.transactions[txn.record].operations.push(operation);
     }
 
-    fn record_reads(txn: &Txn, reads: impl IntoIterator<Item = (u32, Vec<u32>)>, context: &mut Context) {
+    fn record_reads(
+        txn: &SimTxn,
+        reads: impl IntoIterator<Item = (u32, Vec<u32>)>,
+        context: &mut SimContext,
+    ) {
         for (list, elements) in reads {
-            Self::record(txn, Action::Read { list, elements, locking: false }, context);
+            Self::record(txn, ListAction::Read { list, elements, locking: false }, context);
         }
     }
 
-    fn get(&mut self, txn: &mut Txn, keys: &[u64], context: &mut Context) -> Stepped {
+    fn get(&mut self, txn: &mut SimTxn, keys: &[u64], context: &mut SimContext) -> StepResult {
         while let Some(number) = keys.get(txn.read.len()).copied() {
-            // Also where the answer does not depend on it: what is read later is of the same time.
+            // Take the snapshot even if this read does not need it, so that later reads see the same point in
+            // time.
             let snapshot = self.snapshot(txn, context)?;
-            let key = list(number);
+            let key = list_key(number);
             let value = match txn.overlay.get(&key) {
                 Some(own) => own.clone(),
                 None => {
-                    let version = self.point(txn.session, &key, View::Snapshot(&snapshot), context)?;
-                    self.alive(txn)?;
+                    let version = self.read_row(txn.session, &key, ReadView::Snapshot(&snapshot), context)?;
+                    self.ensure_not_doomed(txn)?;
                     context.oracle.check_read(&key, &snapshot, version.as_ref());
                     version.and_then(|version| version.value)
                 }
@@ -455,12 +486,12 @@ impl Instance {
         Ok(())
     }
 
-    fn scan(&mut self, txn: &mut Txn, context: &mut Context) -> Stepped {
+    fn scan(&mut self, txn: &mut SimTxn, context: &mut SimContext) -> StepResult {
         let snapshot = self.snapshot(txn, context)?;
-        let (mut start, mut rows) = txn.walk.take().unwrap_or((table_start(), Vec::new()));
+        let (mut start, mut rows) = txn.partial_scan.take().unwrap_or((table_start(), Vec::new()));
         let end = table_end();
         loop {
-            let view = View::Snapshot(&snapshot);
+            let view = ReadView::Snapshot(&snapshot);
             let ended = self.engine.cache.scan(&start, Some(&end), false, view, &mut |key, version| {
                 rows.push((key.clone(), version.clone()));
                 true
@@ -468,11 +499,11 @@ impl Instance {
             let ScanEnd::Gap(gap) = ended else { break };
             start = gap.start.clone();
             if let Err(wait) = self.fetch(txn.session, gap, SCAN_BYTES, context) {
-                txn.walk = Some((start, rows));
+                txn.partial_scan = Some((start, rows));
                 return Err(wait);
             }
         }
-        self.alive(txn)?;
+        self.ensure_not_doomed(txn)?;
         context.oracle.check_scan(&rows, &snapshot);
         let mut lists: BTreeMap<u32, Vec<u32>> =
             (0..context.oracle.workload.lists).map(|number| (number as u32, Vec::new())).collect();
@@ -487,36 +518,48 @@ impl Instance {
         Ok(())
     }
 
-    fn locking_read(&mut self, txn: &mut Txn, number: u64, mode: LockMode, context: &mut Context) -> Stepped {
-        let value = self.hold(txn, &list(number), mode, true, context)?;
+    fn locking_read(
+        &mut self,
+        txn: &mut SimTxn,
+        number: u64,
+        mode: LockMode,
+        context: &mut SimContext,
+    ) -> StepResult {
+        let value = self.lock_and_read(txn, &list_key(number), mode, true, context)?;
         let (list, elements) = (number as u32, elements(value.as_ref()));
-        Self::record(txn, Action::Read { list, elements, locking: true }, context);
+        Self::record(txn, ListAction::Read { list, elements, locking: true }, context);
         Ok(())
     }
 
-    fn append(&mut self, txn: &mut Txn, number: u64, context: &mut Context) -> Stepped {
+    fn append(&mut self, txn: &mut SimTxn, number: u64, context: &mut SimContext) -> StepResult {
         let element = context.oracle.next_element();
-        self.write(txn, list(number), |value| Some(appended(value.as_ref(), element)), context)?;
-        Self::record(txn, Action::Append { list: number as u32, element }, context);
+        self.write(txn, list_key(number), |value| Some(appended(value.as_ref(), element)), context)?;
+        Self::record(txn, ListAction::Append { list: number as u32, element }, context);
         Ok(())
     }
 
-    /// As `node_sql`'s `check_parents`.
-    fn add_child(&mut self, txn: &mut Txn, (row, number): (u64, u64), context: &mut Context) -> Stepped {
+    /// Inserts a child row if its parent exists, like `check_parents` in `node_sql`.
+    fn add_child(
+        &mut self,
+        txn: &mut SimTxn,
+        (row, number): (u64, u64),
+        context: &mut SimContext,
+    ) -> StepResult {
         if txn.found.is_empty() {
-            let parent = self.hold(txn, &pad(row), LockMode::Shared, true, context)?;
+            let parent = self.lock_and_read(txn, &padding_key(row), LockMode::Shared, true, context)?;
             txn.found.push(parent.is_some());
         }
         match txn.found[0] {
-            true => self.write(txn, child(row, number), |_| Some(Bytes::from_static(b"child")), context),
+            true => self.write(txn, child_key(row, number), |_| Some(Bytes::from_static(b"child")), context),
             false => Ok(()),
         }
     }
 
-    /// As `node_sql`'s `follow_children`: what refers to the row is looked for without a lock, and goes with it.
-    fn unpad(&mut self, txn: &mut Txn, row: u64, context: &mut Context) -> Stepped {
+    /// Deletes a row and its children, like `follow_children` in `node_sql`. The children are looked up
+    /// without locks.
+    fn delete_padding_row(&mut self, txn: &mut SimTxn, row: u64, context: &mut SimContext) -> StepResult {
         if txn.found.is_empty() {
-            let key = pad(row);
+            let key = padding_key(row);
             self.write(txn, key.clone(), |_| None, context)?;
             if let (Some(held), Some(owner)) = (txn.held.get_mut(&key), txn.owner) {
                 held.sealed = true;
@@ -525,66 +568,69 @@ impl Instance {
             txn.found.push(true);
         }
         while txn.found.len() <= CHILDREN as usize {
-            let key = child(row, txn.found.len() as u64 - 1);
-            let committed = self.point(txn.session, &key, View::Newest, context)?;
-            self.alive(txn)?;
-            let there = committed.is_some_and(|version| version.value.is_some());
-            if there || txn.overlay.contains_key(&key) {
+            let key = child_key(row, txn.found.len() as u64 - 1);
+            let committed = self.read_row(txn.session, &key, ReadView::Newest, context)?;
+            self.ensure_not_doomed(txn)?;
+            let exists = committed.is_some_and(|version| version.value.is_some());
+            if exists || txn.overlay.contains_key(&key) {
                 self.write(txn, key, |_| None, context)?;
             }
-            txn.found.push(there);
+            txn.found.push(exists);
         }
         Ok(())
     }
 
-    /// Changes a row, from its newest version under its lock.
+    /// Locks a row and updates it from its newest version.
     pub(super) fn write(
         &mut self,
-        txn: &mut Txn,
+        txn: &mut SimTxn,
         key: Key,
         change: impl FnOnce(Option<Bytes>) -> Option<Bytes>,
-        context: &mut Context,
-    ) -> Stepped {
-        let before = self.hold(txn, &key, LockMode::Exclusive, false, context)?;
+        context: &mut SimContext,
+    ) -> StepResult {
+        let before = self.lock_and_read(txn, &key, LockMode::Exclusive, false, context)?;
         txn.overlay.insert(key, change(before));
         Ok(())
     }
 
-    /// Locks a key and returns its value: the transaction's own, or the newest that is committed.
-    pub(super) fn hold(
+    /// Locks a key and returns its value: the transaction's own write, or else the newest committed version.
+    pub(super) fn lock_and_read(
         &mut self,
-        txn: &mut Txn,
+        txn: &mut SimTxn,
         key: &Key,
         mode: LockMode,
         check: bool,
-        context: &mut Context,
-    ) -> Stepped<Option<Bytes>> {
+        context: &mut SimContext,
+    ) -> StepResult<Option<Bytes>> {
         if !self.engine.writer {
-            return Err(Failed::ReadOnly.into());
+            return Err(TxnFailure::ReadOnly.into());
         }
-        self.refresh(txn, context)?;
+        self.await_read_index(txn, context)?;
         if txn.script.isolated {
             self.snapshot(txn, context)?;
         }
         if !txn.held.get(key).is_some_and(|held| held.covers(mode)) {
-            let owner = *txn.owner.get_or_insert_with(|| self.engine.register(txn.session));
+            let owner = *txn.owner.get_or_insert_with(|| self.engine.register_lock_owner(txn.session));
             match self.engine.locks.acquire(owner, key, mode) {
-                Acquired::Granted => {}
-                Acquired::Deadlock => return Err(Failed::Deadlock.into()),
-                Acquired::Waiting => return Err(Stop::Wait(State::Lock(context.now + LOCK_WAIT))),
+                AcquireResult::Granted => {}
+                AcquireResult::Deadlock => return Err(TxnFailure::Deadlock.into()),
+                AcquireResult::Waiting => {
+                    return Err(StatementInterrupt::Wait(SessionWait::Lock(context.now + LOCK_WAIT_TIMEOUT)));
+                }
             }
         }
-        let version = self.point(txn.session, key, View::Newest, context)?;
+        let version = self.read_row(txn.session, key, ReadView::Newest, context)?;
         if let Some(version) = &version {
-            txn.observed.advance(version.ver.txn.seat, version.ver.txn.position());
+            txn.observed.advance(version.ver.txn.writer_slot, version.ver.txn.position());
         }
         self.await_lease(txn, context)?;
-        self.alive(txn)?;
-        let seen =
-            |snapshot: &Arc<Vector>| version.as_ref().is_none_or(|version| snapshot.sees(version.ver.txn));
-        let isolated = txn.script.isolated && !txn.snapshot.as_ref().is_none_or(seen);
-        if isolated || !held::note(&mut txn.held, key, mode, check, version.as_ref()) {
-            return Err(Failed::Conflict.into());
+        self.ensure_not_doomed(txn)?;
+        let is_visible = |snapshot: &Arc<VersionVector>| {
+            version.as_ref().is_none_or(|version| snapshot.sees(version.ver.txn))
+        };
+        let isolated = txn.script.isolated && !txn.snapshot.as_ref().is_none_or(is_visible);
+        if isolated || !locked_keys::record_lock(&mut txn.held, key, mode, check, version.as_ref()) {
+            return Err(TxnFailure::Conflict.into());
         }
         Ok(match txn.overlay.get(key) {
             Some(own) => own.clone(),
@@ -592,118 +638,131 @@ impl Instance {
         })
     }
 
-    /// A session waits for a lock and was woken: true if it has it, or asks for it again.
-    fn lock_news(
+    /// Handles the wake-up of a session that waits for a lock. Returns true if the lock was granted or should
+    /// be requested again.
+    fn poll_lock_wait(
         &mut self,
-        session: &mut Session,
+        session: &mut SimSession,
         until: Micros,
-        context: &mut Context,
-    ) -> Result<bool, Failed> {
+        context: &mut SimContext,
+    ) -> Result<bool, TxnFailure> {
         let Some(txn) = &mut session.txn else { return Ok(true) };
         let Some(owner) = txn.owner else { return Ok(true) };
-        let Some(cell) = self.engine.cells.get_mut(&owner) else { return Ok(true) };
+        let Some(cell) = self.engine.inboxes.get_mut(&owner) else { return Ok(true) };
         if std::mem::take(&mut cell.granted) {
             return Ok(true);
         }
         let late = context.now >= until;
-        if !cell.news() && !late {
+        if !cell.has_notifications() && !late {
             return Ok(false);
         }
         if let Some(woken) = self.engine.locks.cancel(owner) {
             let sessions = self.engine.grant(&woken);
             self.wake_all(sessions, context);
         }
-        self.hear_news(txn)?;
-        if late { Err(Failed::LockTimeout) } else { Ok(true) }
+        self.process_notifications(txn)?;
+        if late { Err(TxnFailure::LockTimeout) } else { Ok(true) }
     }
 
     // ---- rows ----
 
-    pub(super) fn point(
+    pub(super) fn read_row(
         &mut self,
         session: usize,
         key: &Key,
-        view: View<'_>,
-        context: &mut Context,
-    ) -> Stepped<Option<RowVersion>> {
+        view: ReadView<'_>,
+        context: &mut SimContext,
+    ) -> StepResult<Option<RowVersion>> {
         loop {
             let gap = match self.engine.cache.get(key, view) {
-                Lookup::Hit(version) => return Ok(version.cloned()),
-                Lookup::Miss(gap) => gap,
+                CacheLookup::Hit(version) => return Ok(version.cloned()),
+                CacheLookup::Miss(gap) => gap,
             };
             self.fetch(session, gap, POINT_BYTES, context)?;
         }
     }
 
-    /// Asks storage for a gap, or waits for somebody who does. Otherwise it is to be looked at again.
-    fn fetch(&mut self, session: usize, mut gap: Gap, bytes_max: u32, context: &mut Context) -> Stepped {
+    /// Fetches a missing key range from storage, or joins a fetch in progress. `Ok` means that the cache
+    /// should be consulted again.
+    fn fetch(
+        &mut self,
+        session: usize,
+        mut gap: CacheGap,
+        bytes_max: u32,
+        context: &mut SimContext,
+    ) -> StepResult {
         let border = table_end();
         if gap.start < border && gap.end.as_ref().is_none_or(|end| *end > border) {
             gap.end = Some(border);
         }
         if let Some(fetch) = self.fetches.iter_mut().find(|fetch| fetch.start == gap.start) {
             fetch.waiting.push(session);
-            return Err(Stop::Wait(State::Fetch));
+            return Err(StatementInterrupt::Wait(SessionWait::Fetch));
         }
         let Some((id, at_least)) = self.engine.cache.begin_fetch(gap.clone(), false) else { return Ok(()) };
-        self.fetches.push(Fetch { id, start: gap.start.clone(), waiting: vec![session] });
-        let from = self.engine.low();
-        let Gap { start, end } = gap;
+        self.fetches.push(PendingFetch { id, start: gap.start.clone(), waiting: vec![session] });
+        let from = self.engine.low_water_mark();
+        let CacheGap { start, end } = gap;
         let request =
-            ReadBlock { id: 0, start, end, reverse: false, bytes_max, from, newest: false, at_least };
+            BlockRequest { id: 0, start, end, reverse: false, bytes_max, from, newest: false, at_least };
         context.oracle.counts.fetches += 1;
-        self.ask(Ask::Rows(request, id), context);
-        Err(Stop::Wait(State::Fetch))
+        self.queue_request(SessionRequest::BlockRead(request, id), context);
+        Err(StatementInterrupt::Wait(SessionWait::Fetch))
     }
 
-    /// A read of rows has ended: `None` without an answer.
-    pub(super) fn fetched(&mut self, id: FetchId, block: Option<Block>, context: &mut Context) {
-        let at = self.fetches.iter().position(|fetch| fetch.id == id).expect("each is answered once");
+    /// Handles the end of a block read. `block` is `None` if the read failed.
+    pub(super) fn on_fetch_complete(
+        &mut self,
+        id: FetchId,
+        block: Option<RowBlock>,
+        context: &mut SimContext,
+    ) {
+        let at = self.fetches.iter().position(|fetch| fetch.id == id).expect("each fetch completes once");
         let waiting = self.fetches.swap_remove(at).waiting;
         let Some(block) = block else {
-            self.engine.cache.abandon(id);
+            self.engine.cache.abandon_fetch(id);
             for number in waiting {
                 self.with_session(number, |instance, session| {
-                    if session.state == State::Fetch {
-                        instance.end(session, Err(Failed::Unread), context);
+                    if session.state == SessionWait::Fetch {
+                        instance.end_transaction(session, Err(TxnFailure::ReadFailed), context);
                     }
                 });
             }
             return;
         };
         match self.engine.install(id, block) {
-            Ok(()) | Err(InstallError::Void) => {}
+            Ok(()) | Err(InstallError::Invalidated) => {}
             Err(error) => panic!("instance {}: {error}", self.index),
         }
-        // Read before anything can be evicted, so that every fetch is of use.
+        // Let the sessions read before anything is evicted, so that no fetch is wasted.
         for number in waiting {
-            if self.sessions[number].state == State::Fetch {
-                self.sessions[number].state = State::Running;
-                self.session(number, context);
+            if self.sessions[number].state == SessionWait::Fetch {
+                self.sessions[number].state = SessionWait::Running;
+                self.resume_session(number, context);
             }
         }
         self.engine.cache.evict(self.engine.cache_bytes);
     }
 
-    // ---- the end ----
+    // ---- commit ----
 
-    fn commit(&mut self, session: &mut Session, context: &mut Context) -> Stepped {
+    fn commit(&mut self, session: &mut SimSession, context: &mut SimContext) -> StepResult {
         let Some(txn) = &mut session.txn else { return Ok(()) };
         if !txn.overlay.is_empty() && !self.engine.applied().covers(&txn.observed) {
-            // Its bases are to be the newest as of what it depends on.
-            return Err(Stop::Wait(State::Thinking(context.now + 2 * MS)));
+            // The base versions must be the newest ones as of the transaction's dependency vector.
+            return Err(StatementInterrupt::Wait(SessionWait::Thinking(context.now + 2 * MS)));
         }
         let changes = std::mem::take(&mut txn.overlay);
-        let (mut writes, mut checks) = held::proposal(&mut txn.held, changes, self.engine.mode);
+        let (mut writes, mut checks) = locked_keys::build_write_set(&mut txn.held, changes, self.engine.mode);
         if self.engine.cache.is_purging() {
             purge::base_on_floor(&mut writes, &mut checks, self.engine.applied());
         }
         if writes.is_empty() {
-            self.end(session, Ok(()), context);
-            return Err(Stop::Wait(session.state));
+            self.end_transaction(session, Ok(()), context);
+            return Err(StatementInterrupt::Wait(session.state));
         }
         if !self.engine.writer {
-            return Err(Failed::ReadOnly.into());
+            return Err(TxnFailure::ReadOnly.into());
         }
         txn.snapshot = None;
         let large =
@@ -711,31 +770,35 @@ impl Instance {
         let deps = self.engine.applied().clone();
         let proposal = match large {
             true => {
-                let bulk = Some(BulkRecord::new(&writes, &checks));
+                let bulk = Some(BulkPayload::new(&writes, &checks));
                 Proposal { ticket: 0, deps, writes: Vec::new(), checks: Vec::new(), bulk }
             }
             false => Proposal { ticket: 0, deps, writes, checks, bulk: None },
         };
-        self.ask(Ask::Commit(proposal, session.number), context);
-        Err(Stop::Wait(State::Commit))
+        self.queue_request(SessionRequest::Commit(proposal, session.number), context);
+        Err(StatementInterrupt::Wait(SessionWait::Commit))
     }
 
-    pub(super) fn commit_over(
+    pub(super) fn on_commit_complete(
         &mut self,
         number: usize,
         result: Result<TxnId, CommitError>,
-        context: &mut Context,
+        context: &mut SimContext,
     ) {
         let how = match result {
             Ok(_) => Ok(()),
-            Err(CommitError::Conflict(_)) => Err(Failed::Conflict),
-            Err(CommitError::Unavailable(_)) => Err(Failed::Unavailable),
-            Err(CommitError::Unknown(_)) => Err(Failed::Unknown),
-            Err(CommitError::Fenced) => Err(Failed::ReadOnly),
+            Err(CommitError::Conflict(_)) => Err(TxnFailure::Conflict),
+            Err(CommitError::Unavailable(_)) => Err(TxnFailure::Unavailable),
+            Err(CommitError::Unknown(_)) => Err(TxnFailure::Unknown),
+            Err(CommitError::Fenced) => Err(TxnFailure::ReadOnly),
         };
         self.with_session(number, |instance, session| {
-            assert_eq!(session.state, State::Commit, "only a commit is told an outcome");
-            instance.end(session, how, context);
+            assert_eq!(
+                session.state,
+                SessionWait::Commit,
+                "only a committing session receives a commit outcome"
+            );
+            instance.end_transaction(session, how, context);
         });
     }
 }

@@ -1,15 +1,15 @@
-//! The barrier of a schema change (RFC 15): one writer's transaction under the old definition, and one instance that makes
-//! the table read-only and then reads its rows.
+//! Models the schema change barrier (RFC 15). One writer runs a transaction under the old table definition,
+//! while another instance makes the table read-only and then reads its rows.
 //!
-//! The vote is the other model's subject. This one takes two of its properties as given: the transaction is not chosen after
-//! the new definition (P2o), and it is chosen only when a write quorum has accepted it.
+//! Voting is covered by the voting model. This model assumes two of its properties: the transaction is not
+//! chosen after the new definition (P2o), and it is chosen only once a write quorum has accepted it.
 
 use std::time::Instant;
 
 use stateright::{Model, Property};
 
 use super::properties::TIME_LEFT;
-use super::rules::{Mistake, Rules};
+use super::rules::{ModelBug, ProtocolRules};
 
 const NODES: usize = 6;
 const WRITE_QUORUM: usize = 4;
@@ -17,7 +17,7 @@ const READ_QUORUM: usize = NODES - WRITE_QUORUM + 1;
 
 /// B1: a schema change that has read the rows has seen every transaction that commits under the old definition.
 pub(crate) const SEEN_OR_ABORTED: &str = "B1 seen or aborted";
-/// Witness: the schema change has waited for a commit that no client has been told of.
+/// Witness: the schema change waited for a commit that has not been acknowledged to any client.
 pub(crate) const UNACKNOWLEDGED_SEEN: &str = "W13 an unacknowledged commit is seen";
 /// Witness: the schema change has read the rows without the transaction, which is aborted.
 pub(crate) const WRITER_ABORTED: &str = "W14 the writer is aborted";
@@ -26,17 +26,17 @@ pub(crate) const WRITER_ABORTED: &str = "W14 the writer is aborted";
 pub(crate) struct BarrierState {
     /// Which nodes have accepted the transaction.
     accepted: [bool; NODES],
-    /// Its outcome, once chosen: true for a commit.
+    /// The transaction's outcome once it is chosen: true for a commit.
     committed: Option<bool>,
     acknowledged: bool,
-    /// The instance that changes the schema knows that outcome, and has applied it.
+    /// The instance that changes the schema has learned and applied the outcome.
     applied: bool,
     /// The read-only definition is committed.
     read_only: bool,
-    /// Which nodes have answered the barrier's request, and whether any answer has named the transaction.
+    /// Which nodes have responded to the barrier request.
     answered: [bool; NODES],
-    named: bool,
-    /// The rows have been read: true if with the transaction.
+    reported: bool,
+    /// Set once the rows have been read: true if they included the transaction.
     read: Option<bool>,
 }
 
@@ -51,8 +51,8 @@ pub(crate) enum BarrierStep {
     ReadRows,
 }
 
-pub(crate) struct Barrier {
-    pub(crate) rules: Rules,
+pub(crate) struct BarrierModel {
+    pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
 
@@ -60,19 +60,19 @@ fn count(nodes: [bool; NODES]) -> usize {
     nodes.into_iter().filter(|node| *node).count()
 }
 
-impl Barrier {
+impl BarrierModel {
     fn may_read_rows(&self, state: &BarrierState) -> bool {
-        let quorum = READ_QUORUM - usize::from(self.rules.has(Mistake::BarrierWithoutQuorum));
-        let passed = match self.rules.has(Mistake::BarrierTrustsLease) {
-            // What a read lease guarantees (R1).
+        let quorum = READ_QUORUM - usize::from(self.rules.has(ModelBug::BarrierWithoutQuorum));
+        let passed = match self.rules.has(ModelBug::BarrierTrustsLease) {
+            // A read lease guarantees only this much (R1).
             true => state.applied || !state.acknowledged,
-            false => count(state.answered) >= quorum && (state.applied || !state.named),
+            false => count(state.answered) >= quorum && (state.applied || !state.reported),
         };
-        passed && (state.read_only || self.rules.has(Mistake::BarrierBeforeReadOnly))
+        passed && (state.read_only || self.rules.has(ModelBug::BarrierBeforeReadOnly))
     }
 }
 
-impl Model for Barrier {
+impl Model for BarrierModel {
     type State = BarrierState;
     type Action = BarrierStep;
 
@@ -81,7 +81,7 @@ impl Model for Barrier {
     }
 
     fn actions(&self, state: &BarrierState, steps: &mut Vec<BarrierStep>) {
-        let asks = state.read_only || self.rules.has(Mistake::BarrierBeforeReadOnly);
+        let asks = state.read_only || self.rules.has(ModelBug::BarrierBeforeReadOnly);
         for node in 0..NODES {
             steps.extend((!state.accepted[node]).then_some(BarrierStep::Accept(node)));
             steps.extend((asks && !state.answered[node]).then_some(BarrierStep::Answer(node)));
@@ -109,7 +109,7 @@ impl Model for Barrier {
             BarrierStep::CommitReadOnly => state.read_only = true,
             BarrierStep::Answer(node) => {
                 state.answered[node] = true;
-                state.named |= state.accepted[node];
+                state.reported |= state.accepted[node];
             }
             BarrierStep::ReadRows => state.read = Some(state.applied && state.committed == Some(true)),
         }

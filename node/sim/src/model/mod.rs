@@ -1,16 +1,19 @@
-//! The commit protocol as a model: every interleaving of a small volume is visited (stateright), instead of
-//! some of a large one as in [`crate::World`].
+//! A model of the commit protocol. The model checker (stateright) explores every interleaving of a small
+//! volume, whereas [`crate::Simulation`] samples interleavings of a large one.
 //!
-//! What is modelled is the rules of `docs/rfcs/0001-commit-protocol.md`, as `node_core::acceptor`,
-//! `coordinator` and `ordering` follow them; `docs/rfcs/0002-model.md` says what was covered and measured,
-//! and what is only argued. A change of a rule begins here.
+//! The model covers the rules of `docs/rfcs/0001-commit-protocol.md` as implemented by `node_core::acceptor`,
+//! `coordinator` and `ordering`. `docs/rfcs/0002-model.md` lists what is covered and what is only argued.
+//! Change the model first when you change a rule.
 //!
-//! - `rules`: every way to leave one out or to bend it.
-//! - `setup`: quorums, transactions, who recovers and fences.
-//! - `state`, `node`, `voting`, `recovery`, `properties`: votes, ballots, checks, fences, folding.
-//! - `streams`: order, vectors, acknowledgement. `reads`: of the present, without a question. `barrier`: schema changes.
-//! - `purge`: tombstones that are removed, and keys that are written again.
-//! - [`catalogue`]: what is run; [`run`]: running it.
+//! - `rules`: the bugs that can be injected by omitting or weakening a rule.
+//! - `setup`: quorums, transactions, recoverers and fencers.
+//! - `state`, `node`, `voting`, `recovery`, `properties`: votes, ballots, read checks, fences and folding.
+//! - `streams`: ordering, version vectors and acknowledgement.
+//! - `reads`: linearizable reads under a lease.
+//! - `barrier`: schema changes.
+//! - `purge`: removing tombstones and rewriting purged keys.
+//! - [`catalogue`]: the cases to check.
+//! - [`run`]: runs a case.
 
 mod barrier;
 pub mod catalogue;

@@ -1,62 +1,62 @@
-//! A storage node's side: votes, accepts, promises, decisions, fences. Beside each rule stands the function
-//! of `node_core::acceptor` that it models.
+//! Models a storage node: votes, accepts, promises, decisions and fences. Each rule's comment names the
+//! function of `node_core::acceptor` that it models.
 
-use node_core::ids::Outcome;
+use node_core::ids::TxnOutcome;
 
-use super::rules::Mistake;
-use super::setup::{Ballot, FIRST_PROPOSER, KEYS, Proposer, Relations, TxnSet};
-use super::state::{Closing, FastVote, Node, PromiseSent, State, TxnAt};
-use super::voting::Voting;
+use super::rules::ModelBug;
+use super::setup::{Ballot, FIRST_PROPOSER, KEYS, Proposer, TxnRelations, TxnSet};
+use super::state::{AcceptorState, FastVote, ModelClosure, NodeTxnState, PromiseSent, VotingState};
+use super::voting::VotingModel;
 
-/// The index of the proposer that has this ballot.
+/// Returns the index of the proposer that owns this ballot.
 pub(crate) fn proposer_of(ballot: Ballot) -> usize {
     usize::from(ballot - FIRST_PROPOSER)
 }
 
-/// The ballot of the proposer at this index.
+/// Returns the ballot of the proposer at this index.
 pub(crate) fn ballot_of(proposer: usize) -> Ballot {
     FIRST_PROPOSER + proposer as Ballot
 }
 
-impl<const N: usize, const T: usize> Voting<N, T> {
-    /// `decide`: votes and promises are dropped with the hold, the outcome stays.
-    pub(crate) fn decide(&self, node: &mut Node<T>, txn: usize, outcome: Outcome) {
+impl<const N: usize, const T: usize> VotingModel<N, T> {
+    /// Models `decide`: votes and promises are dropped with the write intent, and the outcome is kept.
+    pub(crate) fn decide(&self, node: &mut AcceptorState<T>, txn: usize, outcome: TxnOutcome) {
         let sealed = !self.sealed_by[txn].is_empty();
         let at = &mut node.txns[txn];
         at.decided = Some(outcome);
-        // Whoever has not held it need not know.
-        at.checks_known |= sealed && at.record && outcome == Outcome::Commit;
+        // A node that never had the transaction's record does not know its read checks.
+        at.checks_known |= sealed && at.record && outcome == TxnOutcome::Commit;
         (at.vote, at.promised, at.accepted, at.record) = (FastVote::None, 0, None, false);
-        if outcome == Outcome::Commit {
+        if outcome == TxnOutcome::Commit {
             self.raise_latest(node, txn);
         }
     }
 
-    /// `raise_latest`.
-    fn raise_latest(&self, node: &mut Node<T>, txn: usize) {
+    /// Models `raise_latest`.
+    fn raise_latest(&self, node: &mut AcceptorState<T>, txn: usize) {
         for key in 0..KEYS {
             node.latest[key] = node.latest[key].max(self.relations[txn].height[key]);
         }
     }
 
-    /// Whether everything that the transaction wrote is known here.
-    pub(crate) fn is_applied(&self, node: &Node<T>, txn: usize) -> bool {
+    /// Returns whether the node knows all of the transaction's writes.
+    pub(crate) fn is_applied(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         (0..KEYS).all(|key| node.latest[key] >= self.relations[txn].height[key])
     }
 
-    /// `learn_bases`: a proposal or an accept certifies its bases as committed. A node without the base's
-    /// record learns the versions of these keys only.
-    fn learn_bases(&self, node: &mut Node<T>, txn: usize) {
+    /// Models `learn_bases`: a proposal or an accept certifies that its bases are committed. A node without a
+    /// base's record learns only the versions of these keys.
+    fn learn_bases(&self, node: &mut AcceptorState<T>, txn: usize) {
         for base in self.relations[txn].bases.iter() {
-            if self.rules.has(Mistake::BasesOfChecksNotLearnt) && !self.writes_on(txn, base) {
+            if self.rules.has(ModelBug::BasesOfChecksNotLearned) && !self.writes_on(txn, base) {
                 continue;
             }
             if node.txns[base].decided.is_none() {
                 if node.txns[base].record {
-                    self.decide(node, base, Outcome::Commit);
+                    self.decide(node, base, TxnOutcome::Commit);
                 } else {
                     let at = &mut node.txns[base];
-                    at.decided = Some(Outcome::Commit);
+                    at.decided = Some(TxnOutcome::Commit);
                     (at.promised, at.accepted) = (0, None);
                 }
             }
@@ -75,72 +75,74 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         (0..KEYS).any(|key| heights(base)[key] > 0 && heights(txn)[key] > 0)
     }
 
-    /// Conflicting transactions among `of` that hold their slots here.
-    pub(crate) fn holders(&self, node: &Node<T>, txn: usize, of: TxnSet) -> TxnSet {
+    /// Returns the conflicting transactions among `of` that have write intents on this node.
+    pub(crate) fn holders(&self, node: &AcceptorState<T>, txn: usize, of: TxnSet) -> TxnSet {
         let holds = |other: &usize| {
             let at = &node.txns[*other];
-            at.holds()
-                || self.rules.has(Mistake::ChecksHeldUntilQuorumKnows)
-                    && at.decided == Some(Outcome::Commit)
-                    && !at.widely_known
-                    && !self.relations[txn].stale_after.has(*other)
+            at.has_intent()
+                || self.rules.has(ModelBug::ChecksHeldUntilQuorumKnows)
+                    && at.decided == Some(TxnOutcome::Commit)
+                    && !at.known_by_quorum
+                    && !self.relations[txn].stale_after.contains(*other)
         };
         TxnSet::of(of.iter().filter(holds))
     }
 
-    /// `stale_writes`: a slot that the transaction writes is filled.
-    fn stale_writes(&self, node: &Node<T>, txn: usize) -> bool {
+    /// Models `stale_writes`: a version slot that the transaction writes is already filled.
+    fn stale_writes(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let height = &self.relations[txn].height;
         (0..KEYS).any(|key| height[key] != 0 && node.latest[key] >= height[key])
     }
 
-    fn stale_checks(&self, node: &Node<T>, txn: usize) -> bool {
+    fn stale_checks(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         let checked = &self.relations[txn].checked;
         (0..KEYS).any(|key| checked[key] != 0 && node.latest[key] >= checked[key])
     }
 
-    /// `leaves_orphans`: somebody has checked what the transaction seals, unseen.
-    fn leaves_orphans(&self, node: &Node<T>, txn: usize) -> bool {
-        !self.rules.has(Mistake::SealedAlthoughChecked)
+    /// Models `leaves_orphans`: a transaction that this one has not seen has a read check on a key that it
+    /// seals.
+    fn leaves_orphans(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+        !self.rules.has(ModelBug::SealedAlthoughChecked)
             && self.checkers(txn).iter().any(|other| node.txns[other].checks_known)
     }
 
-    /// Who must not commit together with the transaction because it seals what they have checked.
+    /// Returns the transactions that must not commit together with this one, because it seals a key that they
+    /// checked.
     fn checkers(&self, txn: usize) -> TxnSet {
-        let Relations { checkers, conflicts_of_writes, .. } = self.relations[txn];
-        match self.rules.has(Mistake::SealOfOneVersion) {
+        let TxnRelations { checkers, conflicts_of_writes, .. } = self.relations[txn];
+        match self.rules.has(ModelBug::SealOfOneVersion) {
             true => checkers.and(conflicts_of_writes),
             false => checkers,
         }
     }
 
-    /// Conflicts that count in every round: those of its writes, and of seals.
+    /// Returns the conflicts that are tested in every round: those of the transaction's writes and of seals.
     pub(crate) fn lasting_conflicts(&self, txn: usize) -> TxnSet {
         let by_seals = |other: &usize| {
-            let seen =
-                self.rules.has(Mistake::SeenChecksMeetSeals) && self.relations[*other].seen_checkers.has(txn);
-            seen || self.checkers(*other).has(txn)
+            let seen = self.rules.has(ModelBug::SeenChecksMeetSeals)
+                && self.relations[*other].seen_checkers.contains(txn);
+            seen || self.checkers(*other).contains(txn)
         };
-        let sealed = match self.rules.has(Mistake::SecondRoundIgnoresSeals) {
+        let sealed = match self.rules.has(ModelBug::SecondRoundIgnoresSeals) {
             true => TxnSet::NONE,
             false => TxnSet::of((0..T).filter(by_seals)),
         };
         self.relations[txn].conflicts_of_writes.or(self.checkers(txn)).or(sealed)
     }
 
-    fn lags(&self, node: &Node<T>, txn: usize) -> bool {
+    fn is_behind(&self, node: &AcceptorState<T>, txn: usize) -> bool {
         (0..KEYS).any(|key| node.latest[key] + 1 < self.relations[txn].height[key])
     }
 
-    /// Whether the node casts a fast vote if the proposal arrives.
-    pub(crate) fn may_vote(&self, at: &TxnAt) -> bool {
-        let promised = at.promised > 0 && !self.rules.has(Mistake::FastVoteAfterPromise);
+    /// Returns whether the node casts a fast vote when the proposal arrives.
+    pub(crate) fn may_vote(&self, at: &NodeTxnState) -> bool {
+        let promised = at.promised > 0 && !self.rules.has(ModelBug::FastVoteAfterPromise);
         at.vote == FastVote::None && !promised && at.decided.is_none()
     }
 
-    /// `propose` and `judge`.
-    pub(crate) fn vote(&self, node: &mut Node<T>, txn: usize) {
-        let reject_unknown = self.rules.has(Mistake::UnknownBasesRejected);
+    /// Models `propose` and `judge`.
+    pub(crate) fn vote(&self, node: &mut AcceptorState<T>, txn: usize) {
+        let reject_unknown = self.rules.has(ModelBug::UnknownBasesRejected);
         if !reject_unknown {
             self.learn_bases(node, txn);
         }
@@ -152,9 +154,9 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         let rejected = self.stale_writes(node, txn)
             || self.stale_checks(node, txn)
             || self.leaves_orphans(node, txn)
-            || reject_unknown && self.lags(node, txn)
+            || reject_unknown && self.is_behind(node, txn)
             || !self.holders(node, txn, conflicts).is_empty()
-            || !self.rules.has(Mistake::NothingReserved) && conflicts.iter().any(reserved);
+            || !self.rules.has(ModelBug::NothingReserved) && conflicts.iter().any(reserved);
         let at = &mut node.txns[txn];
         at.record = true;
         if rejected {
@@ -164,29 +166,29 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         }
     }
 
-    /// Whether COMMIT can be accepted in a classic ballot, after the bases were learnt (LOCK2).
-    pub(crate) fn may_accept_commit(&self, node: &Node<T>, txn: usize) -> bool {
-        if self.rules.has(Mistake::SecondRoundTestsNothing) {
+    /// Returns whether COMMIT can be accepted in a classic ballot, after the bases have been learned (LOCK2).
+    pub(crate) fn may_accept_commit(&self, node: &AcceptorState<T>, txn: usize) -> bool {
+        if self.rules.has(ModelBug::SecondRoundTestsNothing) {
             return true;
         }
-        let checks_too = self.rules.has(Mistake::SecondRoundTestsChecks);
+        let checks_too = self.rules.has(ModelBug::SecondRoundTestsChecks);
         let lasting = self.lasting_conflicts(txn);
         let tested = if checks_too { self.relations[txn].conflicts } else { lasting };
         let stale = self.stale_writes(node, txn) || checks_too && self.stale_checks(node, txn);
-        let stale = stale && !self.rules.has(Mistake::SecondRoundFindsNoVersion);
+        let stale = stale && !self.rules.has(ModelBug::SecondRoundFindsNoVersion);
         !stale && self.holders(node, txn, tested).is_empty()
     }
 
-    /// The node as it is when it judges an accept of COMMIT.
-    pub(crate) fn with_bases(&self, node: &Node<T>, txn: usize) -> Node<T> {
+    /// Returns the node's state after learning the bases, in which it evaluates an accept of COMMIT.
+    pub(crate) fn with_bases(&self, node: &AcceptorState<T>, txn: usize) -> AcceptorState<T> {
         let mut node = *node;
         self.learn_bases(&mut node, txn);
         node
     }
 
-    /// `accept`; the ballot is not below the promise.
-    pub(crate) fn accept(&self, node: &mut Node<T>, txn: usize, ballot: Ballot, value: Outcome) {
-        if value == Outcome::Commit {
+    /// Models `accept`. The ballot must not be lower than the promise.
+    pub(crate) fn accept(&self, node: &mut AcceptorState<T>, txn: usize, ballot: Ballot, value: TxnOutcome) {
+        if value == TxnOutcome::Commit {
             *node = self.with_bases(node, txn);
             if node.txns[txn].decided.is_some() || !self.may_accept_commit(node, txn) {
                 return;
@@ -199,10 +201,10 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         at.sent_accepted |= 1 << ballot;
     }
 
-    /// `promise`: what the node tells a recoverer, or a fencer about one transaction.
-    pub(crate) fn promise(&self, node: &Node<T>, txn: usize) -> PromiseSent {
+    /// Models `promise`: the node's report about one transaction to a recoverer or fencer.
+    pub(crate) fn promise(&self, node: &AcceptorState<T>, txn: usize) -> PromiseSent {
         let at = &node.txns[txn];
-        // Who holds its slots can be told only if it is known which these are.
+        // Conflicting intents can only be reported if the node knows the transaction's keys.
         let of = if at.record { self.conflicts_first(txn) } else { TxnSet::NONE };
         PromiseSent {
             sent: true,
@@ -214,8 +216,9 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         }
     }
 
-    /// `prepare`: the recoverer sends the record with it, or asks again as soon as it has it.
-    pub(crate) fn prepare(&self, node: &mut Node<T>, txn: usize, ballot: Ballot, open: bool) {
+    /// Models `prepare`. The recoverer sends the transaction's record along, or asks again as soon as it has
+    /// the record.
+    pub(crate) fn prepare(&self, node: &mut AcceptorState<T>, txn: usize, ballot: Ballot, open: bool) {
         node.txns[txn].record = true;
         if open {
             node.txns[txn].promises[proposer_of(ballot)] = self.promise(node, txn);
@@ -223,40 +226,43 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         node.txns[txn].promised = ballot;
     }
 
-    /// Whether the node grants the seat's epoch to this run: its last grant was of an older epoch, or to the
-    /// same run.
-    fn grants(&self, node: &Node<T>, proposer: usize) -> bool {
+    /// Returns whether the node grants the epoch to this incarnation. It does if its last grant was for an
+    /// older epoch or to the same incarnation.
+    fn grants_epoch(&self, node: &AcceptorState<T>, proposer: usize) -> bool {
         if node.fence == 0 {
             return true;
         }
-        let (Proposer::Fencer { epoch, run, .. }, Proposer::Fencer { epoch: granted, run: to, .. }) =
-            (self.setup.proposers[proposer], self.setup.proposers[proposer_of(node.fence)])
+        let (
+            Proposer::Fencer { epoch, incarnation: run, .. },
+            Proposer::Fencer { epoch: granted, incarnation: to, .. },
+        ) = (self.setup.proposers[proposer], self.setup.proposers[proposer_of(node.fence)])
         else {
             return false;
         };
-        epoch > granted || epoch == granted && (run == to || self.rules.has(Mistake::EpochGrantedToSeveral))
+        epoch > granted || epoch == granted && (run == to || self.rules.has(ModelBug::EpochGrantedToSeveral))
     }
 
-    /// Whether `fence` is granted.
-    pub(crate) fn may_fence(&self, node: &Node<T>, proposer: usize) -> bool {
+    /// Returns whether the node grants a `fence` request.
+    pub(crate) fn may_fence(&self, node: &AcceptorState<T>, proposer: usize) -> bool {
         let ballot = ballot_of(proposer);
         let promised = |txn: usize| node.txns[txn].promised;
         node.fence < ballot
-            && self.grants(node, proposer)
+            && self.grants_epoch(node, proposer)
             && self.older[proposer].iter().all(|txn| promised(txn) <= ballot)
     }
 
-    /// `fence`: one promise for every transaction of the seat's older epochs, known or not.
-    pub(crate) fn fence(&self, state: &mut State<N, T>, index: usize, proposer: usize) {
+    /// Models `fence`: one promise covers every transaction of the writer slot's older epochs, known or not.
+    pub(crate) fn fence(&self, state: &mut VotingState<N, T>, index: usize, proposer: usize) {
         let ballot = ballot_of(proposer);
         let before = state.nodes[index];
         for txn in self.older[proposer].iter() {
             let mut report = self.promise(&before, txn);
-            if self.rules.has(Mistake::FenceReportsOwnRecordsOnly) {
-                report.accepted = report.accepted.filter(|(at, _)| !self.by_closing(state, txn, *at));
+            if self.rules.has(ModelBug::FenceReportsOwnRecordsOnly) {
+                report.accepted =
+                    report.accepted.filter(|(at, _)| !self.is_accepted_via_closure(state, txn, *at));
             }
             let at = &mut state.nodes[index].txns[txn];
-            if !state.closings[proposer].sent {
+            if !state.closures[proposer].sent {
                 at.promises[proposer] = report;
             }
             if at.decided.is_none() {
@@ -266,19 +272,26 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         state.nodes[index].fence = ballot;
     }
 
-    /// Whether what was accepted at this ballot came with a closing.
-    pub(crate) fn by_closing(&self, state: &State<N, T>, txn: usize, ballot: Ballot) -> bool {
+    /// Returns whether the value accepted at this ballot came from an epoch closure.
+    pub(crate) fn is_accepted_via_closure(
+        &self,
+        state: &VotingState<N, T>,
+        txn: usize,
+        ballot: Ballot,
+    ) -> bool {
         ballot >= FIRST_PROPOSER
             && matches!(self.setup.proposers[proposer_of(ballot)], Proposer::Fencer { .. })
             && state.proposed[txn][usize::from(ballot)].is_none()
     }
 
-    /// What the closing neither lists nor has settled: accepting it is accepting ABORT for these.
-    pub(crate) fn left_out(&self, closing: &Closing, proposer: usize) -> TxnSet {
-        self.older[proposer].minus(closing.commits.or(closing.aborts).or(closing.settled))
+    /// Returns the transactions that the closure neither lists nor treats as settled. Accepting the closure
+    /// accepts ABORT for them.
+    pub(crate) fn omitted_by_closure(&self, closure: &ModelClosure, proposer: usize) -> TxnSet {
+        self.older[proposer].minus(closure.commits.or(closure.aborts).or(closure.settled))
     }
 
-    /// Of the set, what the node has settled: decided with everything before it in its stream.
+    /// Returns the transactions of the set that are settled: decided, along with all earlier ones in their
+    /// stream.
     pub(crate) fn settled(&self, decided: impl Fn(usize) -> bool, of: TxnSet) -> TxnSet {
         let mut settled = TxnSet::NONE;
         for txn in of.iter() {
@@ -289,50 +302,56 @@ impl<const N: usize, const T: usize> Voting<N, T> {
         settled
     }
 
-    /// Whether `activate` accepts the closing.
-    pub(crate) fn may_activate(&self, node: &Node<T>, closing: &Closing, proposer: usize) -> bool {
+    /// Returns whether `activate` accepts the epoch closure.
+    pub(crate) fn may_activate(
+        &self,
+        node: &AcceptorState<T>,
+        closure: &ModelClosure,
+        proposer: usize,
+    ) -> bool {
         let ballot = ballot_of(proposer);
-        let left_out = self.left_out(closing, proposer);
-        let promises = self.rules.has(Mistake::ClosingIgnoresPromises)
-            || left_out.iter().all(|txn| node.txns[txn].promised <= ballot);
-        let committed = |txn: usize| node.txns[txn].decided == Some(Outcome::Commit);
-        let commits = if self.rules.has(Mistake::ClosingTestsLastSettledOnly) {
+        let omitted_by_closure = self.omitted_by_closure(closure, proposer);
+        let promises = self.rules.has(ModelBug::ClosureIgnoresPromises)
+            || omitted_by_closure.iter().all(|txn| node.txns[txn].promised <= ballot);
+        let committed = |txn: usize| node.txns[txn].decided == Some(TxnOutcome::Commit);
+        let commits = if self.rules.has(ModelBug::ClosureTestsLastSettledOnly) {
             let settled = self.settled(|txn| node.txns[txn].decided.is_some(), self.older[proposer]);
-            let is_last = |txn: &usize| !settled.iter().any(|other| self.relations[other].earlier.has(*txn));
-            !settled.iter().filter(is_last).any(|txn| left_out.has(txn))
-                && !left_out.minus(settled).iter().any(committed)
+            let is_last =
+                |txn: &usize| !settled.iter().any(|other| self.relations[other].earlier.contains(*txn));
+            !settled.iter().filter(is_last).any(|txn| omitted_by_closure.contains(txn))
+                && !omitted_by_closure.minus(settled).iter().any(committed)
         } else {
-            self.rules.has(Mistake::ClosingIgnoresCommits) || !left_out.iter().any(committed)
+            self.rules.has(ModelBug::ClosureIgnoresCommits) || !omitted_by_closure.iter().any(committed)
         };
-        let granted = node.fence == ballot || self.grants(node, proposer);
-        closing.sent
-            && node.closings >> proposer & 1 == 0
+        let granted = node.fence == ballot || self.grants_epoch(node, proposer);
+        closure.sent
+            && node.closures >> proposer & 1 == 0
             && node.fence <= ballot
             && granted
             && promises
             && commits
     }
 
-    /// `activate`: listed outcomes are decisions, the rest is an accepted ABORT.
-    pub(crate) fn activate(&self, node: &mut Node<T>, closing: &Closing, proposer: usize) {
+    /// Models `activate`: listed outcomes become decisions, and ABORT is accepted for the rest.
+    pub(crate) fn activate(&self, node: &mut AcceptorState<T>, closure: &ModelClosure, proposer: usize) {
         let ballot = ballot_of(proposer);
-        for txn in closing.commits.iter() {
-            self.decide(node, txn, Outcome::Commit);
+        for txn in closure.commits.iter() {
+            self.decide(node, txn, TxnOutcome::Commit);
         }
-        for txn in closing.aborts.iter() {
-            self.decide(node, txn, Outcome::Abort);
+        for txn in closure.aborts.iter() {
+            self.decide(node, txn, TxnOutcome::Abort);
         }
-        for txn in self.left_out(closing, proposer).iter() {
+        for txn in self.omitted_by_closure(closure, proposer).iter() {
             let at = &mut node.txns[txn];
             at.sent_accepted |= 1 << ballot;
             if at.decided.is_none() {
                 at.promised = at.promised.max(ballot);
-                at.accepted = at.accepted.max(Some((ballot, Outcome::Abort)));
+                at.accepted = at.accepted.max(Some((ballot, TxnOutcome::Abort)));
             }
         }
-        node.closings |= 1 << proposer;
+        node.closures |= 1 << proposer;
         node.fence = ballot;
-        // Older ones that are listed or settled here are promised all the same.
+        // The promise also covers older transactions that are listed or already settled on this node.
         for txn in self.older[proposer].iter() {
             let at = &mut node.txns[txn];
             if at.decided.is_none() {

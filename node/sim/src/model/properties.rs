@@ -1,63 +1,65 @@
-//! What must hold in every state, and what must be reachable so that a run is about something.
+//! The model's safety properties, which must hold in every state, and its witnesses, which must be reachable
+//! to show that a case is not vacuous.
 
 use std::time::Instant;
 
-use node_core::ids::Outcome;
+use node_core::ids::TxnOutcome;
 use stateright::Property;
 
-use super::rules::Mistake;
+use super::rules::ModelBug;
 use super::setup::{Proposer, TxnSet};
-use super::state::{Chosen, FastVote, Node, State};
-use super::voting::Voting;
+use super::state::{AcceptorState, ChosenOutcomes, FastVote, VotingState};
+use super::voting::VotingModel;
 
 /// P1: a transaction is never both committed and aborted.
 pub(crate) const AGREEMENT: &str = "P1 agreement";
-/// P2: of two transactions that exclude each other one commits at most.
+/// P2: at most one of two mutually exclusive transactions commits.
 pub(crate) const EXCLUSIVITY: &str = "P2 exclusivity";
-/// P2o: a checker never commits after the writer that makes it stale.
+/// P2o: a transaction with a read check never commits after the write that makes the check stale.
 pub(crate) const ORDER: &str = "P2o order";
 /// P3: every read quorum reports every commit, on each of its keys.
-pub(crate) const READ: &str = "P3 read";
-/// P4: with any Q nodes alive, one undisturbed recoverer resolves everything, frees all locks and
-/// contradicts nothing.
+pub(crate) const READ_QUORUM_SEES_COMMIT: &str = "P3 read";
+/// P4: with any Q nodes alive, one undisturbed recoverer resolves every transaction, frees all locks and
+/// contradicts no earlier decision.
 pub(crate) const RECOVERY: &str = "P4 recovery";
-/// P5: whoever refers to a row never commits together with a deletion of it that has not seen this.
+/// P5: a transaction that references a row never commits together with a deletion of the row that has not
+/// seen it.
 pub(crate) const NO_ORPHAN: &str = "P5 no orphan";
-/// P6: a proposal whose bases are committed and that has no rival is never rejected.
+/// P6: a proposal with committed bases and no conflicts is never rejected.
 pub(crate) const NO_REJECT: &str = "P6 no reject";
-/// E1: an epoch of a seat is opened by one run only.
+/// E1: only one incarnation activates each epoch of a writer slot.
 pub(crate) const ONE_OWNER: &str = "E1 one owner";
 
-/// Not a property of the protocol: broken when the run's time is over, since the checker's own time limit does
-/// not end a run on a single thread.
+/// A pseudo-property that fails when the time limit is reached, because stateright's own timeout does not
+/// stop a single-threaded run.
 pub(crate) const TIME_LEFT: &str = "time is left";
 
 /// Witness: a commit by fast votes.
 pub(crate) const FAST_COMMIT: &str = "W1 fast commit";
 /// Witness: a commit by recovery alone.
 pub(crate) const RECOVERED_COMMIT: &str = "W2 recovered commit";
-/// Witness: all aborted.
+/// Witness: all transactions are aborted.
 pub(crate) const ALL_ABORTED: &str = "W3 all aborted";
-/// Witness: all decided, at least one committed.
+/// Witness: all transactions are decided, and at least one is committed.
 pub(crate) const ALL_DECIDED: &str = "W4 all decided";
-/// Witness (K3): a checker and the writer of its slot both commit.
+/// Witness (K3): a transaction with a read check and the writer of that version slot both commit.
 pub(crate) const BOTH_COMMIT: &str = "W5 checker and writer commit";
-/// Witness: all committed.
+/// Witness: all transactions are committed.
 pub(crate) const ALL_COMMITTED: &str = "W6 all committed";
-/// Witness: an epoch is open, and its owner has committed.
-pub(crate) const SUCCEEDED: &str = "W7 successor commits";
-/// Witness: the old writer committed, and the seat was taken after it.
+/// Witness: a new epoch is activated, and its owner has committed.
+pub(crate) const SUCCESSOR_COMMITS: &str = "W7 successor commits";
+/// Witness: the old writer committed, and its writer slot was then taken over.
 pub(crate) const TAKEN_OVER: &str = "W8 commit, then taken";
 
-impl<const N: usize, const T: usize> Voting<N, T> {
-    /// Properties of the setup: those that must hold first, then the witnesses.
-    pub(crate) fn properties_of_setup(&self) -> Vec<Property<Self>> {
+impl<const N: usize, const T: usize> VotingModel<N, T> {
+    /// Returns the properties that apply to this setup: safety properties first, then witnesses.
+    pub(crate) fn applicable_properties(&self) -> Vec<Property<Self>> {
         let setup = &self.setup;
         let fenced = setup.proposers.iter().any(|proposer| matches!(proposer, Proposer::Fencer { .. }));
         let applies = |property: &Property<Self>| match property.name {
             RECOVERY => !setup.without_recovery,
             NO_REJECT => setup.last_never_rejected,
-            ONE_OWNER | SUCCEEDED | TAKEN_OVER => fenced,
+            ONE_OWNER | SUCCESSOR_COMMITS | TAKEN_OVER => fenced,
             _ => true,
         };
         Self::all_properties().into_iter().filter(applies).collect()
@@ -69,17 +71,17 @@ impl<const N: usize, const T: usize> Voting<N, T> {
             Property::<Self>::always(AGREEMENT, |_, state| {
                 state.chosen.iter().all(|chosen| !(chosen.commit && chosen.abort))
             }),
-            Property::<Self>::always(EXCLUSIVITY, |model, state| !excluded(model, &state.chosen)),
+            Property::<Self>::always(EXCLUSIVITY, |model, state| !violates_exclusivity(model, &state.chosen)),
             Property::<Self>::always(ORDER, |_, state| state.out_of_order.is_empty()),
-            Property::<Self>::always(READ, readable),
-            Property::<Self>::always(RECOVERY, |model, state| trouble(model, state).is_none()),
-            Property::<Self>::always(NO_ORPHAN, |model, state| !orphaned(model, &state.chosen)),
+            Property::<Self>::always(READ_QUORUM_SEES_COMMIT, are_commits_readable),
+            Property::<Self>::always(RECOVERY, |model, state| find_recovery_failure(model, state).is_none()),
+            Property::<Self>::always(NO_ORPHAN, |model, state| !has_orphan(model, &state.chosen)),
             Property::<Self>::always(NO_REJECT, |_, state| {
                 state.nodes.iter().all(|node| !node.txns[T - 1].sent_reject)
             }),
             Property::<Self>::always(ONE_OWNER, |model, state| {
                 let open: Vec<Proposer> = (0..model.setup.proposers.len())
-                    .filter(|proposer| model.is_open(state, *proposer))
+                    .filter(|proposer| model.is_activated(state, *proposer))
                     .map(|proposer| model.setup.proposers[proposer])
                     .collect();
                 open.iter().all(|one| !open.iter().any(|other| rivals(*one, *other)))
@@ -109,13 +111,13 @@ impl<const N: usize, const T: usize> Voting<N, T> {
             Property::<Self>::sometimes(ALL_COMMITTED, |_, state| {
                 state.chosen.iter().all(|chosen| chosen.commit)
             }),
-            Property::<Self>::sometimes(SUCCEEDED, |model, state| {
+            Property::<Self>::sometimes(SUCCESSOR_COMMITS, |model, state| {
                 let by_owner = |txn: &usize| !model.setup.txns[*txn].owners.is_empty();
                 (0..T).filter(by_owner).any(|txn| state.chosen[txn].commit)
             }),
             Property::<Self>::sometimes(TAKEN_OVER, |model, state| {
                 let taken = |proposer: usize| {
-                    model.is_open(state, proposer)
+                    model.is_activated(state, proposer)
                         && model.older[proposer].iter().any(|txn| state.chosen[txn].commit)
                 };
                 (0..model.setup.proposers.len()).any(taken)
@@ -124,34 +126,43 @@ impl<const N: usize, const T: usize> Voting<N, T> {
     }
 }
 
-/// Whether two runs have opened one epoch.
+/// Returns whether two different incarnations claim the same epoch.
 fn rivals(one: Proposer, other: Proposer) -> bool {
     match (one, other) {
         (
-            Proposer::Fencer { seat, epoch, run },
-            Proposer::Fencer { seat: other_seat, epoch: other_epoch, run: other_run },
-        ) => seat == other_seat && epoch == other_epoch && run != other_run,
+            Proposer::Fencer { writer_slot, epoch, incarnation: run },
+            Proposer::Fencer { writer_slot: other_writer_slot, epoch: other_epoch, incarnation: other_run },
+        ) => writer_slot == other_writer_slot && epoch == other_epoch && run != other_run,
         _ => false,
     }
 }
 
-fn excluded<const N: usize, const T: usize>(model: &Voting<N, T>, chosen: &[Chosen; T]) -> bool {
+fn violates_exclusivity<const N: usize, const T: usize>(
+    model: &VotingModel<N, T>,
+    chosen: &[ChosenOutcomes; T],
+) -> bool {
     let committed = |txn: usize| chosen[txn].commit;
     (0..T).any(|txn| committed(txn) && model.relations[txn].excludes.iter().any(committed))
 }
 
-fn orphaned<const N: usize, const T: usize>(model: &Voting<N, T>, chosen: &[Chosen; T]) -> bool {
+fn has_orphan<const N: usize, const T: usize>(
+    model: &VotingModel<N, T>,
+    chosen: &[ChosenOutcomes; T],
+) -> bool {
     let committed = |txn: usize| chosen[txn].commit;
     (0..T).any(|txn| committed(txn) && model.relations[txn].checkers.iter().any(committed))
 }
 
-/// P3. A set of R nodes misses a commit only if R nodes do not show it.
-fn readable<const N: usize, const T: usize>(model: &Voting<N, T>, state: &State<N, T>) -> bool {
-    let shows = |node: &Node<T>, txn: usize, height: u8, key: usize| {
+/// Checks P3. A read quorum can miss a commit only if at least R nodes do not report it.
+fn are_commits_readable<const N: usize, const T: usize>(
+    model: &VotingModel<N, T>,
+    state: &VotingState<N, T>,
+) -> bool {
+    let shows = |node: &AcceptorState<T>, txn: usize, height: u8, key: usize| {
         let at = &node.txns[txn];
         at.vote == FastVote::Accept
-            || matches!(at.accepted, Some((_, Outcome::Commit)))
-            || at.decided == Some(Outcome::Commit)
+            || matches!(at.accepted, Some((_, TxnOutcome::Commit)))
+            || at.decided == Some(TxnOutcome::Commit)
             || node.latest[key] >= height
     };
     (0..T).filter(|txn| state.chosen[*txn].commit).all(|txn| {
@@ -162,20 +173,20 @@ fn readable<const N: usize, const T: usize>(model: &Voting<N, T>, state: &State<
     })
 }
 
-/// P4: what goes wrong, with which nodes alive.
-pub(crate) fn trouble<const N: usize, const T: usize>(
-    model: &Voting<N, T>,
-    state: &State<N, T>,
+/// Checks P4. Returns a set of live nodes with which recovery fails, and the reason.
+pub(crate) fn find_recovery_failure<const N: usize, const T: usize>(
+    model: &VotingModel<N, T>,
+    state: &VotingState<N, T>,
 ) -> Option<(u32, &'static str)> {
     let all = (1 << N) - 1;
     let fails = |alive: u32| recover_all(model, state, alive).err().map(|what| (alive, what));
-    model.views(all, Voting::<N, T>::alike(state)).find_map(fails)
+    model.views(all, VotingModel::<N, T>::symmetric_nodes(state)).find_map(fails)
 }
 
-/// One recoverer with the highest ballot, whom nobody disturbs, and only the nodes in `alive`.
+/// Runs one undisturbed recoverer with the highest ballot, using only the nodes in `alive`.
 fn recover_all<const N: usize, const T: usize>(
-    model: &Voting<N, T>,
-    state: &State<N, T>,
+    model: &VotingModel<N, T>,
+    state: &VotingState<N, T>,
     alive: u32,
 ) -> Result<(), &'static str> {
     let mut nodes = state.nodes;
@@ -188,10 +199,11 @@ fn recover_all<const N: usize, const T: usize>(
     let mut chosen = state.chosen;
     let mut open = TxnSet::NONE;
     for (txn, chosen) in chosen.iter().enumerate() {
-        let undecided = |node: &Node<T>| node.txns[txn].decided.is_none() && node.txns[txn].is_known();
-        let blocks_writers = |node: &Node<T>| {
-            model.rules.has(Mistake::ChecksHeldUntilQuorumKnows)
-                && node.txns[txn].decided == Some(Outcome::Commit)
+        let undecided =
+            |node: &AcceptorState<T>| node.txns[txn].decided.is_none() && node.txns[txn].is_known();
+        let blocks_writers = |node: &AcceptorState<T>| {
+            model.rules.has(ModelBug::ChecksHeldUntilQuorumKnows)
+                && node.txns[txn].decided == Some(TxnOutcome::Commit)
         };
         if nodes.iter().any(|node| undecided(node) || blocks_writers(node)) {
             open = open.with(txn);
@@ -199,7 +211,7 @@ fn recover_all<const N: usize, const T: usize>(
         let forgotten =
             nodes.iter().all(|node| node.txns[txn].decided.is_none() && !node.txns[txn].is_known());
         if forgotten && chosen.commit {
-            return Err("a commit that no live node knows");
+            return Err("a commit unknown to every live node");
         }
     }
     while !open.is_empty() {
@@ -213,39 +225,40 @@ fn recover_all<const N: usize, const T: usize>(
         }
         for node in nodes.iter_mut() {
             model.decide(node, txn, outcome);
-            node.txns[txn].widely_known = true;
+            node.txns[txn].known_by_quorum = true;
         }
         open = open.minus(TxnSet::of([txn]));
     }
-    judge_history(model, state, &chosen)
+    check_recovered_history(model, state, &chosen)
 }
 
-fn judge_history<const N: usize, const T: usize>(
-    model: &Voting<N, T>,
-    state: &State<N, T>,
-    chosen: &[Chosen; T],
+fn check_recovered_history<const N: usize, const T: usize>(
+    model: &VotingModel<N, T>,
+    state: &VotingState<N, T>,
+    chosen: &[ChosenOutcomes; T],
 ) -> Result<(), &'static str> {
-    if excluded(model, chosen) {
-        return Err("two commits of one slot");
+    if violates_exclusivity(model, chosen) {
+        return Err("two commits in one version slot");
     }
-    if orphaned(model, chosen) {
+    if has_orphan(model, chosen) {
         return Err("a child without its parent");
     }
     let new = |txn: &usize| chosen[*txn].commit && !state.chosen[*txn].commit;
     for txn in (0..T).filter(new) {
         if model.relations[txn].stale_after.iter().any(|other| state.chosen[other].commit) {
-            return Err("a checker after its writer");
+            return Err("a read check committed after the conflicting write");
         }
     }
     Ok(())
 }
 
-/// The outcome the recoverer reaches for this transaction now; `None` if others come first.
+/// Returns the outcome that the recoverer reaches for this transaction, or `None` if others must be resolved
+/// first.
 fn recover<const N: usize, const T: usize>(
-    model: &Voting<N, T>,
-    nodes: &[Node<T>],
+    model: &VotingModel<N, T>,
+    nodes: &[AcceptorState<T>],
     txn: usize,
-) -> Option<Outcome> {
+) -> Option<TxnOutcome> {
     if let Some(decided) = nodes.iter().find_map(|node| node.txns[txn].decided) {
         return Some(decided);
     }
@@ -253,21 +266,21 @@ fn recover<const N: usize, const T: usize>(
     let accepts = nodes.iter().filter(|node| node.txns[txn].vote == FastVote::Accept).count();
     let value = match highest {
         Some((_, value)) => value,
-        None if accepts + (N - nodes.len()) >= model.setup.sizes.fast => Outcome::Commit,
-        None => Outcome::Abort,
+        None if accepts + (N - nodes.len()) >= model.setup.sizes.fast => TxnOutcome::Commit,
+        None => TxnOutcome::Abort,
     };
-    if value == Outcome::Abort {
-        return Some(Outcome::Abort);
+    if value == TxnOutcome::Abort {
+        return Some(TxnOutcome::Abort);
     }
     let first = model.conflicts_first(txn);
     if highest.is_none() && nodes.iter().any(|node| !model.holders(node, txn, first).is_empty()) {
         return None;
     }
-    let accepting = |node: &&Node<T>| {
-        model.rules.has(Mistake::SecondRoundTestsNothing) || {
+    let accepting = |node: &&AcceptorState<T>| {
+        model.rules.has(ModelBug::SecondRoundTestsNothing) || {
             let node = model.with_bases(node, txn);
             node.txns[txn].decided.is_some() || model.may_accept_commit(&node, txn)
         }
     };
-    (nodes.iter().filter(accepting).count() >= model.setup.sizes.write).then_some(Outcome::Commit)
+    (nodes.iter().filter(accepting).count() >= model.setup.sizes.write).then_some(TxnOutcome::Commit)
 }

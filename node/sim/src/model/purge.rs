@@ -1,28 +1,28 @@
-//! Purging (RFC 16): one key that two writers create and delete in turn, on three storage nodes that purge, lag and are
-//! copied at any time.
+//! Models purging (RFC 16). Two writers alternately insert and delete one key, on three storage nodes that
+//! can purge, lag or be copied at any time.
 //!
-//! The history of one key is linear, so a vector is the number of its versions that have been applied. Ballots are left
-//! to `voting`: here two fast accepts commit, and the nodes that accepted learn of it at once. Rejects and aborts change
-//! nothing that a later step looks at, so they are left out.
+//! The history of one key is linear, so a version vector is just the number of applied versions. Ballots are
+//! covered by `voting`: here two fast accepts commit, and the accepting nodes learn the outcome at once.
+//! Rejects and aborts are omitted, because no later step depends on them.
 
 use std::time::Instant;
 
 use stateright::{Model, Property};
 
 use super::properties::TIME_LEFT;
-use super::rules::{Mistake, Rules};
+use super::rules::{ModelBug, ProtocolRules};
 
 const NODES: usize = 3;
 const WRITERS: usize = 2;
-/// Created, deleted, and both once more.
+/// The key is inserted and deleted twice.
 const VERSIONS_MAX: usize = 4;
 
 /// D1: a committed write has seen the version that it follows.
 pub(crate) const NO_STALE_WRITE: &str = "D1 no stale write";
-/// D2: a member has the row exactly if the history that it has applied says so.
-pub(crate) const ROWS_RIGHT: &str = "D2 no row lost or back";
-/// Witness: a purged key is written again, and a node that still had its tombstone applies that.
-pub(crate) const WRITTEN_AGAIN: &str = "W20 a purged key is written again";
+/// D2: a member has the row if and only if its applied history says so.
+pub(crate) const ROWS_MATCH_HISTORY: &str = "D2 no row lost or back";
+/// Witness: a purged key is rewritten, and a node that still had the tombstone applies the write.
+pub(crate) const PURGED_KEY_REWRITTEN: &str = "W20 a purged key is written again";
 
 /// Odd versions create the row and even ones delete it. They are numbered from 1.
 fn is_live(version: u8) -> bool {
@@ -30,43 +30,43 @@ fn is_live(version: u8) -> bool {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Proposal {
+pub(crate) struct PurgeProposal {
     deps: u8,
-    /// The height of its base, and whether that is a floor.
+    /// The height of the proposal's base version.
     base: u8,
     floor: bool,
-    /// The node that has accepted it.
+    /// The node that has accepted the proposal.
     holder: usize,
 }
 
-/// How far the copy of a new disk is.
+/// Progress of the full copy to a replacement disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-enum Copying {
+enum CopyProgress {
     #[default]
     Member,
     Begun,
-    /// A peer's answer is on its way: its row.
+    /// A peer's row is in transit.
     Sent(Option<u8>),
     Received,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Node {
+struct PurgeNode {
     applied: u8,
-    /// The version that it stores.
+    /// The row version that the node stores.
     row: Option<u8>,
-    /// Tombstones up to here may be gone.
+    /// Tombstones up to this version may have been purged.
     purged: u8,
-    copying: Copying,
+    copying: CopyProgress,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PurgeState {
     committed: u8,
-    /// By version; the first entry stands for "never written".
+    /// The height of each version. Index 0 means "never written".
     heights: [u8; VERSIONS_MAX + 1],
-    nodes: [Node; NODES],
-    proposals: [Option<Proposal>; WRITERS],
+    nodes: [PurgeNode; NODES],
+    proposals: [Option<PurgeProposal>; WRITERS],
     stale_commit: bool,
     disk_replaced: bool,
 }
@@ -74,15 +74,15 @@ pub(crate) struct PurgeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PurgeStep {
     /// A first node accepts a proposal.
-    Propose(Proposal),
-    /// A second node does.
+    Propose(PurgeProposal),
+    /// A second node accepts the proposal, which commits it.
     Commit {
         writer: usize,
         node: usize,
     },
     Apply(usize),
     Purge(usize),
-    /// The first node loses its disk, and begins from the state of this peer.
+    /// The first node loses its disk and starts a full copy from this peer.
     BeginCopy(usize),
     /// This peer sends its row.
     SendRow(usize),
@@ -90,8 +90,8 @@ pub(crate) enum PurgeStep {
     EndCopy,
 }
 
-pub(crate) struct Purging {
-    pub(crate) rules: Rules,
+pub(crate) struct PurgeModel {
+    pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
 
@@ -99,7 +99,7 @@ impl PurgeState {
     fn height(&self, version: Option<u8>) -> u8 {
         self.heights[usize::from(version.unwrap_or(0))]
     }
-    /// Of two versions the higher one stays.
+    /// Stores the version unless the node has a higher one.
     fn store(&mut self, node: usize, version: Option<u8>) {
         if self.height(version) > self.height(self.nodes[node].row) {
             self.nodes[node].row = version;
@@ -109,40 +109,40 @@ impl PurgeState {
         self.nodes[node].applied += 1;
         self.store(node, Some(self.nodes[node].applied));
     }
-    fn holders(&self, node: usize) -> impl Iterator<Item = &Proposal> {
+    fn holders(&self, node: usize) -> impl Iterator<Item = &PurgeProposal> {
         self.proposals.iter().flatten().filter(move |proposal| proposal.holder == node)
     }
 }
 
-impl Purging {
-    /// `purge::base_on_floor`. `purged`: the writer has found no version of the key.
-    fn propose(&self, state: &PurgeState, deps: u8, purged: bool, holder: usize) -> Proposal {
-        let floor = purged && !self.rules.has(Mistake::HeightsRestart);
+impl PurgeModel {
+    /// Models `purge::base_on_floor`. `purged` means that the writer found no version of the key.
+    fn propose(&self, state: &PurgeState, deps: u8, purged: bool, holder: usize) -> PurgeProposal {
+        let floor = purged && !self.rules.has(ModelBug::HeightsRestart);
         let base = match purged {
             true if floor => 2 * deps,
             true => 0,
             false => state.height(Some(deps)),
         };
-        Proposal { deps, base, floor, holder }
+        PurgeProposal { deps, base, floor, holder }
     }
 
-    /// `Acceptor::judge`, and `Claim` in `acceptor::claims`.
-    fn accepts(&self, state: &PurgeState, node: usize, proposal: &Proposal) -> bool {
-        let Node { row, purged, .. } = state.nodes[node];
-        let overtaken = match proposal.floor && !self.rules.has(Mistake::FloorOvertakenByHeight) {
+    /// Models `Acceptor::judge`, and `Claim` in `acceptor::claims`.
+    fn accepts(&self, state: &PurgeState, node: usize, proposal: &PurgeProposal) -> bool {
+        let PurgeNode { row, purged, .. } = state.nodes[node];
+        let overtaken = match proposal.floor && !self.rules.has(ModelBug::FloorOvertakenByHeight) {
             true => row.is_some_and(|version| version > proposal.deps),
             false => state.height(row) > proposal.base,
         };
-        let too_old = proposal.deps < purged && !self.rules.has(Mistake::PurgedHistoryIgnored);
+        let too_old = proposal.deps < purged && !self.rules.has(ModelBug::PurgedHistoryIgnored);
         // Neither of two undecided transactions has seen the other.
-        let floors = !self.rules.has(Mistake::FloorHeldByHeight);
+        let floors = !self.rules.has(ModelBug::FloorHeldByHeight);
         let rival =
-            |other: &Proposal| other.base == proposal.base || floors && (other.floor || proposal.floor);
+            |other: &PurgeProposal| other.base == proposal.base || floors && (other.floor || proposal.floor);
         !overtaken && !too_old && !state.holders(node).any(rival)
     }
 }
 
-impl Model for Purging {
+impl Model for PurgeModel {
     type State = PurgeState;
     type Action = PurgeStep;
 
@@ -152,7 +152,7 @@ impl Model for Purging {
 
     fn actions(&self, state: &PurgeState, steps: &mut Vec<PurgeStep>) {
         let mut offer = |possible: bool, step| steps.extend(possible.then_some(step));
-        let members = || (0..NODES).filter(|node| state.nodes[*node].copying == Copying::Member);
+        let members = || (0..NODES).filter(|node| state.nodes[*node].copying == CopyProgress::Member);
         for (writer, proposal) in state.proposals.iter().enumerate() {
             match proposal {
                 Some(proposal) => {
@@ -160,7 +160,7 @@ impl Model for Purging {
                         offer(self.accepts(state, node, proposal), PurgeStep::Commit { writer, node });
                     }
                 }
-                // The writers are alike, and the idle ones come first.
+                // The writers are symmetric and idle ones sort first, so only the first needs to propose.
                 None if writer > 0 => {}
                 None => {
                     for (deps, node) in
@@ -175,19 +175,23 @@ impl Model for Purging {
             }
         }
         for (index, node) in state.nodes.iter().enumerate() {
-            let may_purge = node.copying == Copying::Member || self.rules.has(Mistake::PurgedWhileCopying);
+            let may_purge =
+                node.copying == CopyProgress::Member || self.rules.has(ModelBug::PurgedWhileCopying);
             offer(node.applied < state.committed, PurgeStep::Apply(index));
             offer(may_purge && node.purged < node.applied, PurgeStep::Purge(index));
         }
         let first = state.nodes[0];
         for peer in 1..NODES {
-            // What the lost disk had accepted is decided before its successor votes (RFC 5).
+            // Transactions accepted by the lost disk are decided before its replacement votes (RFC 5).
             offer(!state.disk_replaced && state.holders(0).next().is_none(), PurgeStep::BeginCopy(peer));
             let level = state.nodes[peer].applied >= first.applied;
-            offer(first.copying == Copying::Begun && level, PurgeStep::SendRow(peer));
+            offer(first.copying == CopyProgress::Begun && level, PurgeStep::SendRow(peer));
         }
-        offer(matches!(first.copying, Copying::Sent(_)), PurgeStep::ReceiveRow);
-        offer(first.copying == Copying::Received && first.applied == state.committed, PurgeStep::EndCopy);
+        offer(matches!(first.copying, CopyProgress::Sent(_)), PurgeStep::ReceiveRow);
+        offer(
+            first.copying == CopyProgress::Received && first.applied == state.committed,
+            PurgeStep::EndCopy,
+        );
     }
 
     fn next_state(&self, last: &PurgeState, step: PurgeStep) -> Option<PurgeState> {
@@ -215,18 +219,18 @@ impl Model for Purging {
             }
             PurgeStep::BeginCopy(peer) => {
                 let applied = state.nodes[peer].applied;
-                state.nodes[0] = Node { applied, copying: Copying::Begun, ..Node::default() };
+                state.nodes[0] = PurgeNode { applied, copying: CopyProgress::Begun, ..PurgeNode::default() };
                 state.disk_replaced = true;
             }
-            PurgeStep::SendRow(peer) => state.nodes[0].copying = Copying::Sent(state.nodes[peer].row),
+            PurgeStep::SendRow(peer) => state.nodes[0].copying = CopyProgress::Sent(state.nodes[peer].row),
             PurgeStep::ReceiveRow => {
-                let Copying::Sent(row) = state.nodes[0].copying else { return None };
+                let CopyProgress::Sent(row) = state.nodes[0].copying else { return None };
                 state.store(0, row);
-                state.nodes[0].copying = Copying::Received;
+                state.nodes[0].copying = CopyProgress::Received;
             }
             PurgeStep::EndCopy => {
-                state.nodes[0].copying = Copying::Member;
-                if !self.rules.has(Mistake::CopyCountsAsUnpurged) {
+                state.nodes[0].copying = CopyProgress::Member;
+                if !self.rules.has(ModelBug::CopyCountsAsUnpurged) {
                     state.nodes[0].purged = state.nodes[0].applied;
                 }
             }
@@ -239,14 +243,14 @@ impl Model for Purging {
         vec![
             Property::<Self>::always(TIME_LEFT, |model, _| Instant::now() < model.deadline),
             Property::<Self>::always(NO_STALE_WRITE, |_, state| !state.stale_commit),
-            Property::<Self>::always(ROWS_RIGHT, |_, state| {
-                let right = |node: &Node| {
+            Property::<Self>::always(ROWS_MATCH_HISTORY, |_, state| {
+                let right = |node: &PurgeNode| {
                     node.row.filter(|row| is_live(*row)) == Some(node.applied).filter(|row| is_live(*row))
                 };
-                state.nodes.iter().filter(|node| node.copying == Copying::Member).all(right)
+                state.nodes.iter().filter(|node| node.copying == CopyProgress::Member).all(right)
             }),
-            Property::<Self>::sometimes(WRITTEN_AGAIN, |_, state| {
-                let kept = |node: &Node| node.purged == 0 && node.row == Some(3);
+            Property::<Self>::sometimes(PURGED_KEY_REWRITTEN, |_, state| {
+                let kept = |node: &PurgeNode| node.purged == 0 && node.row == Some(3);
                 state.heights[3] > state.heights[2] + 1 && state.nodes.iter().any(kept)
             }),
         ]

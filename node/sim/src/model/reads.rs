@@ -1,95 +1,96 @@
-//! Reads of the present without a question (RFC 8): one reader, one writer, and one transaction that the writer
-//! acknowledges.
+//! Models linearizable reads under a lease (RFC 8), with one reader, one writer and one transaction.
 //!
-//! A storage node that answers the reader's question gives it a lease with the answer. A writer acknowledges once the
-//! reader has applied the transaction, or once a write quorum of nodes that have it say that the reader has no lease there.
+//! A storage node grants a lease with each response to the reader's read index request. The writer
+//! acknowledges the transaction once the reader has applied it, or once a write quorum of nodes that have it
+//! report that the reader has no lease.
 
 use std::time::Instant;
 
 use stateright::{Model, Property};
 
 use super::properties::TIME_LEFT;
-use super::rules::{Mistake, Rules};
+use super::rules::{ModelBug, ProtocolRules};
 
 const NODES: usize = 3;
-/// Of three nodes, for reading as for writing.
+/// Size of both the read quorum and the write quorum.
 const QUORUM: usize = 2;
 
-/// R1: whoever reads without asking sees what is acknowledged.
-pub(crate) const PRESENT: &str = "R1 acknowledged is seen";
-/// Witness: acknowledged because the reader has it.
-pub(crate) const TOLD: &str = "W11 the reader has it";
-/// Witness: acknowledged although the reader lacks it, since it may not read.
-pub(crate) const LAPSED: &str = "W12 the lease is over";
+/// R1: a local read under a lease sees every acknowledged write.
+pub(crate) const LINEARIZABLE: &str = "R1 acknowledged is seen";
+/// Witness: the transaction is acknowledged because the reader has applied it.
+pub(crate) const READER_APPLIED: &str = "W11 the reader has it";
+/// Witness: the transaction is acknowledged before the reader has applied it, because the reader has no
+/// lease.
+pub(crate) const LEASE_EXPIRED: &str = "W12 the lease is over";
 
-/// A storage node, what is on its way from it, and what the others believe of it.
+/// A storage node, its message in flight, and what the reader and writer know about it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Node {
-    /// It has accepted the transaction.
-    has: bool,
-    /// The reader may have a lease from it, as far as it knows.
+pub(crate) struct LeaseNode {
+    /// The node has accepted the transaction.
+    accepted: bool,
+    /// The node assumes that the reader may hold its lease.
     granted: bool,
-    /// An answer with a lease is on its way; whether it names the transaction.
-    answer: Option<bool>,
-    /// The reader counts on a lease.
+    /// Set while a response with a lease is in flight: true if it reports the transaction.
+    response: Option<bool>,
+    /// The reader relies on this node's lease.
     leased: bool,
-    /// The writer has heard that the reader has none.
-    clear: bool,
+    /// The writer has learned that the reader has no lease from this node.
+    reported_no_lease: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ReadState {
-    nodes: [Node; NODES],
+    nodes: [LeaseNode; NODES],
     /// The reader waits for the transaction before it reads.
     awaited: bool,
     applied: bool,
-    /// The writer knows that it is applied.
-    told: bool,
+    /// The writer knows that the reader has applied the transaction.
+    apply_reported: bool,
     acknowledged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReadStep {
-    /// The reader's question reaches a node.
-    Ask(usize),
-    /// The answer reaches the reader.
-    Answer(usize),
-    /// The lease ends at the reader, and an answer that is still on its way comes too late.
-    EndAtReader(usize),
-    /// The lease ends at the node.
-    EndAtNode(usize),
-    /// The node starts again.
+    /// The reader's read index request reaches a node.
+    RequestLease(usize),
+    /// The node's response reaches the reader.
+    ReceiveLease(usize),
+    /// The lease expires at the reader, and a response still in flight arrives too late.
+    ExpireAtReader(usize),
+    /// The lease expires at the node.
+    ExpireAtNode(usize),
+    /// The node restarts.
     Restart(usize),
     /// The node accepts the transaction.
     Accept(usize),
-    /// The node tells the writer that the reader has no lease.
-    Clear(usize),
+    /// The node reports to the writer that the reader has no lease.
+    ReportNoLease(usize),
     /// The reader applies the transaction.
     Apply,
-    /// It says so.
-    Tell,
-    /// The writer answers its client.
+    /// The reader reports to the writer that it has applied the transaction.
+    ReportApplied,
+    /// The writer acknowledges the commit to its client.
     Acknowledge,
 }
 
-pub(crate) struct Reads {
-    pub(crate) rules: Rules,
+pub(crate) struct ReadLeaseModel {
+    pub(crate) rules: ProtocolRules,
     pub(crate) deadline: Instant,
 }
 
 impl ReadState {
-    fn count(&self, is: impl Fn(&Node) -> bool) -> usize {
+    fn count(&self, is: impl Fn(&LeaseNode) -> bool) -> usize {
         self.nodes.iter().filter(|node| is(node)).count()
     }
     fn committed(&self) -> bool {
-        self.count(|node| node.has) >= QUORUM
+        self.count(|node| node.accepted) >= QUORUM
     }
-    fn reads(&self) -> bool {
+    fn can_read_locally(&self) -> bool {
         self.count(|node| node.leased) >= QUORUM && (self.applied || !self.awaited)
     }
 }
 
-impl Model for Reads {
+impl Model for ReadLeaseModel {
     type State = ReadState;
     type Action = ReadStep;
 
@@ -99,25 +100,28 @@ impl Model for Reads {
 
     fn actions(&self, state: &ReadState, steps: &mut Vec<ReadStep>) {
         for (index, node) in state.nodes.iter().enumerate() {
-            let counts = node.leased || node.answer.is_some();
-            let may_end = !counts || self.rules.has(Mistake::LeaseEndsAtNodeFirst);
-            let may_say = node.has || self.rules.has(Mistake::WordOfWhoLacksIt);
+            let counts = node.leased || node.response.is_some();
+            let may_end = !counts || self.rules.has(ModelBug::LeaseEndsAtNodeFirst);
+            let may_say = node.accepted || self.rules.has(ModelBug::NoLeaseReportWithoutTransaction);
             let each = [
-                (node.answer.is_none(), ReadStep::Ask(index)),
-                (node.answer.is_some(), ReadStep::Answer(index)),
-                (counts, ReadStep::EndAtReader(index)),
-                (node.granted && may_end, ReadStep::EndAtNode(index)),
+                (node.response.is_none(), ReadStep::RequestLease(index)),
+                (node.response.is_some(), ReadStep::ReceiveLease(index)),
+                (counts, ReadStep::ExpireAtReader(index)),
+                (node.granted && may_end, ReadStep::ExpireAtNode(index)),
                 (node.granted, ReadStep::Restart(index)),
-                (!node.has, ReadStep::Accept(index)),
-                (!node.granted && may_say, ReadStep::Clear(index)),
+                (!node.accepted, ReadStep::Accept(index)),
+                (!node.granted && may_say, ReadStep::ReportNoLease(index)),
             ];
             steps.extend(each.into_iter().filter(|(can, _)| *can).map(|(_, step)| step));
         }
-        let clear = state.count(|node| node.clear) >= QUORUM;
+        let clear = state.count(|node| node.reported_no_lease) >= QUORUM;
         let all = [
             (state.committed() && !state.applied, ReadStep::Apply),
-            (state.applied && !state.told, ReadStep::Tell),
-            (state.committed() && !state.acknowledged && (state.told || clear), ReadStep::Acknowledge),
+            (state.applied && !state.apply_reported, ReadStep::ReportApplied),
+            (
+                state.committed() && !state.acknowledged && (state.apply_reported || clear),
+                ReadStep::Acknowledge,
+            ),
         ];
         steps.extend(all.into_iter().filter(|(can, _)| *can).map(|(_, step)| step));
     }
@@ -125,27 +129,27 @@ impl Model for Reads {
     fn next_state(&self, last: &ReadState, step: ReadStep) -> Option<ReadState> {
         let mut state = *last;
         match step {
-            ReadStep::Ask(index) => {
+            ReadStep::RequestLease(index) => {
                 let node = &mut state.nodes[index];
                 node.granted = true;
-                node.answer = Some(node.has && !self.rules.has(Mistake::LeaseWithoutAnswer));
+                node.response = Some(node.accepted && !self.rules.has(ModelBug::LeaseWithoutReadIndex));
             }
-            ReadStep::Answer(index) => {
+            ReadStep::ReceiveLease(index) => {
                 let node = &mut state.nodes[index];
                 node.leased = true;
-                state.awaited |= node.answer.take()?;
+                state.awaited |= node.response.take()?;
             }
-            ReadStep::EndAtReader(index) => {
-                (state.nodes[index].leased, state.nodes[index].answer) = (false, None);
+            ReadStep::ExpireAtReader(index) => {
+                (state.nodes[index].leased, state.nodes[index].response) = (false, None);
             }
-            ReadStep::EndAtNode(index) => state.nodes[index].granted = false,
+            ReadStep::ExpireAtNode(index) => state.nodes[index].granted = false,
             ReadStep::Restart(index) => {
-                state.nodes[index].granted = !self.rules.has(Mistake::LeasesForgottenAtStart)
+                state.nodes[index].granted = !self.rules.has(ModelBug::LeasesForgottenAtStart)
             }
-            ReadStep::Accept(index) => state.nodes[index].has = true,
-            ReadStep::Clear(index) => state.nodes[index].clear = true,
+            ReadStep::Accept(index) => state.nodes[index].accepted = true,
+            ReadStep::ReportNoLease(index) => state.nodes[index].reported_no_lease = true,
             ReadStep::Apply => state.applied = true,
-            ReadStep::Tell => state.told = true,
+            ReadStep::ReportApplied => state.apply_reported = true,
             ReadStep::Acknowledge => state.acknowledged = true,
         }
         Some(state)
@@ -154,11 +158,13 @@ impl Model for Reads {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::<Self>::always(TIME_LEFT, |model, _| Instant::now() < model.deadline),
-            Property::<Self>::always(PRESENT, |_, state| {
-                !state.acknowledged || state.applied || !state.reads()
+            Property::<Self>::always(LINEARIZABLE, |_, state| {
+                !state.acknowledged || state.applied || !state.can_read_locally()
             }),
-            Property::<Self>::sometimes(TOLD, |_, state| state.acknowledged && state.told && state.reads()),
-            Property::<Self>::sometimes(LAPSED, |_, state| state.acknowledged && !state.applied),
+            Property::<Self>::sometimes(READER_APPLIED, |_, state| {
+                state.acknowledged && state.apply_reported && state.can_read_locally()
+            }),
+            Property::<Self>::sometimes(LEASE_EXPIRED, |_, state| state.acknowledged && !state.applied),
         ]
     }
 }

@@ -1,4 +1,4 @@
-//! Runs a case of the catalogue and says what came of it.
+//! Runs one case of the catalogue and reports the result.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,121 +6,131 @@ use std::time::{Duration, Instant};
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-use super::barrier::Barrier;
-use super::properties::{RECOVERY, TIME_LEFT, trouble};
-use super::purge::Purging;
-use super::reads::Reads;
-use super::rules::Rules;
-use super::setup::Setup;
-use super::streams::Streams;
-use super::voting::Voting;
+use super::barrier::BarrierModel;
+use super::properties::{RECOVERY, TIME_LEFT, find_recovery_failure};
+use super::purge::PurgeModel;
+use super::reads::ReadLeaseModel;
+use super::rules::ProtocolRules;
+use super::setup::ModelSetup;
+use super::streams::StreamModel;
+use super::voting::VotingModel;
 
-/// What is modelled.
+/// The model that a case checks.
 #[derive(Clone, Debug)]
-pub(crate) enum Subject {
-    /// Votes, ballots, fences.
-    Voting(Setup),
+pub(crate) enum ModelKind {
+    /// Votes, ballots and fences.
+    Voting(ModelSetup),
     Streams,
-    /// Reads of the present without a question.
+    /// Linearizable reads under a lease.
     Reads,
     /// The barrier of a schema change.
     Barrier,
     Purging,
 }
 
-impl From<Setup> for Subject {
-    fn from(setup: Setup) -> Subject {
-        Subject::Voting(setup)
+impl From<ModelSetup> for ModelKind {
+    fn from(setup: ModelSetup) -> ModelKind {
+        ModelKind::Voting(setup)
     }
 }
 
-/// How far a run goes.
+/// How much of the state space is explored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bound {
+pub(crate) enum SearchBound {
     /// Every reachable state.
     Exhaustive,
-    /// Every state reachable with so many steps.
+    /// Every state reachable within this many steps.
     Depth(usize),
-    /// Breadth first, as far as one comes in so many seconds.
+    /// Breadth-first search for this many seconds.
     Seconds(u64),
 }
 
-/// What a run must show.
+/// The result that a case must produce.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Expect {
+pub(crate) enum ExpectedResult {
     /// Every property holds, and these witnesses are reachable.
     Holds(&'static [&'static str]),
-    /// One of these properties is violated, as first of all.
+    /// The first violation found is of one of these properties.
     Breaks(&'static [&'static str]),
 }
 
-/// When a case is run.
+/// Selects the test targets that run a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tier {
-    /// With every `cargo test`: seconds altogether.
+pub enum CaseTier {
+    /// Run by every `cargo test`. Takes seconds in total.
     Quick,
-    /// With `make model`: minutes altogether.
+    /// Run by `make model`. Takes minutes in total.
     Standard,
-    /// With `make model FULL=1`.
+    /// Run by `make model FULL=1`.
     Full,
 }
 
-/// A configuration and what is expected of it.
+/// A model configuration and its expected result.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub struct ModelCase {
     pub name: &'static str,
-    pub tier: Tier,
-    pub(crate) subject: Subject,
-    pub(crate) rules: Rules,
-    pub(crate) bound: Bound,
-    pub(crate) expect: Expect,
+    pub tier: CaseTier,
+    pub(crate) subject: ModelKind,
+    pub(crate) rules: ProtocolRules,
+    pub(crate) bound: SearchBound,
+    pub(crate) expect: ExpectedResult,
 }
 
-/// What came of a run.
+/// The result of checking one case.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct ModelReport {
     pub name: &'static str,
     pub line: String,
     pub witnessed: BTreeSet<&'static str>,
-    /// The way to each violation.
+    /// The steps that lead to each violation.
     pub trace: String,
-    /// Why this is not what was expected.
-    pub complaint: Option<String>,
+    /// Why the case failed, or `None` if the result was as expected.
+    pub failure: Option<String>,
 }
 
-/// Runs the case, at most for as long as `patience`: one that has not come to its end then has failed.
-/// Panics if the model is not built for the setup's size.
-pub fn run(case: &Case, patience: Duration) -> Report {
+/// Runs the case, which fails if it does not finish within `timeout`. Panics if the model is not instantiated
+/// for the setup's size.
+pub fn run(case: &ModelCase, timeout: Duration) -> ModelReport {
     let limit = match case.bound {
-        Bound::Seconds(seconds) => patience.min(Duration::from_secs(seconds)),
-        Bound::Exhaustive | Bound::Depth(_) => patience,
+        SearchBound::Seconds(seconds) => timeout.min(Duration::from_secs(seconds)),
+        SearchBound::Exhaustive | SearchBound::Depth(_) => timeout,
     };
     let (rules, deadline) = (case.rules, Instant::now() + limit);
     match &case.subject {
-        Subject::Streams => check(case, Streams { rules, deadline }, |_, _| None),
-        Subject::Reads => check(case, Reads { rules, deadline }, |_, _| None),
-        Subject::Barrier => check(case, Barrier { rules, deadline }, |_, _| None),
-        Subject::Purging => check(case, Purging { rules, deadline }, |_, _| None),
-        Subject::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
-            (3, 2) => vote::<3, 2>(case, setup, deadline),
-            (3, 3) => vote::<3, 3>(case, setup, deadline),
-            (3, 4) => vote::<3, 4>(case, setup, deadline),
-            (4, 2) => vote::<4, 2>(case, setup, deadline),
-            (5, 2) => vote::<5, 2>(case, setup, deadline),
-            (6, 2) => vote::<6, 2>(case, setup, deadline),
-            (6, 3) => vote::<6, 3>(case, setup, deadline),
-            (nodes, txns) => panic!("add {nodes} nodes with {txns} transactions here"),
+        ModelKind::Streams => check(case, StreamModel { rules, deadline }, |_, _| None),
+        ModelKind::Reads => check(case, ReadLeaseModel { rules, deadline }, |_, _| None),
+        ModelKind::Barrier => check(case, BarrierModel { rules, deadline }, |_, _| None),
+        ModelKind::Purging => check(case, PurgeModel { rules, deadline }, |_, _| None),
+        ModelKind::Voting(setup) => match (setup.sizes.nodes, setup.txns.len()) {
+            (3, 2) => check_voting_model::<3, 2>(case, setup, deadline),
+            (3, 3) => check_voting_model::<3, 3>(case, setup, deadline),
+            (3, 4) => check_voting_model::<3, 4>(case, setup, deadline),
+            (4, 2) => check_voting_model::<4, 2>(case, setup, deadline),
+            (5, 2) => check_voting_model::<5, 2>(case, setup, deadline),
+            (6, 2) => check_voting_model::<6, 2>(case, setup, deadline),
+            (6, 3) => check_voting_model::<6, 3>(case, setup, deadline),
+            (nodes, txns) => panic!(
+                "the model is not instantiated for {nodes} nodes and {txns} transactions; add a match arm"
+            ),
         },
     }
 }
 
-fn vote<const N: usize, const T: usize>(case: &Case, setup: &Setup, deadline: Instant) -> Report {
-    let model = Voting::<N, T>::new(setup.clone(), case.rules, deadline);
-    check(case, model, |model, state| trouble(model, state).map(|(_, what)| what))
+fn check_voting_model<const N: usize, const T: usize>(
+    case: &ModelCase,
+    setup: &ModelSetup,
+    deadline: Instant,
+) -> ModelReport {
+    let model = VotingModel::<N, T>::new(setup.clone(), case.rules, deadline);
+    check(case, model, |model, state| find_recovery_failure(model, state).map(|(_, what)| what))
 }
 
-/// `explain` says what P4 found in the last state.
-fn check<M>(case: &Case, model: M, explain: impl Fn(&M, &M::State) -> Option<&'static str>) -> Report
+/// Runs the model checker. `explain` describes a P4 violation in the last state of a trace.
+fn check<M>(
+    case: &ModelCase,
+    model: M,
+    explain: impl Fn(&M, &M::State) -> Option<&'static str>,
+) -> ModelReport
 where
     M: Model + Send + Sync + 'static,
     M::State: fmt::Debug + std::hash::Hash + Send + Sync + Clone + PartialEq,
@@ -137,13 +147,13 @@ where
     // One thread, so that the number of states until a violation is the same in every run.
     let builder = model.checker().threads(1).finish_when(HasDiscoveries::AnyFailures);
     let builder = match case.bound {
-        Bound::Exhaustive | Bound::Seconds(_) => builder,
-        Bound::Depth(depth) => builder.target_max_depth(depth),
+        SearchBound::Exhaustive | SearchBound::Seconds(_) => builder,
+        SearchBound::Depth(depth) => builder.target_max_depth(depth),
     };
     let checker = builder.spawn_bfs().join();
     let seconds = begin.elapsed().as_secs_f64();
     let mut trace = String::new();
-    let mut why = None;
+    let mut explanation = None;
     let (mut violated, mut witnessed) = (BTreeSet::new(), BTreeSet::new());
     let mut time_over = false;
     for (name, path) in checker.discoveries() {
@@ -161,49 +171,51 @@ where
             match step {
                 Some(step) => trace.push_str(&format!("  {step:?}\n")),
                 None => {
-                    why = why.or(explain(checker.model(), &state).filter(|_| name == RECOVERY));
+                    explanation =
+                        explanation.or(explain(checker.model(), &state).filter(|_| name == RECOVERY));
                     trace.push_str(&format!("  then {state:?}\n"));
                 }
             }
         }
     }
-    let cut_short = time_over && violated.is_empty() && !matches!(case.bound, Bound::Seconds(_));
-    let complaint = complaint(case.expect, &violated, &witnessed)
-        .or_else(|| cut_short.then(|| format!("has not ended after {seconds:.0} s")));
+    let timed_out = time_over && violated.is_empty() && !matches!(case.bound, SearchBound::Seconds(_));
+    let complaint = failure(case.expect, &violated, &witnessed)
+        .or_else(|| timed_out.then(|| format!("timed out after {seconds:.0} s")));
     let (states, depth) = (checker.unique_state_count(), checker.max_depth());
     let bound = match case.bound {
         _ if !violated.is_empty() => format!("depth {depth}"),
-        _ if cut_short => format!("cut at depth {depth}"),
-        Bound::Exhaustive => "exhaustive".to_owned(),
-        Bound::Depth(depth) => format!("depth {depth}"),
-        Bound::Seconds(seconds) => format!("{seconds} s, depth {depth}"),
+        _ if timed_out => format!("stopped at depth {depth}"),
+        SearchBound::Exhaustive => "exhaustive".to_owned(),
+        SearchBound::Depth(depth) => format!("depth {depth}"),
+        SearchBound::Seconds(seconds) => format!("{seconds} s, depth {depth}"),
     };
     let result = match violated.is_empty() {
         true => "holds".to_owned(),
         false => format!("breaks {}", Vec::from_iter(violated.iter().copied()).join(", ")),
     };
-    let why = why.map_or(String::new(), |why| format!(" ({why})"));
+    let explanation = explanation.map_or(String::new(), |explanation| format!(" ({explanation})"));
     let failed = complaint.as_ref().map_or(String::new(), |complaint| format!("  FAILED: {complaint}"));
     let name = case.name;
-    let line = format!("{name:<58} {bound:<16} {states:>10} states {seconds:>6.1} s  {result}{why}{failed}");
-    Report { name, line, witnessed, trace, complaint }
+    let line =
+        format!("{name:<58} {bound:<16} {states:>10} states {seconds:>6.1} s  {result}{explanation}{failed}");
+    ModelReport { name, line, witnessed, trace, failure: complaint }
 }
 
-fn complaint(
-    expect: Expect,
+fn failure(
+    expect: ExpectedResult,
     violated: &BTreeSet<&'static str>,
     witnessed: &BTreeSet<&'static str>,
 ) -> Option<String> {
     match expect {
-        Expect::Breaks(properties) => {
+        ExpectedResult::Breaks(properties) => {
             let found = properties.iter().any(|property| violated.contains(property));
-            (!found).then(|| format!("the mistake was not found as {}", properties.join(" or ")))
+            (!found).then(|| format!("the injected bug did not violate {}", properties.join(" or ")))
         }
-        Expect::Holds(_) if !violated.is_empty() => Some("a rule is violated".to_owned()),
-        Expect::Holds(witnesses) => {
+        ExpectedResult::Holds(_) if !violated.is_empty() => Some("a property is violated".to_owned()),
+        ExpectedResult::Holds(witnesses) => {
             let missing: Vec<&str> =
                 witnesses.iter().copied().filter(|witness| !witnessed.contains(witness)).collect();
-            (!missing.is_empty()).then(|| format!("not reached: {}", missing.join(", ")))
+            (!missing.is_empty()).then(|| format!("witnesses not reached: {}", missing.join(", ")))
         }
     }
 }

@@ -1,83 +1,84 @@
-//! A state of the model: what is durable at every node, and every message ever sent.
+//! The state of the voting model: each node's durable state, and every message ever sent.
 //!
-//! Messages are never removed, so that loss, delay, reordering, duplication and arbitrarily slow or dead
-//! writers, recoverers and nodes are all covered; a restart is slowness. What a message can still do is what
-//! is kept of it: a vote counts for ever, a promise until its ballot is used.
+//! Messages are never removed. This covers loss, delay, reordering and duplication, as well as arbitrarily
+//! slow or crashed writers, recoverers and nodes. A restart is modelled as slowness. A message is kept only
+//! as far as it can still have an effect: a vote forever, and a promise until its ballot is used.
 
 use std::hash::{Hash, Hasher};
 
-use node_core::ids::Outcome;
+use node_core::ids::TxnOutcome;
 
 use super::setup::{BALLOTS, Ballot, FIRST_PROPOSER, KEYS, PROPOSERS, TxnSet};
 
 /// A durable fast vote.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum FastVote {
-    /// None yet.
+    /// The node has not voted yet.
     #[default]
     None,
     Accept,
     Reject,
 }
 
-/// A promise on its way to its proposer.
+/// A promise that has been sent to its proposer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PromiseSent {
-    /// Whether there is one.
+    /// Whether the promise has been sent.
     pub(crate) sent: bool,
     /// The node's fast vote.
     pub(crate) vote: FastVote,
     /// The highest accepted ballot, and its value.
-    pub(crate) accepted: Option<(Ballot, Outcome)>,
-    /// The decision, where the node knows it.
-    pub(crate) decided: Option<Outcome>,
+    pub(crate) accepted: Option<(Ballot, TxnOutcome)>,
+    /// The decision, if the node knows it.
+    pub(crate) decided: Option<TxnOutcome>,
     /// Whether the node had the transaction's record.
     pub(crate) record: bool,
-    /// Conflicting transactions that the node holds.
+    /// Conflicting transactions that have write intents on the node.
     pub(crate) holders: TxnSet,
 }
 
 /// What one node knows of one transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TxnAt {
-    /// Its fast vote; dropped when it is decided.
+pub(crate) struct NodeTxnState {
+    /// The node's fast vote, which is dropped once the transaction is decided.
     pub(crate) vote: FastVote,
-    /// The highest promise.
+    /// The highest promised ballot.
     pub(crate) promised: Ballot,
     /// The highest accepted classic ballot, and its value.
-    pub(crate) accepted: Option<(Ballot, Outcome)>,
+    pub(crate) accepted: Option<(Ballot, TxnOutcome)>,
     /// The decision, once known.
-    pub(crate) decided: Option<Outcome>,
+    pub(crate) decided: Option<TxnOutcome>,
     /// Whether the node has the record: what the transaction writes and checks.
     pub(crate) record: bool,
-    /// It is committed, and the node knows what it has checked. Only where somebody seals that.
+    /// The transaction is committed and the node knows its read checks. Only set if another transaction seals
+    /// one of those keys.
     pub(crate) checks_known: bool,
     /// With [`super::rules::Mistake::ChecksHeldUntilQuorumKnows`]: the node knows that Q nodes know the decision.
-    pub(crate) widely_known: bool,
-    /// Sent: an accepting fast vote.
+    pub(crate) known_by_quorum: bool,
+    /// The node has sent an accepting fast vote.
     pub(crate) sent_accept: bool,
-    /// Sent: a rejecting fast vote.
+    /// The node has sent a rejecting fast vote.
     pub(crate) sent_reject: bool,
-    /// Sent: `Accepted`, a bit per ballot.
+    /// The `Accepted` messages that the node has sent, one bit per ballot.
     pub(crate) sent_accepted: u8,
-    /// Sent: promises, by proposer.
+    /// The promises that the node has sent, by proposer.
     pub(crate) promises: [PromiseSent; PROPOSERS],
 }
 
-fn pack_outcome(outcome: Option<Outcome>) -> u64 {
+fn pack_outcome(outcome: Option<TxnOutcome>) -> u64 {
     match outcome {
         None => 0,
-        Some(Outcome::Commit) => 1,
-        Some(Outcome::Abort) => 2,
+        Some(TxnOutcome::Commit) => 1,
+        Some(TxnOutcome::Abort) => 2,
     }
 }
 
-fn pack_accepted(accepted: Option<(Ballot, Outcome)>) -> u64 {
+fn pack_accepted(accepted: Option<(Ballot, TxnOutcome)>) -> u64 {
     accepted.map_or(0, |(ballot, value)| u64::from(ballot) << 2 | pack_outcome(Some(value)))
 }
 
 impl PromiseSent {
-    /// 15 bits.
+    /// Packs the promise into 15 bits.
     fn packed(&self) -> u64 {
         u64::from(self.sent)
             | (self.vote as u64) << 1
@@ -88,33 +89,33 @@ impl PromiseSent {
     }
 }
 
-impl TxnAt {
-    /// 23 bits, and one above them.
+impl NodeTxnState {
+    /// Packs all fields except the promises into the low 25 bits.
     fn packed(&self) -> u64 {
         (self.vote as u64)
             | u64::from(self.promised) << 2
             | pack_accepted(self.accepted) << 5
             | pack_outcome(self.decided) << 10
             | u64::from(self.record) << 12
-            | u64::from(self.widely_known) << 13
+            | u64::from(self.known_by_quorum) << 13
             | u64::from(self.sent_accept) << 14
             | u64::from(self.sent_reject) << 15
             | u64::from(self.sent_accepted) << 16
             | u64::from(self.checks_known) << 24
     }
-    /// Whether the transaction holds its slots here.
-    pub(crate) fn holds(&self) -> bool {
+    /// Returns whether the transaction has a write intent on this node.
+    pub(crate) fn has_intent(&self) -> bool {
         self.decided.is_none()
-            && (self.vote == FastVote::Accept || matches!(self.accepted, Some((_, Outcome::Commit))))
+            && (self.vote == FastVote::Accept || matches!(self.accepted, Some((_, TxnOutcome::Commit))))
     }
-    /// Whether anything at all is known of it here.
+    /// Returns whether the node knows anything about the transaction.
     pub(crate) fn is_known(&self) -> bool {
         self.record || self.vote != FastVote::None || self.promised > 0 || self.accepted.is_some()
     }
 }
 
-// A record fits into two words; hashing it field by field took a third of the time.
-impl Hash for TxnAt {
+// The state fits into two words. Hashing it field by field would take a third of the run time.
+impl Hash for NodeTxnState {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let [first, second, third] = &self.promises;
         state.write_u64(self.packed() | first.packed() << 32);
@@ -123,96 +124,97 @@ impl Hash for TxnAt {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Node<const T: usize> {
-    pub(crate) txns: [TxnAt; T],
+pub(crate) struct AcceptorState<const T: usize> {
+    pub(crate) txns: [NodeTxnState; T],
     /// The highest committed version known, by key.
     pub(crate) latest: [u8; KEYS],
-    /// The ballot of the last fence it granted; 0: none.
+    /// The ballot of the last fence that the node granted, or 0 if there is none.
     pub(crate) fence: Ballot,
-    /// Accepted closings, a bit per proposer.
-    pub(crate) closings: u8,
+    /// Accepted epoch closures, one bit per proposer.
+    pub(crate) closures: u8,
 }
 
-/// A closing, once it is sent.
+/// The epoch closure of one fencer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Closing {
-    /// Whether it is.
+pub(crate) struct ModelClosure {
+    /// Whether the closure has been sent.
     pub(crate) sent: bool,
-    /// Listed as committed.
+    /// Transactions listed as committed.
     pub(crate) commits: TxnSet,
-    /// Listed as aborted.
+    /// Transactions listed as aborted.
     pub(crate) aborts: TxnSet,
-    /// Not listed because a node of the view had them settled.
+    /// Transactions that are not listed because a node in the view had settled them.
     pub(crate) settled: TxnSet,
 }
 
-/// What has been chosen of a transaction, from the instant it is.
+/// The outcomes chosen for a transaction, recorded as soon as a quorum exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Chosen {
+pub(crate) struct ChosenOutcomes {
     pub(crate) commit: bool,
     pub(crate) abort: bool,
 }
 
-impl Chosen {
-    pub(crate) fn outcome(self) -> Option<Outcome> {
+impl ChosenOutcomes {
+    pub(crate) fn outcome(self) -> Option<TxnOutcome> {
         match (self.commit, self.abort) {
-            (true, _) => Some(Outcome::Commit),
-            (false, true) => Some(Outcome::Abort),
+            (true, _) => Some(TxnOutcome::Commit),
+            (false, true) => Some(TxnOutcome::Abort),
             (false, false) => None,
         }
     }
-    pub(crate) fn has(self, outcome: Outcome) -> bool {
+    pub(crate) fn has(self, outcome: TxnOutcome) -> bool {
         match outcome {
-            Outcome::Commit => self.commit,
-            Outcome::Abort => self.abort,
+            TxnOutcome::Commit => self.commit,
+            TxnOutcome::Abort => self.abort,
         }
     }
-    pub(crate) fn add(&mut self, outcome: Outcome) {
+    pub(crate) fn add(&mut self, outcome: TxnOutcome) {
         match outcome {
-            Outcome::Commit => self.commit = true,
-            Outcome::Abort => self.abort = true,
+            TxnOutcome::Commit => self.commit = true,
+            TxnOutcome::Abort => self.abort = true,
         }
     }
 }
 
 /// A state of the model with N nodes and T transactions.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct State<const N: usize, const T: usize> {
-    /// Nodes, sorted: which is which does not matter.
-    pub(crate) nodes: [Node<T>; N],
+pub(crate) struct VotingState<const N: usize, const T: usize> {
+    /// The nodes, sorted because they are interchangeable.
+    pub(crate) nodes: [AcceptorState<T>; N],
     /// Values proposed, by transaction and classic ballot.
-    pub(crate) proposed: [[Option<Outcome>; BALLOTS]; T],
-    pub(crate) chosen: [Chosen; T],
-    /// Chosen COMMIT although one that made it stale had been before.
+    pub(crate) proposed: [[Option<TxnOutcome>; BALLOTS]; T],
+    pub(crate) chosen: [ChosenOutcomes; T],
+    /// Transactions that committed after another commit had made them stale.
     pub(crate) out_of_order: TxnSet,
-    /// Once decided at every node.
-    pub(crate) everywhere: TxnSet,
-    /// Closings, by proposer.
-    pub(crate) closings: [Closing; PROPOSERS],
+    /// Transactions that have at some point been decided on every node.
+    pub(crate) decided_everywhere: TxnSet,
+    /// Epoch closures, by proposer.
+    pub(crate) closures: [ModelClosure; PROPOSERS],
 }
 
-impl<const N: usize, const T: usize> State<N, T> {
-    pub(crate) fn empty() -> State<N, T> {
-        let node = Node { txns: [TxnAt::default(); T], latest: [0; KEYS], fence: 0, closings: 0 };
-        State {
+impl<const N: usize, const T: usize> VotingState<N, T> {
+    pub(crate) fn empty() -> VotingState<N, T> {
+        let node =
+            AcceptorState { txns: [NodeTxnState::default(); T], latest: [0; KEYS], fence: 0, closures: 0 };
+        VotingState {
             nodes: [node; N],
             proposed: [[None; BALLOTS]; T],
-            chosen: [Chosen::default(); T],
+            chosen: [ChosenOutcomes::default(); T],
             out_of_order: TxnSet::NONE,
-            everywhere: TxnSet::NONE,
-            closings: [Closing::default(); PROPOSERS],
+            decided_everywhere: TxnSet::NONE,
+            closures: [ModelClosure::default(); PROPOSERS],
         }
     }
-    pub(crate) fn count(&self, condition: impl Fn(&Node<T>) -> bool) -> usize {
+    pub(crate) fn count(&self, condition: impl Fn(&AcceptorState<T>) -> bool) -> usize {
         self.nodes.iter().filter(|node| condition(node)).count()
     }
-    /// The state with the first two transactions exchanged, for setups in which they are equal.
-    pub(crate) fn swapped(&self) -> State<N, T> {
+    /// Returns the state with the first two transactions swapped, for setups in which they are symmetric.
+    pub(crate) fn swapped(&self) -> VotingState<N, T> {
         let mut other = *self;
         other.proposed.swap(0, 1);
         other.chosen.swap(0, 1);
         other.out_of_order = other.out_of_order.swapped();
-        other.everywhere = other.everywhere.swapped();
+        other.decided_everywhere = other.decided_everywhere.swapped();
         for node in &mut other.nodes {
             node.txns.swap(0, 1);
             for promise in node.txns.iter_mut().flat_map(|txn| &mut txn.promises) {
@@ -224,7 +226,7 @@ impl<const N: usize, const T: usize> State<N, T> {
     }
 }
 
-impl<const N: usize, const T: usize> std::fmt::Debug for State<N, T> {
+impl<const N: usize, const T: usize> std::fmt::Debug for VotingState<N, T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         for txn in 0..T {
             let proposed: Vec<String> = (1..BALLOTS)
@@ -232,14 +234,14 @@ impl<const N: usize, const T: usize> std::fmt::Debug for State<N, T> {
                 .collect();
             write!(f, "\n  txn {txn} chosen {:?} proposed {proposed:?}", self.chosen[txn])?;
         }
-        for (index, closing) in self.closings.iter().enumerate().filter(|(_, closing)| closing.sent) {
-            write!(f, "\n  closing@{} {closing:?}", FIRST_PROPOSER + index as u8)?;
+        for (index, closure) in self.closures.iter().enumerate().filter(|(_, closure)| closure.sent) {
+            write!(f, "\n  closing@{} {closure:?}", FIRST_PROPOSER + index as u8)?;
         }
         for (index, node) in self.nodes.iter().enumerate() {
             write!(
                 f,
                 "\n  node {index} latest {:?} fence {} closings {:b}",
-                node.latest, node.fence, node.closings
+                node.latest, node.fence, node.closures
             )?;
             for (txn, at) in node.txns.iter().enumerate() {
                 write!(f, "\n    txn {txn} {at:?}")?;

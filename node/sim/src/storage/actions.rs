@@ -1,150 +1,168 @@
-//! What the machine asks for: as `node/storage/src/{driver,join,applier}.rs`, on a simulated disk.
+//! Performs the actions of the storage state machine on a simulated disk, as `node-storage` does on a real
+//! one.
 
-use node_core::ids::{ConnectionId, Outcome, Vector};
-use node_core::keeper::{Action, News};
-use node_core::membership::Generation;
-use node_core::purge::Stage;
+use node_core::ids::{ConnectionId, TxnOutcome, VersionVector};
+use node_core::membership::DiskGeneration;
+use node_core::purge::PurgeStage;
+use node_core::state_machine::{StorageAction, StorageNotice};
 use node_core::wire::{FeedItem, Membership, Reply, Request};
 
-use super::{Node, WaitingRead, Work};
-use crate::context::Context;
-use crate::net::{Body, Event, Letter, MS, Place, end_of};
+use super::{SimStorageNode, StorageTask, WaitingRead};
+use crate::context::SimContext;
+use crate::net::{Envelope, MS, MessageBody, ProcessId, SimEvent, decode_connection_id};
 
-impl Node {
-    pub(super) fn perform(&mut self, context: &mut Context) {
+impl SimStorageNode {
+    pub(super) fn perform_actions(&mut self, context: &mut SimContext) {
         while let Some(live) = &mut self.live
             && !live.actions.is_empty()
         {
             for action in std::mem::take(&mut live.actions) {
-                self.act(action, context);
+                self.perform_action(action, context);
             }
         }
     }
 
-    fn act(&mut self, action: Action, context: &mut Context) {
+    fn perform_action(&mut self, action: StorageAction, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         match action {
-            Action::Reply(to, reply) => self.say(to, reply, context),
-            Action::Generations(generations) => live.under = generations,
-            Action::Fetch(to, id, known) => {
-                let commits = known.iter().filter(|(_, outcome)| *outcome == Outcome::Commit);
+            StorageAction::Reply(to, reply) => self.send_reply(to, reply, context),
+            StorageAction::Generations(generations) => live.disk_generations = generations,
+            StorageAction::Fetch(to, id, known) => {
+                let commits = known.iter().filter(|(_, outcome)| *outcome == TxnOutcome::Commit);
                 let bodies = commits.filter_map(|(txn, _)| self.rows.txn(*txn)).collect();
-                self.say(to, Reply::Fetched { id, known, bodies }, context);
+                self.send_reply(to, Reply::Fetched { id, known, bodies }, context);
             }
-            Action::Ask(peer, request) => self.ask(usize::from(peer.0), request, context),
-            Action::Write => self.write(context),
-            Action::Feed(items) => {
-                context.oracle.ordered(self.index, &items);
+            StorageAction::SendToPeer(peer, request) => {
+                self.send_to_peer(usize::from(peer.0), request, context)
+            }
+            StorageAction::WriteLog => self.write_log(context),
+            StorageAction::Feed(items) => {
+                context.oracle.record_ordered(self.index, &items);
                 live.feed.push(items, self.rows.applied());
                 self.feed_subscribers(context);
             }
-            Action::Rows => {
-                live.rows_queue.extend(live.keeper.logged());
+            StorageAction::ApplyToRows => {
+                live.rows_queue.extend(live.state_machine.logged());
                 self.schedule_rows(context);
             }
-            Action::Flush => {
+            StorageAction::FlushRows => {
                 live.flush = true;
                 self.schedule_rows(context);
             }
-            Action::Free(segment) => self.disk.drop_before(segment),
-            Action::Writer(epoch) => live.instances.writer_epoch(epoch),
-            Action::SeatsChanged => self.tell_topology(context),
-            Action::Piece { record, total, from, bytes } => {
-                let upto = self.records.take(record, total, from, &bytes);
-                self.push(Work::Pulled { record, upto }, context);
+            StorageAction::DeleteSegmentsBefore(segment) => self.disk.drop_before(segment),
+            StorageAction::SetWriterEpoch(epoch) => live.instances.set_writer_epoch(epoch),
+            StorageAction::WriterSlotsChanged => self.broadcast_topology(context),
+            StorageAction::StoreFragment { record, total, from, bytes } => {
+                let upto = self.records.append_fragment(record, total, from, &bytes);
+                self.enqueue(StorageTask::Pulled { record, upto }, context);
             }
-            Action::Become(membership, generation) => {
+            StorageAction::PersistMembership(membership, generation) => {
                 (self.membership, self.generation) = (membership, generation);
                 if matches!(membership, Membership::Member(_)) {
-                    live.instances.formed();
+                    live.instances.on_volume_formed();
                 }
-                self.decide(|keeper, node, out| keeper.became(membership, generation, node, out));
+                self.with_state_machine(|state_machine, node, out| {
+                    state_machine.on_membership_persisted(membership, generation, node, out)
+                });
             }
-            Action::Leave { .. } => context.net.schedule(context.now + 1, Event::NodeLeaves(address)),
-            Action::Begin(base) => self.begin_copy(base, context),
-            Action::Copy(rows, _) => self.rows.copy(&rows),
-            Action::Finish(ordered) => {
+            StorageAction::Leave { .. } => {
+                context.net.schedule(context.now + 1, SimEvent::NodeLeaves(address))
+            }
+            StorageAction::ResetRows(base) => self.begin_copy(base, context),
+            StorageAction::InsertCopiedRows(rows, _) => self.rows.copy(&rows),
+            StorageAction::FinishCopy(ordered) => {
                 self.rows.end_copy(&ordered);
                 context.oracle.purged.join(self.rows.purged());
                 live.copied = true;
             }
-            Action::Readmit(membership, generation) => self.readmit(membership, generation, context),
-            Action::Purge(stage) => {
+            StorageAction::Readmit(membership, generation) => self.readmit(membership, generation, context),
+            StorageAction::PersistPurgeStage(stage) => {
                 self.rows.stage = self.rows.stage.max(stage);
-                context.prepared = true;
-                context.oracle.purging |= stage == Stage::Active;
+                context.purge_prepared = true;
+                context.oracle.purging |= stage == PurgeStage::Active;
             }
-            Action::Cut(number) => self.cut(number, context),
-            Action::NoCut(number, why) => {
-                context.note(|| format!("node {} has no cut {number}: {why}", self.index));
+            StorageAction::CheckpointReady(number) => self.complete_checkpoint(number, context),
+            StorageAction::CheckpointFailed(number, reason) => {
+                context.log(|| format!("node {} cannot take checkpoint {number}: {reason}", self.index));
             }
-            Action::News(News::Resolved(txn, outcome)) => context.oracle.decided(txn, outcome),
-            Action::News(News::Contradicted(txn)) => panic!("{txn} is both committed and aborted"),
-            Action::News(news) => context.note(|| format!("node {}: {news:?}", self.index)),
+            StorageAction::Notice(StorageNotice::Resolved(txn, outcome)) => {
+                context.oracle.record_decision(txn, outcome)
+            }
+            StorageAction::Notice(StorageNotice::ContradictoryDecision(txn)) => {
+                panic!("{txn} is both committed and aborted")
+            }
+            StorageAction::Notice(event) => context.log(|| format!("node {}: {event:?}", self.index)),
         }
     }
 
     // ---- the log ----
 
-    fn write(&mut self, context: &mut Context) {
+    fn write_log(&mut self, context: &mut SimContext) {
         let address = self.address();
         if self.is_lost() {
-            // A disk that joins has no log yet.
-            return self.decide(|keeper, node, out| keeper.written(Ok(None), node, out));
+            // A disk that is being readmitted has no log yet.
+            return self.with_state_machine(|state_machine, node, out| {
+                state_machine.on_log_written(Ok(None), node, out)
+            });
         }
         let Some(live) = &mut self.live else { return };
-        let begins = live.keeper.renews_log() || self.disk.needs_segment();
-        let mut records = if begins { live.keeper.checkpoint() } else { Vec::new() };
-        records.extend(live.keeper.pending().iter().cloned());
+        let begins = live.state_machine.needs_new_segment() || self.disk.needs_segment();
+        let mut records = if begins { live.state_machine.segment_header() } else { Vec::new() };
+        records.extend(live.state_machine.pending_records().iter().cloned());
         match self.disk.write(records, begins, context.now, &mut context.random) {
-            Some(takes) => {
+            Some(duration) => {
                 live.writing = true;
-                context.net.schedule(context.now + takes, Event::Node(address, Node::written));
+                context.net.schedule(
+                    context.now + duration,
+                    SimEvent::Node(address, SimStorageNode::on_log_written),
+                );
             }
             None => {
-                context.note(|| format!("node {} cannot write its log", self.index));
+                context.log(|| format!("node {} cannot write its log", self.index));
                 let full = Err("the disk is full".to_owned());
-                self.decide(|keeper, node, out| keeper.written(full, node, out));
+                self.with_state_machine(|state_machine, node, out| {
+                    state_machine.on_log_written(full, node, out)
+                });
             }
         }
     }
 
     // ---- rows ----
 
-    /// Somebody waits for rows.
-    pub(super) fn hurry_rows(&mut self, context: &mut Context) {
+    /// Applies the queued rows early because a read is waiting for them.
+    pub(super) fn apply_rows_soon(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         if !live.rows_queue.is_empty() {
             live.apply_scheduled = true;
-            context.net.schedule(context.now + 50, Event::Node(address, Node::apply_rows));
+            context.net.schedule(context.now + 50, SimEvent::Node(address, SimStorageNode::apply_rows));
         }
     }
 
-    fn schedule_rows(&mut self, context: &mut Context) {
+    fn schedule_rows(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         if !live.apply_scheduled {
             live.apply_scheduled = true;
             let delay = if live.reads.is_empty() { 10 * MS } else { 100 };
             let delay = if context.now < self.disk.slow_until { delay * 20 } else { delay };
-            context.net.schedule(context.now + delay, Event::Node(address, Node::apply_rows));
+            context.net.schedule(context.now + delay, SimEvent::Node(address, SimStorageNode::apply_rows));
         }
     }
 
-    /// Applies some of what is queued.
-    pub(crate) fn apply_rows(&mut self, context: &mut Context) {
+    /// Applies some of the queued feed items to the row store.
+    pub(crate) fn apply_rows(&mut self, context: &mut SimContext) {
         let address = self.address();
         let Some(live) = &mut self.live else { return };
         live.apply_scheduled = false;
         let count = context.random.between(1, 64).min(live.rows_queue.len() as u64) as usize;
         let items: Vec<FeedItem> = live.rows_queue.drain(..count).collect();
         let low = live.low.clone();
-        self.rows.apply(self.records.filled(items, self.rows.applied()), &low);
+        self.rows.apply(self.records.attach_payloads(items, self.rows.applied()), &low);
         assert!(
-            live.keeper.acceptor().ordering().ordered().covers(self.rows.applied()),
-            "the rows of node {} know more than what is ordered",
+            live.state_machine.acceptor().ordering().ordered().covers(self.rows.applied()),
+            "the rows of node {} are ahead of its ordered history",
             self.index
         );
         if live.rows_queue.is_empty() && std::mem::take(&mut live.flush) || context.random.chance(2) {
@@ -152,7 +170,7 @@ impl Node {
         }
         if !live.rows_queue.is_empty() {
             live.apply_scheduled = true;
-            context.net.schedule(context.now + 200, Event::Node(address, Node::apply_rows));
+            context.net.schedule(context.now + 200, SimEvent::Node(address, SimStorageNode::apply_rows));
         }
         let applied = self.rows.applied();
         let ready: Vec<WaitingRead> =
@@ -162,9 +180,9 @@ impl Node {
         }
     }
 
-    // ---- a disk that joins ----
+    // ---- readmission ----
 
-    fn begin_copy(&mut self, base: Vector, context: &mut Context) {
+    fn begin_copy(&mut self, base: VersionVector, context: &mut SimContext) {
         self.rows.begin_copy(&base);
         context.oracle.node_started(self.index, &base);
         let Some(live) = &mut self.live else { return };
@@ -172,32 +190,32 @@ impl Node {
         live.feed.reset(base);
     }
 
-    fn readmit(&mut self, membership: Membership, generation: Generation, context: &mut Context) {
+    fn readmit(&mut self, membership: Membership, generation: DiskGeneration, context: &mut SimContext) {
         self.disk.wipe();
         let Some(live) = &mut self.live else { return };
-        let checkpoint = live.keeper.checkpoint();
+        let checkpoint = live.state_machine.segment_header();
         let written = self.disk.write(checkpoint, true, context.now, &mut context.random);
-        let Some(segment) = self.disk.written().filter(|_| written.is_some()) else {
-            // Without room for a log the node ends, and begins again.
-            return context.net.schedule(context.now + 1, Event::NodeLeaves(self.address()));
+        let Some(segment) = self.disk.complete_write().filter(|_| written.is_some()) else {
+            // Without disk space for a log, the node exits and starts over.
+            return context.net.schedule(context.now + 1, SimEvent::NodeLeaves(self.address()));
         };
-        live.keeper.readmitted(membership, generation, segment);
+        live.state_machine.on_readmitted(membership, generation, segment);
         (self.membership, self.generation) = (membership, generation);
         context.oracle.counts.readmitted += 1;
-        context.note(|| format!("node {} is readmitted as disk {}", self.index, generation.number));
+        context.log(|| format!("node {} is readmitted as disk {}", self.index, generation.number));
     }
 
     // ---- the network ----
 
-    pub(super) fn say(&self, to: ConnectionId, reply: Reply, context: &mut Context) {
+    pub(super) fn send_reply(&self, to: ConnectionId, reply: Reply, context: &mut SimContext) {
         let Some(live) = &self.live else { return };
-        let (to, generation) = end_of(to);
-        let (from, under, body) = (self.address(), live.under, Body::Reply(reply));
-        context.send(Letter { from, to, generation, under, body });
+        let (to, generation) = decode_connection_id(to);
+        let (from, under, body) = (self.address(), live.disk_generations, MessageBody::Reply(reply));
+        context.send(Envelope { from, to, generation, disk_generations: under, body });
     }
 
-    pub(super) fn ask(&self, peer: usize, request: Request, context: &mut Context) {
-        let (from, to, body) = (self.address(), Place::Node(peer), Body::Request(request));
-        context.send(Letter { from, to, generation: 0, under: Default::default(), body });
+    pub(super) fn send_to_peer(&self, peer: usize, request: Request, context: &mut SimContext) {
+        let (from, to, body) = (self.address(), ProcessId::Node(peer), MessageBody::Request(request));
+        context.send(Envelope { from, to, generation: 0, disk_generations: Default::default(), body });
     }
 }

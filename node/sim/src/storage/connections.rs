@@ -1,81 +1,104 @@
-//! What a storage node answers without its storage thread: as `node/storage/src/{server,reads,topology}.rs`.
+//! Handles the requests that a storage node serves outside its storage thread, mirroring the server, reads
+//! and topology of `node-storage`.
 
-use node_core::feed::{Next, Subscriber};
-use node_core::ids::{ConnectionId, RunId, Vector};
-use node_core::instances::Standing;
-use node_core::purge::{Stage, WIRE_SINCE};
-use node_core::wire::{ReadBlock, Reply, Request};
+use node_core::connected_instances::HeartbeatInfo;
+use node_core::feed::{FeedSubscriber, NextDelivery};
+use node_core::ids::{ConnectionId, Incarnation, VersionVector};
+use node_core::purge::{MIN_WIRE_VERSION, PurgeStage};
+use node_core::wire::{BlockRequest, Reply, Request};
 
-use super::{Node, WaitingRead, Work, id};
-use crate::context::Context;
-use crate::net::{Body, Letter, Link, MS, Micros, Place, connection_of, end_of, run_of};
-use crate::rows::Backlog;
+use super::{SimStorageNode, StorageTask, WaitingRead, storage_id};
+use crate::context::SimContext;
+use crate::net::{
+    Envelope, MS, MessageBody, Micros, ProcessId, SimConnection, decode_connection_id, encode_connection_id,
+    incarnation_of,
+};
+use crate::rows::BacklogRead;
 
-/// How long a read waits for the rows before it is refused.
-const READ_WAIT: Micros = 5_000 * MS;
-/// Items of stored history sent at once.
+/// How long a read waits for rows to be applied before it is rejected.
+const READ_WAIT_TIMEOUT: Micros = 5_000 * MS;
+/// Maximum number of stored history items per message.
 const BACKLOG_ITEMS: usize = 32;
-const TOO_OLD: &str = "the snapshot is older than what is kept";
+const TOO_OLD: &str = "the snapshot is older than the retained versions";
 
-impl Node {
-    pub(crate) fn receive(&mut self, letter: Letter, context: &mut Context) {
+impl SimStorageNode {
+    pub(crate) fn receive(&mut self, envelope: Envelope, context: &mut SimContext) {
         if self.live.is_none() {
             return;
         }
-        let Letter { from, generation, under, body, .. } = letter;
-        match (body, from.place) {
-            (Body::Reply(reply), Place::Node(peer)) => {
-                self.push(Work::PeerReply { peer, under, reply }, context)
+        let Envelope { from, generation, disk_generations: under, body, .. } = envelope;
+        match (body, from.process) {
+            (MessageBody::Reply(reply), ProcessId::Node(peer)) => {
+                self.enqueue(StorageTask::PeerReply { peer, disk_generations: under, reply }, context)
             }
-            (Body::Reply(_), Place::Instance(_)) => {}
-            (Body::Request(request), place) => {
-                self.asked(connection_of(place, generation), RunId(from.run), request, context);
+            (MessageBody::Reply(_), ProcessId::Instance(_)) => {}
+            (MessageBody::Request(request), process) => {
+                self.handle_request(
+                    encode_connection_id(process, generation),
+                    Incarnation(from.incarnation),
+                    request,
+                    context,
+                );
             }
         }
     }
 
-    fn asked(&mut self, from: ConnectionId, run: RunId, request: Request, context: &mut Context) {
+    fn handle_request(
+        &mut self,
+        from: ConnectionId,
+        run: Incarnation,
+        request: Request,
+        context: &mut SimContext,
+    ) {
         let (member, now) = (self.is_member(), context.now / MS);
         let Some(live) = &mut self.live else { return };
         match request {
             Request::Hello { peer, .. } => {
-                live.instances.connected(&peer, from, now);
-                live.instances.set_version(run, context.version(end_of(from).0));
-                let (id, run) = (id(self.index), RunId(self.run));
+                live.instances.on_connected(&peer, from, now);
+                live.instances.set_version(run, context.version(decode_connection_id(from).0));
+                let (id, run) = (storage_id(self.index), Incarnation(self.incarnation));
                 let zone = format!("zone-{}", self.index % 3);
-                self.say(from, Reply::Welcome { id, run, membership: self.membership, zone }, context);
-                self.tell_topology(context);
+                self.send_reply(
+                    from,
+                    Reply::Welcome { id, incarnation: run, membership: self.membership, zone },
+                    context,
+                );
+                self.broadcast_topology(context);
             }
-            Request::About { tier, reads } => {
-                if live.instances.about(run, from, tier, reads) {
-                    self.tell_topology(context);
+            Request::InstanceAttributes { tier, reads } => {
+                if live.instances.set_attributes(run, from, tier, reads) {
+                    self.broadcast_topology(context);
                 }
             }
             Request::Heartbeat { beat, role, epoch, applied, low, lag_us } => {
-                let standing = Standing { role, epoch, applied, low, lag_us };
-                let heard = live.instances.heard(run, from, standing, now);
-                self.say(from, Reply::Beat { beat, lease: heard.lease }, context);
-                if self.rows.stage == Stage::Active {
-                    self.say(from, Reply::Purging, context);
+                let status = HeartbeatInfo { role, epoch, applied, low, lag_us };
+                let heartbeat = live.instances.on_heartbeat(run, from, status, now);
+                self.send_reply(from, Reply::Beat { beat, lease: heartbeat.lease }, context);
+                if self.rows.stage == PurgeStage::Active {
+                    self.send_reply(from, Reply::Purging, context);
                 }
-                if heard.news {
-                    self.tell_topology(context);
+                if heartbeat.should_broadcast {
+                    self.broadcast_topology(context);
                 }
             }
             Request::Applied(applied) => {
-                if !live.instances.applied(run, from, &applied) {
+                if !live.instances.record_applied(run, from, &applied) {
                     return;
                 }
                 let others: Vec<ConnectionId> =
                     live.instances.connections().filter(|other| *other != from).collect();
                 for other in others {
-                    self.say(other, Reply::Applied { run, applied: applied.clone() }, context);
+                    self.send_reply(
+                        other,
+                        Reply::Applied { incarnation: run, applied: applied.clone() },
+                        context,
+                    );
                 }
             }
             Request::Subscribe { number, from: at } => {
                 if live.instances.is_current(run, from) {
-                    live.subscribers.insert(from, Subscriber::new(at));
-                    self.say(from, Reply::Subscribed { number }, context);
+                    live.subscribers.insert(from, FeedSubscriber::new(at));
+                    self.send_reply(from, Reply::Subscribed { number }, context);
                     self.feed_subscriber(from, context);
                 }
             }
@@ -83,136 +106,145 @@ impl Node {
             Request::Read(read) => self.read(from, read, context),
             Request::Piece { record, total, from: at, bytes } => {
                 let refusing = match member {
-                    true => live.keeper.refusal(),
+                    true => live.state_machine.proposal_refusal(),
                     false => Some("not a member of the volume".to_owned()),
                 };
                 let reply = match refusing {
-                    None => Reply::Held { record, upto: self.records.take(record, total, at, &bytes) },
+                    None => {
+                        Reply::Held { record, upto: self.records.append_fragment(record, total, at, &bytes) }
+                    }
                     Some(reason) => Reply::Unheld { record, reason },
                 };
-                self.say(from, reply, context);
+                self.send_reply(from, reply, context);
             }
-            Request::Forget(record) => self.records.forget(record),
+            Request::Forget(record) => self.records.remove(record),
             Request::Pull { record, from: at } => {
-                let pieces = context.oracle.workload.bulk_bytes.map_or(1, |(_, pieces)| pieces);
-                let reply = match self.records.piece(record, at, pieces) {
+                let fragment_bytes =
+                    context.oracle.workload.bulk_bytes.map_or(1, |(_, fragment_bytes)| fragment_bytes);
+                let reply = match self.records.read_fragment(record, at, fragment_bytes) {
                     Some((total, bytes)) => Reply::Piece { record, total, from: at, bytes },
-                    None => Reply::Unheld { record, reason: "it is not here".to_owned() },
+                    None => Reply::Unheld {
+                        record,
+                        reason: "the bulk payload is not stored on this node".to_owned(),
+                    },
                 };
-                self.say(from, reply, context);
+                self.send_reply(from, reply, context);
             }
-            request => self.push(Work::Request { from, request }, context),
+            request => self.enqueue(StorageTask::Request { from, request }, context),
         }
     }
 
-    /// A connection of an instance is gone; `ended`: the instance knows, or is gone.
-    pub(crate) fn hung_up(&mut self, link: Link, ended: bool, context: &mut Context) {
+    /// Handles the loss of an instance's connection. `ended` means that the instance knows about it or has
+    /// exited.
+    pub(crate) fn on_disconnect(&mut self, link: SimConnection, ended: bool, context: &mut SimContext) {
         let Some(live) = &mut self.live else { return };
-        let run = RunId(run_of(link.generation));
-        let connection = connection_of(Place::Instance(link.instance), link.generation);
-        live.instances.disconnected(run, connection, ended, context.now / MS);
+        let run = Incarnation(incarnation_of(link.generation));
+        let connection = encode_connection_id(ProcessId::Instance(link.instance), link.generation);
+        live.instances.on_disconnected(run, connection, ended, context.now / MS);
         live.subscribers.remove(&connection);
-        self.tell_topology(context);
+        self.broadcast_topology(context);
     }
 
     // ---- reads of rows ----
 
-    fn read(&mut self, from: ConnectionId, read: ReadBlock, context: &mut Context) {
+    fn read(&mut self, from: ConnectionId, read: BlockRequest, context: &mut SimContext) {
         let member = self.is_member();
         let Some(live) = &mut self.live else { return };
         if !member {
-            self.refuse(from, read.id, "not a member of the volume", context);
+            self.reject_read(from, read.id, "not a member of the volume", context);
         } else if !read.newest && !read.from.is_empty() && !read.from.covers(&live.low) {
-            self.refuse(from, read.id, TOO_OLD, context);
+            self.reject_read(from, read.id, TOO_OLD, context);
         } else if self.rows.applied().covers(&read.at_least) {
             self.answer_read(from, &read, context);
         } else {
-            live.reads.push(WaitingRead { from, request: read, until: context.now + READ_WAIT });
-            self.hurry_rows(context);
-            self.push(Work::Hurry, context);
+            live.reads.push(WaitingRead { from, request: read, until: context.now + READ_WAIT_TIMEOUT });
+            self.apply_rows_soon(context);
+            self.enqueue(StorageTask::Hurry, context);
         }
     }
 
-    pub(super) fn refuse(&self, to: ConnectionId, id: u64, reason: &str, context: &mut Context) {
-        self.say(to, Reply::ReadRefused { id, reason: reason.to_owned() }, context);
+    pub(super) fn reject_read(&self, to: ConnectionId, id: u64, reason: &str, context: &mut SimContext) {
+        self.send_reply(to, Reply::ReadRefused { id, reason: reason.to_owned() }, context);
     }
 
-    /// As of the rows now: versions may have been removed before a restart.
-    pub(super) fn answer_read(&self, from: ConnectionId, request: &ReadBlock, context: &mut Context) {
+    /// Serves a read from the current rows. Old versions may have been removed before a restart, so the
+    /// snapshot is checked again.
+    pub(super) fn answer_read(&self, from: ConnectionId, request: &BlockRequest, context: &mut SimContext) {
         if !request.newest && !request.from.covers(self.rows.complete_from()) {
-            return self.refuse(from, request.id, TOO_OLD, context);
+            return self.reject_read(from, request.id, TOO_OLD, context);
         }
         let block = self.rows.read_block(request);
-        let asker = end_of(from).0;
-        if block.purged && context.version(asker) < WIRE_SINCE {
-            // It was away while the others were upgraded. The refusal tells its administrator to upgrade it.
-            context.versions.remove(&asker);
-            return self.refuse(from, request.id, "the release is too old for purged rows", context);
+        let requester = decode_connection_id(from).0;
+        if block.purged && context.version(requester) < MIN_WIRE_VERSION {
+            // The requester was down while the others were upgraded. Simulate that its administrator upgrades
+            // it after this error.
+            context.versions.remove(&requester);
+            return self.reject_read(from, request.id, "the release is too old for purged rows", context);
         }
         context.oracle.check_block(&block, self.index);
-        self.say(from, Reply::Block(block), context);
+        self.send_reply(from, Reply::Block(block), context);
     }
 
-    // ---- what instances are told ----
+    // ---- notifications to instances ----
 
-    /// Tells instances who is here, if that is news or long ago, and moves the low-water mark.
-    pub(super) fn tell_topology(&mut self, context: &mut Context) {
+    /// Sends the topology to all instances if it has changed or is due, and advances the low-water mark.
+    pub(super) fn broadcast_topology(&mut self, context: &mut SimContext) {
         let now = context.now / MS;
         let Some(live) = &mut self.live else { return };
-        let topology = live.instances.tell(&live.keeper.acceptor().seats(), now);
+        let topology = live.instances.topology_update(&live.state_machine.acceptor().writer_slots(), now);
         let low = live.instances.low(live.feed.end(), now).clone();
-        // What a waiting read was promised stays until it is answered.
+        // Keep the versions that a waiting read needs until it is served.
         let reading = live.reads.iter().map(|read| &read.request.from).filter(|from| !from.is_empty());
-        live.low = reading.fold(low, |low: Vector, from| low.meet(from));
+        live.low = reading.fold(low, |low: VersionVector, from| low.meet(from));
         if live.feed.set_low(&live.low) {
             self.feed_subscribers(context);
         }
         let (Some(topology), Some(live)) = (topology, &self.live) else { return };
         for to in live.instances.connections() {
-            self.say(to, topology.clone(), context);
+            self.send_reply(to, topology.clone(), context);
         }
     }
 
-    /// New history, or a new low-water mark, for every subscriber.
-    pub(super) fn feed_subscribers(&mut self, context: &mut Context) {
+    /// Sends new history, or a new low-water mark, to every subscriber.
+    pub(super) fn feed_subscribers(&mut self, context: &mut SimContext) {
         let Some(live) = &self.live else { return };
         for to in live.subscribers.keys().copied().collect::<Vec<_>>() {
             self.feed_subscriber(to, context);
         }
     }
 
-    fn feed_subscriber(&mut self, to: ConnectionId, context: &mut Context) {
+    fn feed_subscriber(&mut self, to: ConnectionId, context: &mut SimContext) {
         while let Some(mut subscriber) = self.live.as_mut().and_then(|live| live.subscribers.remove(&to)) {
-            let reply = self.tell(&mut subscriber);
-            self.live.as_mut().expect("it runs").subscribers.insert(to, subscriber);
+            let reply = self.next_feed_reply(&mut subscriber);
+            self.live.as_mut().expect("the node is running").subscribers.insert(to, subscriber);
             let Some(reply) = reply else { return };
-            self.say(to, reply, context);
+            self.send_reply(to, reply, context);
         }
     }
 
-    /// What a subscriber is told next.
-    pub(crate) fn tell(&self, subscriber: &mut Subscriber) -> Option<Reply> {
+    /// Returns the next feed message for a subscriber.
+    pub(crate) fn next_feed_reply(&self, subscriber: &mut FeedSubscriber) -> Option<Reply> {
         let live = self.live.as_ref()?;
         loop {
             return Some(match subscriber.next(&live.feed) {
-                Next::Chunk(chunk) => {
+                NextDelivery::Chunk(chunk) => {
                     let reply = chunk.reply(subscriber.at());
-                    subscriber.sent(&chunk);
+                    subscriber.mark_sent(&chunk);
                     reply
                 }
-                Next::Reset(at) => Reply::FeedReset { at },
-                Next::Stored(from) => match self.rows.backlog(&from, BACKLOG_ITEMS) {
-                    Backlog::Piece(items, to) => {
+                NextDelivery::Reset(at) => Reply::FeedReset { at },
+                NextDelivery::FromRowStore(from) => match self.rows.backlog(&from, BACKLOG_ITEMS) {
+                    BacklogRead::Items(items, to) => {
                         assert!(!items.is_empty(), "the stored history of node {} has a gap", self.index);
-                        subscriber.stored(&to);
+                        subscriber.mark_stored_sent(&to);
                         Reply::Feed { items, low: live.low.clone() }
                     }
-                    Backlog::Gone => {
-                        subscriber.gone();
+                    BacklogRead::Dropped => {
+                        subscriber.history_lost();
                         continue;
                     }
                 },
-                Next::Wait => return None,
+                NextDelivery::Wait => return None,
             });
         }
     }

@@ -1,25 +1,26 @@
-//! The end: everything heals, makes progress, comes to rest, and is looked at.
+//! The final phases of a simulation: heal all faults, require progress, wait for quiescence, and check the
+//! final state.
 
 use consistency_checker::lists;
 use node_core::acceptor::Acceptor;
-use node_core::ids::Outcome;
-use node_core::wire::Settled;
+use node_core::ids::TxnOutcome;
+use node_core::wire::SettledOutcome;
 
-use super::{PROGRESS_MAX, REST_MAX, SERVED_MS, World};
+use super::{HEALTHY_PHASE_MS, PROGRESS_TIMEOUT, QUIESCENCE_TIMEOUT, Simulation};
 use crate::instance::list_elements;
 use crate::net::MS;
-use crate::oracle::Report;
-use crate::storage::Node;
+use crate::oracle::SimReport;
+use crate::storage::SimStorageNode;
 
-impl World {
-    /// Every fault ends.
+impl Simulation {
+    /// Ends all faults.
     pub(super) fn heal(&mut self) {
-        self.context.note(|| "everything heals".to_owned());
+        self.context.log(|| "healing all faults".to_owned());
         self.context.net.heal(self.context.now);
-        self.scarce.clear();
-        // Whatever has lost a message is made anew.
+        self.cpu_starved.clear();
+        // Reconnect everything, because any connection may have lost a message.
         for link in self.links() {
-            self.hang_up(link, self.context.now);
+            self.break_connection(link, self.context.now);
         }
         for index in 0..self.nodes.len() {
             self.nodes[index].disk.slow_until = 0;
@@ -27,59 +28,63 @@ impl World {
             self.start_node(index);
         }
         for index in 0..self.instances.len() {
-            // Who is paused goes on by itself: what it has missed comes first.
+            // A paused instance resumes automatically, starting with its deferred events.
             self.start_instance(index);
         }
     }
 
-    /// All must make progress: in multi-master mode every instance.
-    pub(super) fn progress(&mut self) {
+    /// Asserts that writes make progress, on every instance in multi-master mode.
+    pub(super) fn assert_progress(&mut self) {
         let begin = self.context.now;
-        if !self.wait_for_commits(PROGRESS_MAX / MS) {
-            self.describe();
-            panic!("no progress {} ms after all faults have ended", PROGRESS_MAX / MS);
+        if !self.wait_for_commits(PROGRESS_TIMEOUT / MS) {
+            self.print_state();
+            panic!("no progress {} ms after all faults have ended", PROGRESS_TIMEOUT / MS);
         }
         self.context.oracle.counts.recovery_ms = (self.context.now - begin) / MS;
-        self.context.oracle.serves_since = self.context.now;
-        self.work(SERVED_MS);
+        self.context.oracle.available_since = self.context.now;
+        self.run_for(HEALTHY_PHASE_MS);
     }
 
-    /// Clients stop; everything must be decided and known everywhere.
-    pub(super) fn rest(&mut self) {
-        self.context.oracle.quiet = true;
-        let end = self.context.now + REST_MAX;
-        let at_rest = |world: &World| {
-            let Some(first) = world.members().next().and_then(Node::acceptor) else { return false };
+    /// Stops the clients, and asserts that every transaction is eventually decided and applied everywhere.
+    pub(super) fn wait_for_quiescence(&mut self) {
+        self.context.oracle.clients_stopped = true;
+        let end = self.context.now + QUIESCENCE_TIMEOUT;
+        let is_quiescent = |simulation: &Simulation| {
+            let Some(first) = simulation.members().next().and_then(SimStorageNode::acceptor) else {
+                return false;
+            };
             let ordered = first.ordering().ordered();
-            let same =
-                |acceptor: &Acceptor| acceptor.ordering().ordered() == ordered && acceptor.undecided() == 0;
-            let follows = |node: &Node| node.acceptor().is_some_and(same) && node.rows.applied() == ordered;
-            let mut instances = world.instances.iter().flatten();
-            world.members().all(follows)
-                && instances.all(|instance| instance.idle() && instance.engine.applied() == ordered)
+            let same = |acceptor: &Acceptor| {
+                acceptor.ordering().ordered() == ordered && acceptor.undecided_count() == 0
+            };
+            let follows =
+                |node: &SimStorageNode| node.acceptor().is_some_and(same) && node.rows.applied() == ordered;
+            let mut instances = simulation.instances.iter().flatten();
+            simulation.members().all(follows)
+                && instances.all(|instance| instance.is_idle() && instance.engine.applied() == ordered)
         };
-        if !self.until(end, at_rest) {
-            self.describe();
-            panic!("not at rest {} ms after clients have stopped", REST_MAX / 1_000);
+        if !self.run_until(end, is_quiescent) {
+            self.print_state();
+            panic!("not quiescent {} ms after the clients stopped", QUIESCENCE_TIMEOUT / 1_000);
         }
     }
 
-    fn members(&self) -> impl Iterator<Item = &Node> {
+    fn members(&self) -> impl Iterator<Item = &SimStorageNode> {
         self.nodes.iter().filter(|node| node.is_member())
     }
 
-    fn describe(&self) {
+    fn print_state(&self) {
         for node in &self.nodes {
             let Some(acceptor) = node.acceptor() else { continue };
             println!(
-                "node {} {:?}: ordered {} applied {} undecided {:?} missing {:?} seats {:?}",
+                "node {} {:?}: ordered {} applied {} undecided {:?} missing {:?} writer slots {:?}",
                 node.index,
                 node.membership,
                 acceptor.ordering().ordered(),
                 node.rows.applied(),
                 acceptor.checkpoint().txns,
                 acceptor.ordering().missing(5),
-                acceptor.seats(),
+                acceptor.writer_slots(),
             );
         }
         for instance in self.instances.iter().flatten() {
@@ -87,7 +92,7 @@ impl World {
         }
     }
 
-    pub(super) fn check_end(&mut self) -> Report {
+    pub(super) fn check_final_state(&mut self) -> SimReport {
         let oracle = &self.context.oracle;
         oracle.check_bases();
         oracle.check_stale();
@@ -95,25 +100,33 @@ impl World {
             let Some(acceptor) = node.acceptor() else { continue };
             for (txn, outcome) in &oracle.decisions {
                 let known = acceptor.ordering().outcome(*txn);
-                if known == Some(Settled::Unknown) {
-                    continue; // long ago; the rows are compared below
+                if known == Some(SettledOutcome::Unknown) {
+                    continue; // The outcome is too old to be retained. The rows are compared below.
                 }
-                let there = known == Some(Settled::Decided(Outcome::Commit));
-                let right = there == (*outcome == Outcome::Commit);
-                assert!(right, "{txn} ended with {outcome:?}, but is {known:?} on node {}", node.index);
+                let is_committed = known == Some(SettledOutcome::Decided(TxnOutcome::Commit));
+                let is_consistent = is_committed == (*outcome == TxnOutcome::Commit);
+                assert!(
+                    is_consistent,
+                    "{txn} ended with {outcome:?}, but is {known:?} on node {}",
+                    node.index
+                );
             }
         }
         let first = &self.members().next().expect("a quorum of nodes is left").rows;
-        let rows = first.all();
-        let same = |node: &Node| {
-            if oracle.purging { node.rows.live().eq(first.live()) } else { node.rows.all() == rows }
+        let rows = first.latest_versions();
+        let same = |node: &SimStorageNode| {
+            if oracle.purging {
+                node.rows.live_rows().eq(first.live_rows())
+            } else {
+                node.rows.latest_versions() == rows
+            }
         };
         assert!(self.members().all(same), "the nodes' rows differ");
         self.context.oracle.check_orphans(rows);
         let ends = list_elements(rows);
         let oracle = &mut self.context.oracle;
         oracle.check_schema_changes();
-        oracle.history.ends = ends;
+        oracle.history.final_lists = ends;
         let anomalies = lists::check(&oracle.history);
         if let Some(first) = anomalies.first() {
             panic!("{} anomalies, the first: {first}", anomalies.len());

@@ -1,142 +1,152 @@
-//! Faults by hand, for scenarios.
+//! Explicit fault injection and wait helpers for scenario tests.
 
 use node_core::acceptor::Acceptor;
-use node_core::quorum::Mode;
+use node_core::quorum::ClusterMode;
 
-use super::World;
-use crate::net::{Event, MS, Micros, Place};
-use crate::oracle::Report;
-use crate::storage::Node;
+use super::Simulation;
+use crate::net::{MS, Micros, ProcessId, SimEvent};
+use crate::oracle::SimReport;
+use crate::storage::SimStorageNode;
 
-/// Until everything heals.
+/// An end time for faults that last until they are healed.
 const FOREVER: Micros = Micros::MAX / 2;
 
-impl World {
-    /// Lets time pass until an instance other than `not` holds a seat, at most so many milliseconds.
-    pub fn wait_for_writer(&mut self, not: Option<usize>, milliseconds: u64) -> Option<usize> {
+impl Simulation {
+    /// Runs for at most `milliseconds` until an instance other than `excluded` holds a writer slot, and
+    /// returns that instance.
+    pub fn wait_for_writer(&mut self, excluded: Option<usize>, milliseconds: u64) -> Option<usize> {
         let end = self.context.now + milliseconds * MS;
-        let other = |world: &World| {
-            let mut holders = world.instances.iter().flatten().filter(|one| one.seat().is_some());
-            holders.find(|one| Some(one.index) != not).map(|one| one.index)
+        let other = |simulation: &Simulation| {
+            let mut holders = simulation.instances.iter().flatten().filter(|one| one.writer_slot().is_some());
+            holders.find(|one| Some(one.index) != excluded).map(|one| one.index)
         };
-        self.until(end, |world| other(world).is_some());
+        self.run_until(end, |simulation| other(simulation).is_some());
         other(self)
     }
-    /// Lets time pass until some storage node has granted the seat of single-master mode to another instance
-    /// than this, at most so many milliseconds. Whether one has.
+    /// Runs for at most `milliseconds` until a storage node has granted the single-master writer slot to an
+    /// instance other than `of`. Returns whether that happened.
     pub fn wait_for_rival(&mut self, of: usize, milliseconds: u64) -> bool {
         let end = self.context.now + milliseconds * MS;
-        let run = self.instances[of].as_ref().map_or(0, |instance| instance.run);
-        let granted = |world: &World| {
-            let mut seats = world.nodes.iter().filter_map(Node::acceptor).flat_map(Acceptor::seats);
-            seats.any(|seat| seat.run.0 > 0 && seat.run.0 != run)
+        let run = self.instances[of].as_ref().map_or(0, |instance| instance.incarnation);
+        let granted = |simulation: &Simulation| {
+            let mut writer_slots =
+                simulation.nodes.iter().filter_map(SimStorageNode::acceptor).flat_map(Acceptor::writer_slots);
+            writer_slots.any(|writer_slot| writer_slot.incarnation.0 > 0 && writer_slot.incarnation.0 != run)
         };
-        self.until_every(1, end, granted)
+        self.run_until_polling(1, end, granted)
     }
-    /// Lets time pass until all who may write have committed something from now on, at most so many milliseconds.
+    /// Runs for at most `milliseconds` until every writer has committed a new transaction. Returns whether
+    /// that happened.
     pub fn wait_for_commits(&mut self, milliseconds: u64) -> bool {
         let begin = self.context.now;
-        let all = self.setup.mode == Mode::MultiMaster;
-        self.until(begin + milliseconds * MS, |world| {
-            let mut moving = world.instances.iter().flatten().map(|instance| {
-                instance.seat().is_some() && world.context.oracle.committed_since(instance.run, begin)
+        let all = self.setup.mode == ClusterMode::MultiMaster;
+        self.run_until(begin + milliseconds * MS, |simulation| {
+            let mut moving = simulation.instances.iter().flatten().map(|instance| {
+                instance.writer_slot().is_some()
+                    && simulation.context.oracle.has_committed_since(instance.incarnation, begin)
             });
             if all { moving.all(|moves| moves) } else { moving.any(|moves| moves) }
         })
     }
-    /// Nothing that `from` says reaches `to` until everything heals.
-    pub fn cut(&mut self, from: Place, to: Place) {
-        self.context.net.cut(from, to, FOREVER);
+    /// Blocks all messages from `from` to `to` until the faults are healed.
+    pub fn partition(&mut self, from: ProcessId, to: ProcessId) {
+        self.context.net.partition(from, to, FOREVER);
     }
-    /// What `from` says to `to` is lost for so many milliseconds.
-    pub fn lose(&mut self, from: Place, to: Place, milliseconds: u64) {
-        self.context.net.cut(from, to, self.context.now + milliseconds * MS);
+    /// Blocks all messages from `from` to `to` for this many milliseconds.
+    pub fn drop_messages(&mut self, from: ProcessId, to: ProcessId, milliseconds: u64) {
+        self.context.net.partition(from, to, self.context.now + milliseconds * MS);
     }
-    /// Nothing that the place says reaches a storage node.
-    pub fn cut_sends(&mut self, from: Place) {
+    /// Blocks all messages from the process to the storage nodes.
+    pub fn block_outgoing(&mut self, from: ProcessId) {
         for node in 0..self.nodes.len() {
-            self.cut(from, Place::Node(node));
+            self.partition(from, ProcessId::Node(node));
         }
     }
-    /// Nothing that a storage node says reaches the place.
-    pub fn cut_receives(&mut self, to: Place) {
+    /// Blocks all messages from the storage nodes to the process.
+    pub fn block_incoming(&mut self, to: ProcessId) {
         for node in 0..self.nodes.len() {
-            self.cut(Place::Node(node), to);
+            self.partition(ProcessId::Node(node), to);
         }
     }
-    /// A storage node's disk is lost; it starts again with an empty one.
-    pub fn lose_node(&mut self, node: usize) {
+    /// Restarts a storage node with an empty disk.
+    pub fn replace_disk(&mut self, node: usize) {
         self.nodes[node].lose_disk(&mut self.context);
-        self.node_is_gone(node);
+        self.notify_node_down(node);
         self.start_node(node);
     }
-    /// A storage node's disk is full until everything heals.
+    /// Makes a storage node's disk full until the faults are healed.
     pub fn fill_disk(&mut self, node: usize) {
         self.nodes[node].disk.full_until = FOREVER;
     }
-    /// An instance is killed, and starts again as a new run after so many milliseconds.
+    /// Kills an instance, and restarts it as a new incarnation after this many milliseconds.
     pub fn kill_instance(&mut self, index: usize, milliseconds: u64) {
         self.stop_instance(index);
         let at = self.context.now + milliseconds * MS;
-        self.context.net.schedule(at, Event::InstanceStart(index));
+        self.context.net.schedule(at, SimEvent::InstanceStart(index));
     }
-    /// Somebody who is not there comes back with a build that speaks this wire version at most.
-    pub fn install(&mut self, place: Place, version: u8) {
-        self.context.versions.insert(place, version);
+    /// Sets the highest wire version that a stopped process supports after its restart.
+    pub fn set_wire_version(&mut self, process: ProcessId, version: u8) {
+        self.context.versions.insert(process, version);
     }
-    /// An instance is not scheduled for so many milliseconds.
+    /// Stops scheduling an instance for this many milliseconds.
     pub fn pause_instance(&mut self, index: usize, milliseconds: u64) {
         if let Some(instance) = &mut self.instances[index] {
             instance.pause(milliseconds, &self.context);
         }
     }
-    /// For so many milliseconds the links of a place carry a kilobyte of bulk in `kilobyte` milliseconds.
-    pub fn slow_links(&mut self, place: Place, milliseconds: u64, kilobyte: u64) {
-        self.context.note(|| format!("a kilobyte takes {kilobyte} ms from and to {place:?}"));
+    /// Slows the process's links for `milliseconds`, so that each kilobyte of bulk data takes `kilobyte`
+    /// milliseconds.
+    pub fn slow_links(&mut self, process: ProcessId, milliseconds: u64, kilobyte: u64) {
+        self.context.log(|| format!("a kilobyte takes {kilobyte} ms from and to {process:?}"));
         let until = self.context.now + milliseconds * MS;
-        for other in self.places().into_iter().filter(|other| *other != place) {
-            self.context.net.slow_down(place, other, until, kilobyte * MS);
-            self.context.net.slow_down(other, place, until, kilobyte * MS);
+        for other in self.processes().into_iter().filter(|other| *other != process) {
+            self.context.net.slow_down(process, other, until, kilobyte * MS);
+            self.context.net.slow_down(other, process, until, kilobyte * MS);
         }
     }
-    /// How many undecided transactions the storage node has that has most of them.
-    pub fn undecided(&self) -> usize {
-        self.nodes.iter().filter_map(Node::acceptor).map(Acceptor::undecided).max().unwrap_or(0)
+    /// Returns the largest number of undecided transactions on any storage node.
+    pub fn max_undecided(&self) -> usize {
+        self.nodes
+            .iter()
+            .filter_map(SimStorageNode::acceptor)
+            .map(Acceptor::undecided_count)
+            .max()
+            .unwrap_or(0)
     }
-    /// Whether a storage node has begun to purge.
+    /// Returns whether any storage node has started purging.
     pub fn is_purging(&self) -> bool {
         self.context.oracle.purging
     }
-    /// What has been counted so far.
-    pub fn counts(&self) -> Report {
+    /// Returns the statistics so far.
+    pub fn counts(&self) -> SimReport {
         self.context.oracle.counts
     }
-    /// For so many milliseconds somebody waits for the processor, `longest` milliseconds at most, after each time that it
-    /// has run.
-    pub fn little_cpu(&mut self, place: Place, milliseconds: u64, longest: u64) {
-        self.context.note(|| format!("{place:?} waits up to {longest} ms for the processor"));
-        self.scarce.insert(place, (self.context.now + milliseconds * MS, longest * MS));
+    /// Starves a process of CPU for `milliseconds`. Each time it has run, it waits for up to `longest`
+    /// milliseconds.
+    pub fn starve_cpu(&mut self, process: ProcessId, milliseconds: u64, longest: u64) {
+        self.context.log(|| format!("{process:?} waits up to {longest} ms for the CPU"));
+        self.cpu_starved.insert(process, (self.context.now + milliseconds * MS, longest * MS));
     }
-    /// The same for everybody.
-    pub fn little_cpu_anywhere(&mut self, milliseconds: u64, longest: u64) {
-        for place in self.places() {
-            self.little_cpu(place, milliseconds, longest);
+    /// Starves all processes of CPU.
+    pub fn starve_cpu_everywhere(&mut self, milliseconds: u64, longest: u64) {
+        for process in self.processes() {
+            self.starve_cpu(process, milliseconds, longest);
         }
     }
-    /// The storage nodes notice that their connections to an instance are gone; it does not, yet.
-    pub fn hang_up_on(&mut self, index: usize) {
+    /// Makes the storage nodes see their connections to an instance as closed before the instance notices.
+    pub fn disconnect_at_storage_nodes(&mut self, index: usize) {
         for link in self.links().into_iter().filter(|link| link.instance == index) {
-            self.node_hangs_up(link);
+            self.disconnect_at_node(link);
         }
     }
-    /// Heals everything, demands progress, lets everything come to rest, and checks the end.
-    pub fn finish(mut self) -> Report {
-        self.end()
+    /// Heals all faults, requires progress, waits for quiescence, and checks the final state.
+    pub fn finish(mut self) -> SimReport {
+        self.heal_and_check()
     }
-    pub(crate) fn end(&mut self) -> Report {
+    pub(crate) fn heal_and_check(&mut self) -> SimReport {
         self.heal();
-        self.progress();
-        self.rest();
-        self.check_end()
+        self.assert_progress();
+        self.wait_for_quiescence();
+        self.check_final_state()
     }
 }

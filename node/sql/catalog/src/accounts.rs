@@ -1,25 +1,25 @@
-//! Accounts and roles, and what they may do.
+//! User accounts, roles, credentials and privileges.
 
 use std::fmt;
 use std::net::IpAddr;
 
 use node_sql_types::like::like_matches;
-use node_sql_types::literals::hex_text;
+use node_sql_types::literals::upper_hex;
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 
-pub use crate::account_rules::{AccountRules, Usage};
-pub use crate::rights::Rights;
-use crate::salted::Salted;
-use crate::server_accounts::server_accounts;
+pub use crate::account_policy::{AccountPolicy, ResourceUsage};
+use crate::builtin_accounts::builtin_accounts;
+pub use crate::effective_privileges::EffectivePrivileges;
+use crate::sha_crypt::SaltedHash;
 
-/// A set of privileges.
+/// A set of privileges, stored as a bit mask.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Privileges(u64);
 
-/// Every privilege, in the order in which SHOW GRANTS has them: its name, and the levels below the whole server where it can
+/// All privileges in SHOW GRANTS order. Each has its name and the levels, other than global, at which it can
 /// be granted: `d`atabase, `t`able, `c`olumn, `r`outine.
 const PRIVILEGES: &[(&str, &str)] = &[
     ("SELECT", "dtc"),
@@ -52,7 +52,7 @@ const PRIVILEGES: &[(&str, &str)] = &[
     ("CREATE TABLESPACE", ""),
     ("CREATE ROLE", ""),
     ("DROP ROLE", ""),
-    // MySQL 8's dynamic ones.
+    // MySQL 8 dynamic privileges.
     ("APPLICATION_PASSWORD_ADMIN", ""),
     ("AUDIT_ABORT_EXEMPT", ""),
     ("AUDIT_ADMIN", ""),
@@ -78,8 +78,8 @@ const PRIVILEGES: &[(&str, &str)] = &[
     ("SYSTEM_VARIABLES_ADMIN", ""),
     ("XA_RECOVER_ADMIN", ""),
 ];
-/// Where the dynamic ones begin: SHOW GRANTS has a line of their own for them.
-const DYNAMIC: usize = 30;
+/// Index of the first dynamic privilege. SHOW GRANTS prints dynamic privileges on a separate line.
+const FIRST_DYNAMIC_PRIVILEGE: usize = 30;
 
 macro_rules! privileges {
     ($($name:ident = $text:literal),* $(,)?) => {
@@ -105,7 +105,7 @@ privileges! {
     FILE = "FILE", SHOW_VIEW = "SHOW VIEW", SHOW_ROUTINE = "SHOW_ROUTINE", SYSTEM_USER = "SYSTEM_USER",
 }
 
-const fn same(a: &str, b: &str) -> bool {
+const fn const_str_eq(a: &str, b: &str) -> bool {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     let mut at = 0;
     while at < a.len() && at < b.len() && a[at] == b[at] {
@@ -118,25 +118,26 @@ impl Privileges {
     pub const NONE: Privileges = Privileges(0);
     /// WITH GRANT OPTION.
     pub const GRANT: Privileges = Privileges(1 << 63);
-    /// Everything but GRANT OPTION.
+    /// All privileges except GRANT OPTION.
     pub const ALL: Privileges = Privileges((1 << PRIVILEGES.len()) - 1);
 
     const fn named(name: &str) -> Privileges {
         let mut at = 0;
-        while !same(PRIVILEGES[at].0, name) {
+        while !const_str_eq(PRIVILEGES[at].0, name) {
             at += 1;
         }
         Privileges(1 << at)
     }
-    /// The privilege of that name, in upper case.
+    /// Looks up a privilege by its uppercase name.
     pub fn by_name(name: &str) -> Option<Privileges> {
         if name == "GRANT OPTION" {
             return Some(Privileges::GRANT);
         }
         PRIVILEGES.iter().position(|(known, _)| *known == name).map(|at| Privileges(1 << at))
     }
-    /// Those that can be granted at a level: `d`, `t`, `c`, `r`, or any other letter for the whole server.
-    pub fn of_level(level: char) -> Privileges {
+    /// Returns the privileges that can be granted at a level: `d`, `t`, `c`, `r`, or any other letter for the
+    /// global level.
+    pub fn valid_at_level(level: char) -> Privileges {
         match level {
             'd' => const { Self::grantable_at(b'd') },
             't' => const { Self::grantable_at(b't') },
@@ -157,22 +158,22 @@ impl Privileges {
         }
         Privileges(all)
     }
-    pub const fn and(self, other: Privileges) -> Privileges {
+    pub const fn union(self, other: Privileges) -> Privileges {
         Privileges(self.0 | other.0)
     }
     pub fn without(self, other: Privileges) -> Privileges {
         Privileges(self.0 & !other.0)
     }
-    pub fn has(self, all: Privileges) -> bool {
+    pub fn contains(self, all: Privileges) -> bool {
         self.0 & all.0 == all.0
     }
-    pub fn has_any(self, of: Privileges) -> bool {
+    pub fn intersects(self, of: Privileges) -> bool {
         self.0 & of.0 != 0
     }
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
-    /// Their names; of GRANT OPTION there is none.
+    /// Returns the names of the privileges in the set, excluding GRANT OPTION.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         PRIVILEGES
             .iter()
@@ -180,71 +181,72 @@ impl Privileges {
             .filter(move |(at, _)| self.0 & (1 << at) != 0)
             .map(|(_, (name, _))| *name)
     }
-    /// All that there are, and where each may be granted beside everywhere: see [`PRIVILEGES`].
-    pub fn known() -> impl Iterator<Item = (&'static str, &'static str)> {
+    /// Returns every privilege name with the non-global levels at which it can be granted; see
+    /// [`PRIVILEGES`].
+    pub fn all_with_levels() -> impl Iterator<Item = (&'static str, &'static str)> {
         PRIVILEGES.iter().copied()
     }
-    /// As `mysql.user` has them: a name for each column, and whether it is in the set.
-    pub fn columns(self) -> impl Iterator<Item = bool> {
-        (0..DYNAMIC).map(move |at| self.0 & (1 << at) != 0)
+    /// Returns one flag per static privilege, for the privilege columns of `mysql.user`.
+    pub fn user_table_flags(self) -> impl Iterator<Item = bool> {
+        (0..FIRST_DYNAMIC_PRIVILEGE).map(move |at| self.0 & (1 << at) != 0)
     }
     fn dynamic(self) -> Privileges {
-        Privileges(self.0 & Privileges::ALL.0 & !((1 << DYNAMIC) - 1))
+        Privileges(self.0 & Privileges::ALL.0 & !((1 << FIRST_DYNAMIC_PRIVILEGE) - 1))
     }
 }
 
-/// Whose account: a user and the hosts it comes from.
+/// An account name: a user name and a host pattern (`'user'@'host'`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Who {
-    /// The user's name.
+pub struct AccountName {
     pub user: String,
-    /// A host's name or address, or a pattern with `%` and `_`, or a network (`10.1.0.0/255.255.0.0`).
+    /// A host name, an IP address, a pattern with `%` and `_`, or a subnet (`10.1.0.0/255.255.0.0`).
     pub host: String,
 }
 
-impl Who {
-    pub fn new(user: impl Into<String>, host: impl Into<String>) -> Who {
-        Who { user: user.into(), host: host.into() }
+impl AccountName {
+    pub fn new(user: impl Into<String>, host: impl Into<String>) -> AccountName {
+        AccountName { user: user.into(), host: host.into() }
     }
-    /// From `user@host`, as definitions have it; without a host it is any.
-    pub fn of_definer(text: &str) -> Who {
+    /// Parses a definer in `user@host` format. The host defaults to `%`.
+    pub fn from_definer(text: &str) -> AccountName {
         match text.rsplit_once('@') {
-            Some((user, host)) => Who::new(user, host),
-            None => Who::new(text, "%"),
+            Some((user, host)) => AccountName::new(user, host),
+            None => AccountName::new(text, "%"),
         }
     }
-    /// `` `user`@`host` ``.
+    /// Formats the account as `` `user`@`host` ``.
     pub fn quoted(&self) -> String {
         let quote = |name: &str| format!("`{}`", name.replace('`', "``"));
         format!("{}@{}", quote(&self.user), quote(&self.host))
     }
-    /// `'user'@'host'`.
+    /// Formats the account as `'user'@'host'`.
     pub fn grantee(&self) -> String {
         format!("'{}'@'{}'", self.user, self.host)
     }
-    /// How narrow its host is: the first that fits is taken, from the highest on.
-    fn narrowness(&self) -> usize {
+    /// Ranks how specific the host pattern is. Login uses the matching account with the highest rank.
+    fn host_specificity(&self) -> usize {
         match self.host.find(['%', '_']) {
             None if self.host.contains('/') => usize::MAX - 1,
             None => usize::MAX,
             Some(at) => at,
         }
     }
-    fn fits(&self, user: &str, host: &str) -> bool {
-        (self.user == user || self.user.is_empty()) && host_fits(&self.host, host)
+    fn matches_client(&self, user: &str, host: &str) -> bool {
+        (self.user == user || self.user.is_empty()) && host_matches(&self.host, host)
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for AccountName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.user, self.host)
     }
 }
 
-/// Whether a client comes from where an account says. `localhost` is known by its addresses as well.
-fn host_fits(pattern: &str, host: &str) -> bool {
-    let of_loopback: &[&str] = if host == "localhost" { &["localhost", "127.0.0.1", "::1"] } else { &[] };
-    let names = of_loopback.iter().copied().chain([host]);
+/// Returns whether a client's host matches an account's host pattern. `localhost` also matches the loopback
+/// addresses.
+fn host_matches(pattern: &str, host: &str) -> bool {
+    let loopback_names: &[&str] = if host == "localhost" { &["localhost", "127.0.0.1", "::1"] } else { &[] };
+    let names = loopback_names.iter().copied().chain([host]);
     names.into_iter().any(|name| match pattern.split_once('/') {
         Some((network, mask)) => in_network(network, mask, name),
         None => like_matches(&name.to_lowercase(), &pattern.to_lowercase(), Some('\\'), None),
@@ -265,54 +267,60 @@ fn in_network(network: &str, mask: &str, host: &str) -> bool {
     host.to_bits() & mask == network.to_bits()
 }
 
-/// What is kept of a password: digests, each of a digest, with which the plugins' challenges can be checked.
+/// The stored password hashes against which authentication plugins verify a client's challenge response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credential {
-    /// `mysql_native_password`'s: SHA-1 of the SHA-1. Without any digest there is no password.
+    /// The `mysql_native_password` hash, SHA1(SHA1(password)). An account without any hash has no password.
     pub native: Option<[u8; 20]>,
-    /// `caching_sha2_password`'s: SHA-256 of the SHA-256.
+    /// The `caching_sha2_password` hash, SHA256(SHA256(password)).
     pub sha2: Option<[u8; 32]>,
-    /// What that plugin shows. Of a hash from another server nothing else is known until its user has logged in.
+    /// The salted hash that `caching_sha2_password` displays. For an account imported from another server, it
+    /// is the only hash available until the user logs in.
     #[serde(default)]
-    pub salted: Option<Salted>,
-    /// Tokens of AWS's IAM are asked for, which only an instance that knows access keys takes.
+    pub salted: Option<SaltedHash>,
+    /// The account uses IAM database authentication, which works only on instances configured with access
+    /// keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub iam: bool,
 }
 
-/// How Aurora calls what checks them.
-pub const IAM: &str = "AWSAuthenticationPlugin";
+/// The name of Aurora's IAM authentication plugin.
+pub const IAM_PLUGIN: &str = "AWSAuthenticationPlugin";
 
 impl Credential {
-    /// Of an account that logs in with tokens.
-    pub fn of_iam() -> Self {
+    /// Returns the credential of an account that uses IAM authentication.
+    pub fn for_iam() -> Self {
         Self { iam: true, ..Self::default() }
     }
-    /// Of a password; an empty one is none.
+    /// Hashes a password. An empty string means no password.
     pub fn new(password: &str) -> Credential {
         if password.is_empty() {
             return Credential::default();
         }
         let native = Sha1::digest(Sha1::digest(password)).into();
-        Credential { native: Some(native), sha2: Some(twice(password.as_bytes())), ..Credential::default() }
+        Credential {
+            native: Some(native),
+            sha2: Some(double_sha256(password.as_bytes())),
+            ..Credential::default()
+        }
     }
-    /// The same with a hash that other servers take.
+    /// Like `new`, but also computes the salted hash that MySQL servers accept.
     pub fn with_salt(password: &str) -> Credential {
-        let salted = if password.is_empty() { None } else { Salted::new(password) };
+        let salted = if password.is_empty() { None } else { SaltedHash::new(password) };
         Credential { salted, ..Credential::new(password) }
     }
-    /// Whether it is that password's.
-    pub fn fits(&self, password: &str) -> bool {
+    /// Returns whether the plaintext password matches this credential.
+    pub fn verify_password(&self, password: &str) -> bool {
         let other = Credential::new(password);
         match (&self.native, &self.sha2, &self.salted) {
             (Some(_), ..) => self.native == other.native,
             (_, Some(_), _) => self.sha2 == other.sha2,
-            (.., Some(salted)) => salted.fits(password.as_bytes()),
+            (.., Some(salted)) => salted.verify(password.as_bytes()),
             _ => password.is_empty(),
         }
     }
-    /// From what SHOW CREATE USER says; `None` if it is no such thing.
-    pub fn from_text(text: &str) -> Option<Credential> {
+    /// Parses an authentication string as printed by SHOW CREATE USER; returns `None` if it is malformed.
+    pub fn from_auth_string(text: &str) -> Option<Credential> {
         fn bytes<const N: usize>(digits: &str) -> Option<[u8; N]> {
             let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
             let all: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
@@ -325,85 +333,82 @@ impl Credential {
             return Some(Credential { native: Some(bytes(digits)?), ..Credential::default() });
         }
         if text.starts_with("$A$") {
-            return Some(Credential { salted: Some(Salted::from_text(text)?), ..Credential::default() });
+            return Some(Credential { salted: Some(SaltedHash::parse(text)?), ..Credential::default() });
         }
         let (native, sha2) = text.strip_prefix("$B$")?.split_once('$')?;
         let native = if native.is_empty() { None } else { Some(bytes(native)?) };
         Some(Credential { native, sha2: Some(bytes(sha2)?), salted: None, ..Credential::default() })
     }
-    /// For SHOW CREATE USER and `mysql.user`.
-    pub fn text(&self) -> String {
+    /// Returns the authentication string for SHOW CREATE USER and `mysql.user`.
+    pub fn auth_string(&self) -> String {
         if self.iam {
             return "RDS".to_owned();
         }
         if let Some(salted) = &self.salted {
-            return salted.text().to_owned();
+            return salted.as_str().to_owned();
         }
-        let native = self.native.as_ref().map(|digest| hex_text(digest)).unwrap_or_default();
+        let native = self.native.as_ref().map(|digest| upper_hex(digest)).unwrap_or_default();
         match &self.sha2 {
-            Some(sha2) => format!("$B${native}${}", hex_text(sha2)),
+            Some(sha2) => format!("$B${native}${}", upper_hex(sha2)),
             None if native.is_empty() => native,
             None => format!("*{native}"),
         }
     }
-    /// The plugin that checks it.
+    /// Returns the name of the authentication plugin that verifies this credential.
     pub fn plugin(&self) -> &'static str {
         match (&self.native, &self.sha2, &self.salted) {
-            _ if self.iam => IAM,
+            _ if self.iam => IAM_PLUGIN,
             (Some(_), None, None) => "mysql_native_password",
             _ => "caching_sha2_password",
         }
     }
 }
 
-/// SHA-256 of the SHA-256.
-pub fn twice(password: &[u8]) -> [u8; 32] {
+pub fn double_sha256(password: &[u8]) -> [u8; 32] {
     Sha256::digest(Sha256::digest(password)).into()
 }
 
-/// Where a privilege holds.
+/// The object on which a privilege is granted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Level {
-    /// `*.*`.
+pub enum GrantLevel {
+    /// Global: `*.*`.
     Server,
     /// `db.*`; the name may be a pattern.
     Database(String),
     /// `db.table`.
     Table(String, String),
-    /// Some columns of a table.
+    /// One column: database, table and column name.
     Column(String, String, String),
-    /// A procedure, or a function (true).
+    /// A stored routine: database, name, and whether it is a function rather than a procedure.
     Routine(String, String, bool),
 }
 
-impl Level {
-    /// The letter of [`PRIVILEGES`].
-    pub fn letter(&self) -> char {
+impl GrantLevel {
+    /// Returns the letter that denotes this level in [`PRIVILEGES`].
+    pub fn code(&self) -> char {
         match self {
-            Level::Server => 's',
-            Level::Database(_) => 'd',
-            Level::Table(..) => 't',
-            Level::Column(..) => 'c',
-            Level::Routine(..) => 'r',
+            GrantLevel::Server => 's',
+            GrantLevel::Database(_) => 'd',
+            GrantLevel::Table(..) => 't',
+            GrantLevel::Column(..) => 'c',
+            GrantLevel::Routine(..) => 'r',
         }
     }
 }
 
-/// Privileges at a level.
+/// Privileges granted on one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// Where.
-    pub on: Level,
-    /// Which, with GRANT OPTION among them.
+    pub on: GrantLevel,
+    /// The granted privileges, including GRANT OPTION.
     pub privileges: Privileges,
 }
 
-/// An account, or a role, which is an account that nobody logs in with.
+/// A user account or a role. A role is an account that is not used to log in.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
-    /// Its name.
-    pub who: Who,
-    /// Its password.
+    #[serde(rename = "who")]
+    pub name: AccountName,
     pub credential: Credential,
     /// ACCOUNT LOCK.
     pub locked: bool,
@@ -411,59 +416,63 @@ pub struct Account {
     pub expired: bool,
     /// REQUIRE SSL.
     pub requires_tls: bool,
-    /// What it may do.
     pub grants: Vec<Grant>,
-    /// Roles, and whether it may pass them on.
-    pub roles: Vec<(Who, bool)>,
-    /// Those that a new session has.
-    pub default_roles: Vec<Who>,
-    /// COMMENT or ATTRIBUTE: JSON.
+    /// Granted roles, each with its WITH ADMIN OPTION flag.
+    pub roles: Vec<(AccountName, bool)>,
+    /// Roles that are active when a session starts.
+    pub default_roles: Vec<AccountName>,
+    /// The COMMENT or ATTRIBUTE clause, as JSON.
     #[serde(default)]
     pub attribute: Option<String>,
-    /// What it may use up.
-    #[serde(default, skip_serializing_if = "AccountRules::is_none")]
-    pub rules: AccountRules,
-    /// When its password became what it is: seconds since 1970.
+    /// Resource limits and password policy.
+    #[serde(default, skip_serializing_if = "AccountPolicy::is_default")]
+    #[serde(rename = "rules")]
+    pub policy: AccountPolicy,
+    /// Time of the last password change, in Unix seconds.
     #[serde(default)]
     pub password_changed: u64,
-    /// Of the administrator, whom the cluster's configuration names: what its password was there when a statement changed the
-    /// account. Once the configuration has another one, that counts.
+    /// For the administrator only: the password in the cluster configuration when a statement last altered
+    /// the account. If the configured password changes later, it overrides the stored one.
     #[serde(default)]
-    pub configured: Option<Credential>,
+    #[serde(rename = "configured")]
+    pub configured_credential: Option<Credential>,
 }
 
 impl Account {
-    /// Who may do everything.
+    /// Creates the administrator account, which has all privileges.
     pub fn administrator(user: &str, password: &str) -> Account {
-        let grants = vec![Grant { on: Level::Server, privileges: Privileges::ALL.and(Privileges::GRANT) }];
+        let grants =
+            vec![Grant { on: GrantLevel::Server, privileges: Privileges::ALL.union(Privileges::GRANT) }];
         Account {
-            who: Who::new(user, "%"),
-            configured: Some(Credential::new(password)),
+            name: AccountName::new(user, "%"),
+            configured_credential: Some(Credential::new(password)),
             credential: Credential::with_salt(password),
             grants,
             ..Account::default()
         }
     }
-    /// Whether its password has to be another one by now: seconds since 1970.
+    /// Returns whether the password has expired at `now` (Unix seconds).
     pub fn is_expired(&self, now: u64) -> bool {
         const DAY: u64 = 24 * 3600;
-        let lasts = self.rules.password_days.filter(|days| *days > 0).map(|days| u64::from(days) * DAY);
-        self.expired || lasts.is_some_and(|lasts| now > self.password_changed + lasts)
+        let lifetime_secs =
+            self.policy.password_days.filter(|days| *days > 0).map(|days| u64::from(days) * DAY);
+        self.expired || lifetime_secs.is_some_and(|lifetime_secs| now > self.password_changed + lifetime_secs)
     }
-    pub fn grant(&mut self, on: &Level, privileges: Privileges) {
+    pub fn grant(&mut self, on: &GrantLevel, privileges: Privileges) {
         match self.grants.iter_mut().find(|grant| grant.on == *on) {
-            Some(grant) => grant.privileges = grant.privileges.and(privileges),
+            Some(grant) => grant.privileges = grant.privileges.union(privileges),
             None => self.grants.push(Grant { on: on.clone(), privileges }),
         }
     }
-    /// Takes privileges away, those on a table also from its columns; false if there were none at that level.
-    pub fn revoke(&mut self, on: &Level, privileges: Privileges) -> bool {
-        let covers = |granted: &Level| match (on, granted) {
-            (Level::Table(database, table), Level::Column(d, t, _)) => (database, table) == (d, t),
-            (Level::Column(database, table, column), Level::Column(d, t, c)) => {
+    /// Revokes privileges; revoking on a table also revokes on its columns. Returns false if there was no
+    /// grant at that level.
+    pub fn revoke(&mut self, on: &GrantLevel, privileges: Privileges) -> bool {
+        let covers = |granted: &GrantLevel| match (on, granted) {
+            (GrantLevel::Table(database, table), GrantLevel::Column(d, t, _)) => (database, table) == (d, t),
+            (GrantLevel::Column(database, table, column), GrantLevel::Column(d, t, c)) => {
                 (database, table) == (d, t) && column.eq_ignore_ascii_case(c)
             }
-            (Level::Routine(database, name, function), Level::Routine(d, n, f)) => {
+            (GrantLevel::Routine(database, name, function), GrantLevel::Routine(d, n, f)) => {
                 (database, function) == (d, f) && name.to_lowercase() == n.to_lowercase()
             }
             _ => on == granted,
@@ -475,11 +484,11 @@ impl Account {
         self.grants.retain(|grant| !grant.privileges.is_empty());
         found
     }
-    /// SHOW GRANTS.
+    /// Returns the output lines of SHOW GRANTS.
     pub fn show_grants(&self) -> Vec<String> {
-        let to = self.who.quoted();
+        let to = self.name.quoted();
         let quote = |name: &str| format!("`{}`", name.replace('`', "``"));
-        let option = |privileges: Privileges| match privileges.has(Privileges::GRANT) {
+        let option = |privileges: Privileges| match privileges.contains(Privileges::GRANT) {
             true => " WITH GRANT OPTION",
             false => "",
         };
@@ -490,10 +499,10 @@ impl Account {
                 some => some.names().collect::<Vec<_>>().join(", "),
             }
         };
-        let server = self.grants.iter().find(|grant| grant.on == Level::Server);
+        let server = self.grants.iter().find(|grant| grant.on == GrantLevel::Server);
         let server = server.map_or(Privileges::NONE, |grant| grant.privileges);
         let dynamic = server.dynamic();
-        // MySQL 8 names them all here, however many.
+        // At the global level MySQL 8 lists every privilege instead of printing ALL PRIVILEGES.
         let fixed = named(server.without(dynamic), Privileges::NONE);
         let mut lines = vec![format!("GRANT {fixed} ON *.* TO {to}{}", option(server))];
         if !dynamic.is_empty() {
@@ -502,19 +511,21 @@ impl Account {
         }
         let mut below = Vec::new();
         for Grant { on, privileges } in &self.grants {
-            let all = Privileges::of_level(on.letter());
-            let (order, what, place) = match on {
-                Level::Server | Level::Column(..) => continue,
-                Level::Database(database) => (0, named(*privileges, all), format!("{}.*", quote(database))),
-                Level::Table(database, table) => {
-                    let columns = self.column_lists(database, table);
-                    let what = match columns.is_empty() {
-                        true => named(*privileges, all),
-                        false => in_order(*privileges, &columns),
-                    };
-                    (1, what, format!("{}.{}", quote(database), quote(table)))
+            let all = Privileges::valid_at_level(on.code());
+            let (order, privilege_list, target) = match on {
+                GrantLevel::Server | GrantLevel::Column(..) => continue,
+                GrantLevel::Database(database) => {
+                    (0, named(*privileges, all), format!("{}.*", quote(database)))
                 }
-                Level::Routine(database, name, function) => {
+                GrantLevel::Table(database, table) => {
+                    let columns = self.column_grant_lists(database, table);
+                    let privilege_list = match columns.is_empty() {
+                        true => named(*privileges, all),
+                        false => format_table_privileges(*privileges, &columns),
+                    };
+                    (1, privilege_list, format!("{}.{}", quote(database), quote(table)))
+                }
+                GrantLevel::Routine(database, name, function) => {
                     let kind = if *function { "FUNCTION" } else { "PROCEDURE" };
                     (
                         2,
@@ -523,15 +534,17 @@ impl Account {
                     )
                 }
             };
-            below.push((order, format!("GRANT {what} ON {place} TO {to}{}", option(*privileges))));
+            below.push((order, format!("GRANT {privilege_list} ON {target} TO {to}{}", option(*privileges))));
         }
-        // Tables of which only columns are granted.
+        // Tables that have only column-level grants.
         for Grant { on, .. } in &self.grants {
-            let Level::Column(database, table, _) = on else { continue };
-            let whole = Level::Table(database.clone(), table.clone());
-            let columns = in_order(Privileges::NONE, &self.column_lists(database, table));
+            let GrantLevel::Column(database, table, _) = on else { continue };
+            let table_level = GrantLevel::Table(database.clone(), table.clone());
+            let columns =
+                format_table_privileges(Privileges::NONE, &self.column_grant_lists(database, table));
             let line = format!("GRANT {columns} ON {}.{} TO {to}", quote(database), quote(table));
-            if !self.grants.iter().any(|grant| grant.on == whole) && !below.contains(&(1, line.clone())) {
+            if !self.grants.iter().any(|grant| grant.on == table_level) && !below.contains(&(1, line.clone()))
+            {
                 below.push((1, line));
             }
         }
@@ -548,22 +561,22 @@ impl Account {
         }
         lines
     }
-    /// Privileges with the columns that they are for: `UPDATE (`a`, `b`)`.
-    fn column_lists(&self, database: &str, table: &str) -> Vec<(&'static str, String)> {
+    /// Returns each column-level privilege with its column list, such as ``UPDATE (`a`, `b`)``.
+    fn column_grant_lists(&self, database: &str, table: &str) -> Vec<(&'static str, String)> {
         let mut of: Vec<(&str, Privileges)> = Vec::new();
         for grant in &self.grants {
-            if let Level::Column(d, t, column) = &grant.on
+            if let GrantLevel::Column(d, t, column) = &grant.on
                 && (d.as_str(), t.as_str()) == (database, table)
             {
                 of.push((column, grant.privileges));
             }
         }
         of.sort_by_key(|(column, _)| *column);
-        let lists = Privileges::of_level('c').names().filter_map(|name| {
+        let lists = Privileges::valid_at_level('c').names().filter_map(|name| {
             let privilege = Privileges::by_name(name)?;
             let columns: Vec<String> = of
                 .iter()
-                .filter(|(_, has)| has.has(privilege))
+                .filter(|(_, has)| has.contains(privilege))
                 .map(|(column, _)| format!("`{}`", column.replace('`', "``")))
                 .collect();
             (!columns.is_empty()).then(|| (name, format!("{name} ({})", columns.join(", "))))
@@ -572,61 +585,64 @@ impl Account {
     }
 }
 
-/// Privileges on a table and on columns of it, one after the other as MySQL has them.
-fn in_order(whole: Privileges, columns: &[(&str, String)]) -> String {
-    let each = Privileges::of_level('t').names().flat_map(|name| {
-        let whole = whole.names().find(|has| *has == name).map(str::to_owned);
-        whole
+/// Formats table-level and column-level privileges as one list, in MySQL's order.
+fn format_table_privileges(table_level: Privileges, columns: &[(&str, String)]) -> String {
+    let each = Privileges::valid_at_level('t').names().flat_map(|name| {
+        let table_level = table_level.names().find(|has| *has == name).map(str::to_owned);
+        table_level
             .into_iter()
             .chain(columns.iter().filter(move |(of, _)| *of == name).map(|(_, list)| list.clone()))
     });
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// Every account.
+/// All accounts, sorted with the most specific host pattern first.
 #[derive(Clone, Debug, Default)]
 pub struct Accounts(Vec<Account>);
 
 impl Accounts {
-    /// The accounts in the catalog, the server's own, and the administrator that the cluster's configuration names.
+    /// Combines the accounts in the catalog with the built-in accounts and the configured administrator.
     pub fn new(mut all: Vec<Account>, administrator: &Account) -> Accounts {
-        match all.iter_mut().find(|account| account.who == administrator.who) {
-            Some(kept) if kept.configured != administrator.configured => {
-                kept.credential.clone_from(&administrator.credential);
-                (kept.locked, kept.expired) = (false, false);
+        match all.iter_mut().find(|account| account.name == administrator.name) {
+            Some(stored) if stored.configured_credential != administrator.configured_credential => {
+                stored.credential.clone_from(&administrator.credential);
+                (stored.locked, stored.expired) = (false, false);
             }
             Some(_) => {}
             None => all.push(administrator.clone()),
         }
-        for own in server_accounts() {
-            if !all.iter().any(|account| account.who == own.who) {
-                all.push(own);
+        for builtin in builtin_accounts() {
+            if !all.iter().any(|account| account.name == builtin.name) {
+                all.push(builtin);
             }
         }
-        all.sort_by(|a, b| b.who.narrowness().cmp(&a.who.narrowness()).then(b.who.user.cmp(&a.who.user)));
+        all.sort_by(|a, b| {
+            b.name.host_specificity().cmp(&a.name.host_specificity()).then(b.name.user.cmp(&a.name.user))
+        });
         Accounts(all)
     }
     pub fn iter(&self) -> impl Iterator<Item = &Account> {
         self.0.iter()
     }
-    pub fn get(&self, who: &Who) -> Option<&Account> {
-        self.0.iter().find(|account| account.who == *who)
+    pub fn get(&self, who: &AccountName) -> Option<&Account> {
+        self.0.iter().find(|account| account.name == *who)
     }
-    /// The account of a user who comes from a host: the one whose host is the narrowest.
-    pub fn of(&self, user: &str, host: &str) -> Option<&Account> {
-        self.0.iter().find(|account| account.who.fits(user, host))
+    /// Returns the matching account with the most specific host pattern.
+    pub fn find_for_login(&self, user: &str, host: &str) -> Option<&Account> {
+        self.0.iter().find(|account| account.name.matches_client(user, host))
     }
-    /// Whether an account has SYSTEM_USER, itself or through any role that it could activate.
-    pub fn is_system_user(&self, who: &Who) -> bool {
-        let roles: Vec<Who> =
+    /// Returns whether an account has SYSTEM_USER, directly or through any role that it could activate.
+    pub fn is_system_user(&self, who: &AccountName) -> bool {
+        let roles: Vec<AccountName> =
             self.get(who).iter().flat_map(|it| &it.roles).map(|(role, _)| role.clone()).collect();
-        self.rights(who, &roles).on_server().has(Privileges::SYSTEM_USER)
+        self.effective_privileges(who, &roles).global().contains(Privileges::SYSTEM_USER)
     }
-    /// What an account may do with these of its roles, and theirs.
-    pub fn rights(&self, who: &Who, roles: &[Who]) -> Rights {
-        let mut rights = Rights::default();
-        let mut todo: Vec<&Who> = vec![who];
-        let mut done: Vec<&Who> = Vec::new();
+    /// Returns the privileges of an account with the given roles active, including roles granted to those
+    /// roles.
+    pub fn effective_privileges(&self, who: &AccountName, roles: &[AccountName]) -> EffectivePrivileges {
+        let mut rights = EffectivePrivileges::default();
+        let mut todo: Vec<&AccountName> = vec![who];
+        let mut done: Vec<&AccountName> = Vec::new();
         while let Some(next) = todo.pop() {
             if done.contains(&next) {
                 continue;
@@ -634,7 +650,7 @@ impl Accounts {
             done.push(next);
             let Some(account) = self.get(next) else { continue };
             rights.add_account(account);
-            let active = |role: &&(Who, bool)| next != who || roles.contains(&role.0);
+            let active = |role: &&(AccountName, bool)| next != who || roles.contains(&role.0);
             todo.extend(account.roles.iter().filter(active).map(|(role, _)| role));
         }
         rights
@@ -646,22 +662,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_narrowest_host_is_taken() {
-        let account = |host: &str| Account { who: Who::new("bob", host), ..Account::default() };
+    fn most_specific_host_pattern_wins() {
+        let account = |host: &str| Account { name: AccountName::new("bob", host), ..Account::default() };
         let hosts = ["%", "10.1.%", "10.1.2.3", "192.168.0.0/255.255.0.0", "localhost", "10.9.8.0/24"];
         let all = Accounts::new(hosts.map(account).into(), &Account::administrator("admin", "x"));
-        let of = |host: &str| all.of("bob", host).map(|account| account.who.host.as_str());
+        let of = |host: &str| all.find_for_login("bob", host).map(|account| account.name.host.as_str());
         assert_eq!(of("10.1.2.3"), Some("10.1.2.3"));
         assert_eq!(of("10.1.2.4"), Some("10.1.%"));
         assert_eq!(of("192.168.7.7"), Some("192.168.0.0/255.255.0.0"));
         assert_eq!(of("10.9.8.7"), Some("10.9.8.0/24"));
         assert_eq!(of("localhost"), Some("localhost"));
         assert_eq!(of("1.2.3.4"), Some("%"));
-        assert!(all.of("eve", "localhost").is_none());
+        assert!(all.find_for_login("eve", "localhost").is_none());
     }
 
     #[test]
-    fn patterns_fit_as_like_does() {
+    fn host_patterns_match_like_sql_like() {
         for (pattern, text, fits) in [
             ("a%", "abc", true),
             ("a%c", "abcbc", true),
@@ -677,39 +693,42 @@ mod tests {
     }
 
     #[test]
-    fn a_credential_is_the_same_after_it_was_shown() {
+    fn credential_round_trips_through_auth_string() {
         let native = Credential { sha2: None, ..Credential::new("secret") };
         for credential in [Credential::new("secret"), Credential::default(), native] {
-            assert_eq!(Credential::from_text(&credential.text()), Some(credential));
+            assert_eq!(Credential::from_auth_string(&credential.auth_string()), Some(credential));
         }
-        assert_eq!(Credential::from_text("$A$005$salted"), None);
-        let salted = Credential::from_text(&Credential::with_salt("secret").text()).expect("a hash");
-        assert!(salted.fits("secret") && !salted.fits("other") && salted.native.is_none());
-        // As every MySQL has it.
+        assert_eq!(Credential::from_auth_string("$A$005$salted"), None);
+        let salted =
+            Credential::from_auth_string(&Credential::with_salt("secret").auth_string()).expect("a hash");
+        assert!(
+            salted.verify_password("secret") && !salted.verify_password("other") && salted.native.is_none()
+        );
+        // The hash that MySQL produces.
         let known = "*14E65567ABDB5135D0CFD9A70B3032C179A49EE7";
-        assert_eq!(Credential { sha2: None, ..Credential::new("secret") }.text(), known);
+        assert_eq!(Credential { sha2: None, ..Credential::new("secret") }.auth_string(), known);
     }
 
     #[test]
-    fn roles_count_once_they_are_active() {
-        let on = Level::Database("shop".to_owned());
+    fn only_active_roles_grant_privileges() {
+        let on = GrantLevel::Database("shop".to_owned());
         let role = |name: &str, privileges, roles| Account {
-            who: Who::new(name, "%"),
+            name: AccountName::new(name, "%"),
             grants: vec![Grant { on: on.clone(), privileges }],
             roles,
             ..Account::default()
         };
         let reader = role("reader", Privileges::SELECT, Vec::new());
-        let writer = role("writer", Privileges::INSERT, vec![(reader.who.clone(), false)]);
+        let writer = role("writer", Privileges::INSERT, vec![(reader.name.clone(), false)]);
         let bob = Account {
-            who: Who::new("bob", "%"),
-            roles: vec![(writer.who.clone(), false)],
+            name: AccountName::new("bob", "%"),
+            roles: vec![(writer.name.clone(), false)],
             ..Account::default()
         };
-        let (who, active) = (bob.who.clone(), writer.who.clone());
+        let (who, active) = (bob.name.clone(), writer.name.clone());
         let all = Accounts::new(vec![reader, writer, bob], &Account::administrator("admin", "x"));
-        assert!(all.rights(&who, &[]).on_database("shop").is_empty());
-        let both = Privileges::SELECT.and(Privileges::INSERT);
-        assert_eq!(all.rights(&who, &[active]).on_table("shop", "t"), both);
+        assert!(all.effective_privileges(&who, &[]).on_database("shop").is_empty());
+        let both = Privileges::SELECT.union(Privileges::INSERT);
+        assert_eq!(all.effective_privileges(&who, &[active]).on_table("shop", "t"), both);
     }
 }

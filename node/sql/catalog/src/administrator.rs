@@ -1,4 +1,5 @@
-//! The administrator, whom the cluster's configuration names. It may give another password while the instance runs.
+//! The administrator account defined by the cluster configuration. Its password can change while the instance
+//! runs.
 
 use std::sync::Arc;
 
@@ -6,19 +7,19 @@ use node_locks::RwLock;
 
 use crate::accounts::Account;
 
-/// The account as the configuration has it now.
+/// The currently configured administrator account.
 pub struct Administrator(RwLock<Arc<Account>>);
 
 impl Administrator {
     pub fn new(account: Account) -> Self {
         Self(RwLock::new(Arc::new(account)))
     }
-    pub fn now(&self) -> Arc<Account> {
+    pub fn current(&self) -> Arc<Account> {
         self.0.read().clone()
     }
-    /// Whether it is as it was then.
-    pub fn is_still(&self, then: &Arc<Account>) -> bool {
-        Arc::ptr_eq(&self.0.read(), then)
+    /// Returns whether the account has not been replaced since `previous` was read.
+    pub fn is_current(&self, previous: &Arc<Account>) -> bool {
+        Arc::ptr_eq(&self.0.read(), previous)
     }
     pub fn set(&self, account: Account) {
         *self.0.write() = Arc::new(account);

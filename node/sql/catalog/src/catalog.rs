@@ -1,165 +1,175 @@
-//! Definitions of tables and databases, and what a statement may look up of them. `schema` keeps them.
+//! Table and database definitions, and the `Catalog` trait through which statements look them up.
 
 use std::sync::Arc;
 
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 use serde::{Deserialize, Serialize};
 
-use crate::accounts::{Accounts, Rights, Who};
-use crate::forms;
+use crate::accounts::{AccountName, Accounts, EffectivePrivileges};
+use crate::event_schedule::EventDef;
+use crate::format_versions;
 use crate::partitions::Partitioning;
-use crate::program::{Compiled, Program};
-use crate::schedule::Scheduled;
-use crate::statistics::Statistics;
-use crate::store::{Key, OpenTransaction};
+use crate::row_store::{Key, OpenTransaction};
+use crate::statistics::TableStatistics;
+use crate::stored_program::{CompiledRoutine, StoredProgram};
 
-/// A column's default.
+/// A column's DEFAULT clause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Default {
-    /// `DEFAULT NULL`, written or implied.
+pub enum ColumnDefault {
+    /// `DEFAULT NULL`, explicit or implied.
     Null,
     /// A literal as text; it is converted to the column's type when used.
     Literal(String),
     /// `CURRENT_TIMESTAMP[(fsp)]`.
     CurrentTimestamp,
-    /// `DEFAULT (expression)`: MySQL's text.
+    /// `DEFAULT (expression)`, as SQL text.
     Expression(String),
 }
 
-/// `GENERATED ALWAYS AS (expression)`. Its values are stored in either case.
+/// `GENERATED ALWAYS AS (expression)`. Values are stored for both VIRTUAL and STORED columns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Generated {
-    /// MySQL's text.
+pub struct GeneratedColumn {
+    /// The expression as SQL text.
     pub expression: String,
-    /// STORED, not VIRTUAL.
+    /// True for STORED, false for VIRTUAL.
     pub stored: bool,
 }
 
 /// A CHECK constraint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Check {
+pub struct CheckConstraint {
     pub name: String,
-    /// MySQL's text.
+    /// The condition as SQL text.
     pub expression: String,
     pub enforced: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnDef {
-    /// Its name as written.
+    /// The column name, in its original letter case.
     pub name: String,
     pub ty: ColumnType,
     /// False for NOT NULL.
     pub nullable: bool,
-    /// None: no default (1364 when it is left out of an INSERT).
-    pub default: Option<Default>,
+    /// `None` means no default: omitting the column from an INSERT raises error 1364.
+    pub default: Option<ColumnDefault>,
     pub auto_increment: bool,
     pub on_update_now: bool,
     pub comment: String,
-    /// Number within the table that never changes and is never used again: names the column in stored rows.
+    /// Identifies the column in stored rows. Unique within the table; never changed or reused.
     #[serde(default)]
     pub id: u32,
-    /// What the column is, as text, in rows that were stored before it was added; `None`: NULL.
+    /// The column's value, as text, in rows stored before the column was added; `None` means NULL.
     #[serde(default)]
-    pub added_with: Option<String>,
+    #[serde(rename = "added_with")]
+    pub backfill_value: Option<String>,
     #[serde(default)]
-    pub generated: Option<Generated>,
-    /// INVISIBLE: `*` does not show it, and an INSERT without a list of columns does not give it.
+    pub generated: Option<GeneratedColumn>,
+    /// INVISIBLE: the column is omitted from `SELECT *` and from an INSERT without a column list.
     #[serde(default)]
     pub invisible: bool,
-    /// It was given a character set or a collation, which is shown even if the table has the same.
+    /// The column was declared with a character set or collation, which is displayed even if it equals the
+    /// table's.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub own_collation: bool,
+    #[serde(rename = "own_collation")]
+    pub explicit_collation: bool,
 }
 
-/// The name of a column that only an index has: for `KEY ((expression))`. The expression follows.
-pub const OF_INDEX: &str = "!hidden!";
+/// Name prefix of the hidden column behind a functional index, `KEY ((expression))`. The rest of the name is
+/// the expression.
+pub const FUNCTIONAL_COLUMN_PREFIX: &str = "!hidden!";
 
 impl ColumnDef {
-    /// The expression, if only an index has the column.
-    pub fn of_index(&self) -> Option<&str> {
-        self.name.strip_prefix(OF_INDEX)
+    /// Returns the indexed expression if this is the hidden column of a functional index.
+    pub fn functional_index_expression(&self) -> Option<&str> {
+        self.name.strip_prefix(FUNCTIONAL_COLUMN_PREFIX)
     }
-    /// Whether it stands for `CAST(… AS … ARRAY)` in an index: it is computed otherwise than its name says.
+    /// Returns whether this column backs a multi-valued index, `CAST(… AS … ARRAY)`. Its generation
+    /// expression then differs from the one in its name.
     pub fn is_multi_valued(&self) -> bool {
-        self.of_index().zip(self.generated.as_ref()).is_some_and(|(said, by)| said != by.expression)
+        self.functional_index_expression()
+            .zip(self.generated.as_ref())
+            .is_some_and(|(declared, by)| declared != by.expression)
     }
-    /// A column that may be NULL and defaults to it.
+    /// Creates a nullable column with DEFAULT NULL.
     pub fn new(name: impl Into<String>, ty: ColumnType) -> Self {
         Self {
             name: name.into(),
             ty,
             nullable: true,
-            default: Some(Default::Null),
+            default: Some(ColumnDefault::Null),
             auto_increment: false,
             on_update_now: false,
             comment: String::new(),
             id: 0,
-            added_with: None,
+            backfill_value: None,
             generated: None,
             invisible: false,
-            own_collation: false,
+            explicit_collation: false,
         }
     }
-    /// A NOT NULL column without a default.
-    pub fn required(name: impl Into<String>, ty: ColumnType) -> Self {
+    /// Creates a NOT NULL column without a default.
+    pub fn not_null(name: impl Into<String>, ty: ColumnType) -> Self {
         Self { nullable: false, default: None, ..Self::new(name, ty) }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexDef {
-    /// Its number within the table: 1 is the primary key's.
+    /// The index ID, unique within the table. The primary key has ID 1.
     pub id: u32,
-    /// Its name: `PRIMARY` for the primary key.
+    /// The index name; `PRIMARY` for the primary key.
     pub name: String,
     /// Ordinals into [`TableDef::columns`].
     pub columns: Vec<usize>,
-    /// Prefix length in characters or bytes of each column (`KEY (name(10))`); may be empty: none has one.
+    /// Prefix length of each column in characters or bytes (`KEY (name(10))`). May be empty if no column has
+    /// a prefix.
     #[serde(default)]
     pub prefixes: Vec<Option<u32>>,
-    /// Which columns were said to be DESC; may be empty: none was. Shown only: entries are read in either direction.
+    /// Which columns were declared DESC; may be empty if none was. For display only, because indexes can be
+    /// scanned in either direction.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub descending: Vec<bool>,
-    /// UNIQUE or the primary key.
+    /// True for UNIQUE indexes and the primary key.
     pub unique: bool,
     pub primary: bool,
-    /// Finds rows by the words in its columns.
+    /// A FULLTEXT index.
     #[serde(default)]
     pub fulltext: bool,
-    /// Of a geometry. It has no entries: whoever looks for places reads the rows.
+    /// A SPATIAL index. It stores no entries; spatial queries scan the table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spatial: bool,
-    /// WITH PARSER ngram: by each two letters that stand side by side, instead of words.
+    /// WITH PARSER ngram: indexes pairs of adjacent characters instead of words.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ngram: bool,
     #[serde(default)]
     pub comment: String,
-    /// No query is planned with it.
+    /// INVISIBLE: the query planner ignores the index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub invisible: bool,
-    /// It came with a foreign key, and goes when another index begins with its columns ([`crate::indexes::needed_indexes`]).
+    /// The index was created implicitly for a foreign key, and is dropped when another index starts with its
+    /// columns ([`crate::indexes::needed_indexes`]).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub generated: bool,
-    /// USING BTREE was said. Shown only: all are.
+    /// The index was declared USING BTREE. For display only.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub btree: bool,
 }
 
 impl IndexDef {
-    /// Whether a foreign key of these columns can find its rows with it.
-    pub fn serves(&self, columns: &[usize]) -> bool {
-        let whole = self.prefixes.iter().take(columns.len()).all(Option::is_none);
-        self.is_ordered() && whole && self.columns.starts_with(columns)
+    /// Returns whether the index can be used to look up rows for a foreign key on these columns.
+    pub fn supports_foreign_key(&self, columns: &[usize]) -> bool {
+        let no_prefixes = self.prefixes.iter().take(columns.len()).all(Option::is_none);
+        self.is_ordered() && no_prefixes && self.columns.starts_with(columns)
     }
-    /// Whether its entries are in the order of its columns' values.
+    /// Returns whether the index entries are sorted by column value.
     pub fn is_ordered(&self) -> bool {
         !self.fulltext && !self.spatial
     }
-    /// Whether it finds the same rows in the same order as the other.
-    pub fn is_twin(&self, other: &Self) -> bool {
+    /// Returns whether both indexes return the same rows in the same order.
+    pub fn is_duplicate_of(&self, other: &Self) -> bool {
         let does = |index: &Self| (index.unique, index.primary, index.fulltext);
         does(self) == does(other)
             && self.columns == other.columns
@@ -168,60 +178,61 @@ impl IndexDef {
     }
 }
 
-/// Whether a table can be used.
+/// The availability of a table during schema changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, std::default::Default)]
 pub enum TableState {
     #[default]
     Public,
-    /// A long change is under way: reads only.
+    /// A multi-transaction schema change is in progress, so writes are refused.
     ReadOnly,
-    /// It is made by CREATE TABLE … SELECT, and its rows are not there yet: only the sessions of the instance that does so
-    /// know it.
+    /// CREATE TABLE … SELECT is still inserting the rows. The table is visible only on the instance that runs
+    /// the statement.
     Unfilled,
 }
 
-/// A FOREIGN KEY.
+/// A FOREIGN KEY constraint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForeignKey {
     pub name: String,
-    /// Columns of this table, by name.
+    /// Names of the referencing columns.
     pub columns: Vec<String>,
-    /// The other table's database.
+    /// Database of the referenced table.
     pub parent_database: String,
     pub parent_table: String,
     pub parent_columns: Vec<String>,
-    /// `RESTRICT`, `CASCADE`, `SET NULL`, `NO ACTION`.
+    /// The referential action: `RESTRICT`, `CASCADE`, `SET NULL` or `NO ACTION`.
     pub on_delete: String,
     pub on_update: String,
 }
 
 /// How a parameter of a procedure is passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mode {
+pub enum ParameterMode {
     In,
     Out,
     InOut,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Parameter {
+pub struct RoutineParameter {
     pub name: String,
-    pub mode: Mode,
+    pub mode: ParameterMode,
     pub ty: ColumnType,
 }
 
-/// Character set of the client, collations of its connection and of the database when a program or a view was made.
+/// The client character set, connection collation and database collation in effect when a stored program or
+/// view was created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MadeWith {
+pub struct CreationContext {
     pub client: String,
     pub connection: String,
     pub database: String,
 }
 
-impl std::default::Default for MadeWith {
+impl std::default::Default for CreationContext {
     fn default() -> Self {
-        let usual = || Collation::default().name().to_owned();
-        Self { client: "utf8mb4".to_owned(), connection: usual(), database: usual() }
+        let default_name = || Collation::default().name().to_owned();
+        Self { client: "utf8mb4".to_owned(), connection: default_name(), database: default_name() }
     }
 }
 
@@ -230,37 +241,39 @@ impl std::default::Default for MadeWith {
 pub struct Routine {
     pub database: String,
     pub name: String,
-    pub parameters: Vec<Parameter>,
-    /// The type of a function; a procedure has none.
+    pub parameters: Vec<RoutineParameter>,
+    /// A function's return type; `None` for a procedure.
     pub returns: Option<ColumnType>,
-    /// MySQL's text, and what is written between the parameters and it.
+    /// The routine body as SQL text.
     pub body: String,
     pub characteristics: String,
     pub sql_mode: String,
     pub definer: String,
-    /// Seconds since 1970.
+    /// Creation time in Unix seconds.
     pub created: u64,
-    /// Its parameters as they were written.
+    /// The parameter list as written in the CREATE statement.
     #[serde(default)]
-    pub written: Option<String>,
+    #[serde(rename = "written")]
+    pub parameters_sql: Option<String>,
     #[serde(default)]
-    pub made_with: MadeWith,
+    #[serde(rename = "made_with")]
+    pub creation_context: CreationContext,
 }
 
-/// What is said of a routine between its parameters and its body; `None`: nothing.
+/// The characteristics between a routine's parameter list and its body. `None` means unspecified.
 #[derive(Clone, Debug, PartialEq, Eq, std::default::Default)]
-pub struct Characteristics {
+pub struct RoutineCharacteristics {
     /// `CONTAINS SQL`, `NO SQL`, `READS SQL DATA`, `MODIFIES SQL DATA`.
     pub data: Option<&'static str>,
     pub deterministic: Option<bool>,
-    /// SQL SECURITY INVOKER, not DEFINER.
+    /// True for SQL SECURITY INVOKER, false for DEFINER.
     pub invoker: Option<bool>,
     pub comment: Option<String>,
 }
 
-impl Characteristics {
-    /// With what is said later.
-    pub fn altered(self, by: Self) -> Self {
+impl RoutineCharacteristics {
+    /// Returns these characteristics, overridden by those that `by` specifies.
+    pub fn merge(self, by: Self) -> Self {
         Self {
             data: by.data.or(self.data),
             deterministic: by.deterministic.or(self.deterministic),
@@ -270,8 +283,8 @@ impl Characteristics {
     }
 }
 
-impl std::fmt::Display for Characteristics {
-    /// As SHOW CREATE PROCEDURE has them: what is usual is not shown.
+impl std::fmt::Display for RoutineCharacteristics {
+    /// Formats the characteristics as SHOW CREATE PROCEDURE does, omitting defaults.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let comment = self.comment.as_ref().filter(|comment| !comment.is_empty());
         let parts = [
@@ -284,9 +297,9 @@ impl std::fmt::Display for Characteristics {
     }
 }
 
-/// When a trigger runs.
+/// The kind of row change that fires a trigger.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Event {
+pub enum TriggerEvent {
     #[default]
     Insert,
     Update,
@@ -296,50 +309,52 @@ pub enum Event {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trigger {
     pub name: String,
-    /// BEFORE, not AFTER.
+    /// True for BEFORE, false for AFTER.
     pub before: bool,
-    pub event: Event,
+    pub event: TriggerEvent,
     pub body: String,
     pub sql_mode: String,
     pub definer: String,
     pub created: u64,
     #[serde(default)]
-    pub made_with: MadeWith,
+    #[serde(rename = "made_with")]
+    pub creation_context: CreationContext,
 }
 
-/// What a view shows.
+/// A view definition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// MySQL's text of the query.
+    /// The query as SQL text.
     pub query: String,
-    /// Names given to its columns; none: those of the query.
+    /// Explicit column names; if empty, the query's column names are used.
     pub columns: Vec<String>,
-    /// The default database, and the `sql_mode`, that the text was written with.
+    /// The default database when the view was created.
     pub database: Option<String>,
     pub sql_mode: String,
-    /// Who made it: `user@host`.
+    /// The definer, as `user@host`.
     pub definer: String,
-    /// SQL SECURITY INVOKER: the rights of whoever reads it count.
+    /// SQL SECURITY INVOKER: privileges are checked for the invoking user.
     #[serde(default)]
     pub invoker: bool,
     /// WITH CHECK OPTION.
     #[serde(default)]
     pub check: Option<CheckOption>,
-    /// Rows can be changed through it.
+    /// Whether rows can be modified through the view.
     #[serde(default)]
     pub updatable: bool,
-    /// ALGORITHM = TEMPTABLE: what it shows is never changed through it.
+    /// ALGORITHM = TEMPTABLE, which makes the view non-updatable.
     #[serde(default)]
     pub temptable: bool,
-    /// ALGORITHM = MERGE, which is done where it can be anyway.
+    /// ALGORITHM = MERGE. Views are merged whenever possible, even without it.
     #[serde(default)]
     pub merge: bool,
     #[serde(default)]
-    pub made_with: MadeWith,
+    #[serde(rename = "made_with")]
+    pub creation_context: CreationContext,
 }
 
 impl View {
-    /// How it was said to be read.
+    /// Returns the declared ALGORITHM.
     pub fn algorithm(&self) -> ViewAlgorithm {
         match (self.temptable, self.merge) {
             (true, _) => ViewAlgorithm::Temptable,
@@ -352,16 +367,16 @@ impl View {
 /// ALGORITHM of a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ViewAlgorithm {
-    /// Whatever is possible.
+    /// The server chooses the algorithm.
     Undefined,
-    /// Its query becomes part of the one around it.
+    /// The view's query is merged into the outer query.
     Merge,
-    /// Its rows are read first.
+    /// The view's rows are materialized first.
     Temptable,
 }
 
 impl ViewAlgorithm {
-    /// In upper case.
+    /// Returns the uppercase SQL keyword.
     pub fn name(self) -> &'static str {
         match self {
             Self::Undefined => "UNDEFINED",
@@ -371,17 +386,17 @@ impl ViewAlgorithm {
     }
 }
 
-/// Which conditions a row must fulfil that is written through a view.
+/// WITH CHECK OPTION: which conditions a row written through a view must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CheckOption {
-    /// The view's own.
+    /// Check this view's condition.
     Local,
-    /// Those of the views below it, too.
+    /// Also check the conditions of the underlying views.
     Cascaded,
 }
 
 impl CheckOption {
-    /// In upper case.
+    /// Returns the uppercase SQL keyword.
     pub fn name(self) -> &'static str {
         match self {
             Self::Local => "LOCAL",
@@ -392,25 +407,28 @@ impl CheckOption {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, std::default::Default)]
 pub struct TableDef {
-    /// Its number, never used again; begins the keys of its rows. 0: it is computed, or being created.
+    /// The table ID, which prefixes its row keys and is never reused. 0 for a virtual table or one that is
+    /// being created.
     pub id: u32,
     pub database: String,
     pub name: String,
     pub columns: Vec<ColumnDef>,
-    /// Its indexes. The primary key is the first; a table without one has a hidden key and no index here
-    /// that is `primary`.
+    /// The indexes, primary key first. A table without a primary key uses a hidden row key, which is not
+    /// listed here.
     pub indexes: Vec<IndexDef>,
-    /// The smallest AUTO_INCREMENT value to give out, where the table has been told one.
+    /// The AUTO_INCREMENT table option: the smallest value to allocate.
     pub auto_increment: Option<u64>,
-    /// How often ALTER TABLE has told it one: what instances have given out before that does not count any more.
+    /// How many times ALTER TABLE has set AUTO_INCREMENT. Each time invalidates the counters that instances
+    /// held before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub renumbered: Option<u64>,
+    #[serde(rename = "renumbered")]
+    pub auto_increment_resets: Option<u64>,
     /// Default collation of columns.
     pub collation: Collation,
     pub comment: String,
-    /// The ENGINE shown: `InnoDB`.
+    /// The displayed ENGINE name, such as `InnoDB`.
     pub engine: String,
-    /// Grows with every change of the table.
+    /// Incremented on every change to the definition.
     pub version: u64,
     #[serde(default)]
     pub state: TableState,
@@ -421,81 +439,88 @@ pub struct TableDef {
     #[serde(default)]
     pub foreign_keys: Vec<ForeignKey>,
     #[serde(default)]
-    pub checks: Vec<Check>,
-    /// In the order in which they run.
+    pub checks: Vec<CheckConstraint>,
+    /// Triggers in execution order.
     #[serde(default)]
     pub triggers: Vec<Trigger>,
-    /// It is a view: its columns are what they were when it was made.
+    /// Set for a view. Its columns are those that its query had at creation time.
     #[serde(default)]
     pub view: Option<View>,
-    /// Seconds since 1970 when it was created.
+    /// Creation time in Unix seconds.
     #[serde(default)]
     pub created: u64,
     /// PARTITION BY.
     #[serde(default)]
     pub partitioning: Option<Partitioning>,
-    /// It is temporary: what the catalog calls it, as its name hides other tables from one session only.
+    /// For a temporary table, its internal name in the catalog. Its SQL name shadows other tables in one
+    /// session only.
     #[serde(default)]
     pub temporary: Option<String>,
-    /// Options that are kept to be shown: `ROW_FORMAT` and the like, with their values.
+    /// Table options that are only displayed, such as `ROW_FORMAT`, with their values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,
-    /// Of columns by their names: JSON, as `information_schema.COLUMN_STATISTICS` has it.
+    /// Histograms by column name, in the JSON format of `information_schema.COLUMN_STATISTICS`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub histograms: Vec<(String, String)>,
-    /// How its indexes sort texts: [`WEIGHTS`] of the build that made them.
+    /// The [`COLLATION_VERSION`] of the release that built the table's indexes.
     #[serde(default)]
-    pub weights: u8,
+    #[serde(rename = "weights")]
+    pub collation_version: u8,
 }
 
-/// Grows whenever collations order or compare any letters otherwise than before. A table with a new one has a new form
-/// ([`TableDef::form`]), and gets it once all instances read that.
-pub const WEIGHTS: u8 = 3;
+/// Incremented whenever a collation changes how it orders or compares characters. A table with a new
+/// collation version has a new format version ([`TableDef::format_version`]), and is upgraded once all
+/// instances can read that format.
+pub const COLLATION_VERSION: u8 = 3;
 
-/// Since which [`WEIGHTS`] a collation orders texts as it does now.
-fn ordered_since(collation: Collation) -> u8 {
+/// Returns the [`COLLATION_VERSION`] in which a collation's sort order last changed.
+fn sort_order_version(collation: Collation) -> u8 {
     if collation.name() == "latin1_general_cs" { 3 } else { 2 }
 }
 
 impl TableDef {
-    /// Whether texts can be looked for in an index: an earlier release may have sorted them otherwise.
-    pub fn is_current(&self, index: &IndexDef) -> bool {
+    /// Returns whether an index can be used for string lookups. An earlier release may have sorted it
+    /// differently.
+    pub fn has_current_sort_order(&self, index: &IndexDef) -> bool {
         let collations = index.columns.iter().filter_map(|column| self.columns[*column].ty.collation());
-        collations.map(ordered_since).all(|since| self.weights >= since)
+        collations.map(sort_order_version).all(|since| self.collation_version >= since)
     }
-    /// Whether one of its indexes is not current. Such a table is read by the others, and written once it has been stored
-    /// anew (`ddl`).
-    pub fn is_outdated(&self) -> bool {
-        self.weights < WEIGHTS && !self.indexes.iter().all(|index| self.is_current(index))
+    /// Returns whether any index has an outdated sort order. Reads then use the other indexes, and writes are
+    /// possible once the table has been rebuilt (`ddl`).
+    pub fn needs_index_rebuild(&self) -> bool {
+        self.collation_version < COLLATION_VERSION
+            && !self.indexes.iter().all(|index| self.has_current_sort_order(index))
     }
-    /// The lowest of the [`forms`] that has all of what the definition says.
-    pub fn form(&self) -> u8 {
+    /// Returns the lowest format version that can represent this definition.
+    pub fn format_version(&self) -> u8 {
         let mut types = self.columns.iter().map(|column| &column.ty);
-        let is_later = |ty: &ColumnType| match ty.collation() {
-            Some(collation) => collation.info().new,
+        let is_extended_type = |ty: &ColumnType| match ty.collation() {
+            Some(collation) => collation.info().needs_extended_format,
             None => matches!(ty, ColumnType::Geometry { .. }),
         };
         match self.state {
-            _ if self.collation.info().new || types.any(is_later) => forms::LATER_TYPES,
-            _ if self.columns.iter().any(ColumnDef::is_multi_valued) => forms::LATER_TYPES,
-            TableState::Public | TableState::ReadOnly => forms::FIRST,
-            TableState::Unfilled => forms::UNFILLED_TABLES,
+            _ if self.collation.info().needs_extended_format || types.any(is_extended_type) => {
+                format_versions::EXTENDED_TYPES
+            }
+            _ if self.columns.iter().any(ColumnDef::is_multi_valued) => format_versions::EXTENDED_TYPES,
+            TableState::Public | TableState::ReadOnly => format_versions::INITIAL,
+            TableState::Unfilled => format_versions::UNFILLED_TABLES,
         }
     }
-    /// Its name in the catalog.
+    /// Returns the name under which the table is stored in the catalog.
     pub fn stored_name(&self) -> &str {
         self.temporary.as_deref().unwrap_or(&self.name)
     }
-    /// The ordinal of a column, whatever the case of its letters.
+    /// Returns the ordinal of a column, matching its name case-insensitively.
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name))
     }
     pub fn index(&self, name: &str) -> Option<&IndexDef> {
         self.indexes.iter().find(|i| i.name.eq_ignore_ascii_case(name))
     }
-    /// Its indexes in the order in which MySQL keeps them: unique ones come first, FULLTEXT last, and those of columns that
-    /// are computed when they are read behind others of their kind.
-    pub fn shown_indexes(&self) -> Vec<&IndexDef> {
+    /// Returns the indexes in MySQL's order: unique indexes first, FULLTEXT last, and indexes on virtual
+    /// columns after others of the same kind.
+    pub fn indexes_in_display_order(&self) -> Vec<&IndexDef> {
         let nullable = |index: &IndexDef| index.columns.iter().any(|column| self.columns[*column].nullable);
         let is_virtual = |index: &IndexDef| {
             let mut columns = index.columns.iter().map(|column| &self.columns[*column]);
@@ -503,30 +528,33 @@ impl TableDef {
         };
         let mut indexes: Vec<&IndexDef> = self.indexes.iter().collect();
         indexes.sort_by_key(|index| {
-            let is_cut = index.prefixes.iter().any(Option::is_some);
-            let (nullable, cut) = (index.unique && nullable(index), index.unique && is_cut);
-            (!index.primary, !index.unique, nullable, cut, index.fulltext, is_virtual(index))
+            let has_prefix = index.prefixes.iter().any(Option::is_some);
+            let (nullable, prefixed) = (index.unique && nullable(index), index.unique && has_prefix);
+            (!index.primary, !index.unique, nullable, prefixed, index.fulltext, is_virtual(index))
         });
         indexes
     }
-    /// The primary key; `None` if the table has only a hidden one.
+    /// Returns the primary key, or `None` if the table has only a hidden row key.
     pub fn primary(&self) -> Option<&IndexDef> {
         self.indexes.iter().find(|i| i.primary)
     }
     pub fn auto_increment_column(&self) -> Option<usize> {
         self.columns.iter().position(|c| c.auto_increment)
     }
-    /// The flags of a column for the protocol (see [`node_sql_types::types::flags`]).
+    /// Returns a column's flags for the MySQL protocol (see [`node_sql_types::types::flags`]).
     pub fn column_flags(&self, ordinal: usize) -> u16 {
         use node_sql_types::types::flags;
         let column = &self.columns[ordinal];
         let mut all = node_sql_types::types::type_flags(&column.ty);
-        // Only what is computed from numbers is binary.
-        if matches!(column.ty.storage(), Storage::Integer | Storage::Real | Storage::Decimal) {
+        // Only computed numeric values have the BINARY flag; numeric columns do not.
+        if matches!(
+            column.ty.storage_class(),
+            StorageClass::Integer | StorageClass::Real | StorageClass::Decimal
+        ) {
             all &= !flags::BINARY;
         }
         if matches!(column.ty, ColumnType::Timestamp(_)) {
-            if column.on_update_now || column.default == Some(Default::CurrentTimestamp) {
+            if column.on_update_now || column.default == Some(ColumnDefault::CurrentTimestamp) {
                 all |= flags::TIMESTAMP;
             }
             if column.on_update_now {
@@ -543,13 +571,13 @@ impl TableDef {
             all |= flags::NO_DEFAULT_VALUE;
         }
         for index in &self.indexes {
-            let Some(place) = index.columns.iter().position(|&c| c == ordinal) else { continue };
+            let Some(position) = index.columns.iter().position(|&c| c == ordinal) else { continue };
             all |= flags::PART_KEY;
             all |= if index.primary {
                 flags::PRI_KEY
             } else if index.unique && index.columns.len() == 1 {
                 flags::UNIQUE_KEY
-            } else if place == 0 {
+            } else if position == 0 {
                 flags::MULTIPLE_KEY
             } else {
                 0
@@ -562,98 +590,105 @@ impl TableDef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseDef {
     pub name: String,
-    /// Default collation of its tables.
+    /// Default collation for new tables.
     pub collation: Collation,
 }
 
 impl DatabaseDef {
-    /// As [`TableDef::form`].
-    pub fn form(&self) -> u8 {
-        if self.collation.info().new { forms::LATER_TYPES } else { forms::FIRST }
+    /// Returns the lowest format version that can represent this definition.
+    pub fn format_version(&self) -> u8 {
+        if self.collation.info().needs_extended_format {
+            format_versions::EXTENDED_TYPES
+        } else {
+            format_versions::INITIAL
+        }
     }
 }
 
-/// Of a table's rows.
+/// Row statistics and counters of a table.
 #[derive(Clone, Debug, Default)]
-pub struct Counts {
-    /// About how many there are, and how many are alike.
-    pub statistics: Arc<Statistics>,
-    /// The next AUTO_INCREMENT value, once there was one.
-    pub next: Option<u64>,
-    /// When this instance has changed any last: microseconds since 1970.
-    pub changed_micros: Option<i64>,
+pub struct TableStats {
+    /// Estimated row count and index cardinalities.
+    pub statistics: Arc<TableStatistics>,
+    /// The next AUTO_INCREMENT value, if any value has been allocated.
+    pub next_auto_increment: Option<u64>,
+    /// When this instance last modified the table, in Unix microseconds.
+    pub last_modified_micros: Option<i64>,
 }
 
-/// What can be looked up while a statement is translated. Includes `information_schema` and the few
-/// tables of `mysql` and `performance_schema` that are computed (`information_schema`).
+/// Schema lookups available while a statement is planned. Includes `information_schema` and the virtual
+/// tables of `mysql` and `performance_schema`.
 pub trait Catalog {
-    /// What is known of a table's rows.
-    fn counts(&self, table: &TableDef) -> SqlResult<Counts>;
-    /// A table; `None` if there is none. Database names and table names are case-sensitive, except those
-    /// of `information_schema`.
+    /// Returns a table's row statistics.
+    fn table_stats(&self, table: &TableDef) -> SqlResult<TableStats>;
+    /// Looks up a table. Database and table names are case-sensitive, except in `information_schema`.
     fn table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>>;
-    /// The same, but for temporary tables: views show those that stay.
-    fn lasting_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>>;
-    /// The tables of a database in order of their names.
+    /// Looks up a table, ignoring temporary tables. Views resolve names this way.
+    fn permanent_table(&self, database: &str, table: &str) -> SqlResult<Option<Arc<TableDef>>>;
+    /// Returns the tables of a database, sorted by name.
     fn tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
-    /// The same without temporary ones, and with those that such hide.
-    fn lasting_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
-    /// The stored tables of a database, whether or not the session may see them.
+    /// Like `tables`, but omits temporary tables and includes the tables that they shadow.
+    fn permanent_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
+    /// Returns the stored tables of a database, regardless of the session's privileges.
     fn all_tables(&self, database: &str) -> SqlResult<Vec<Arc<TableDef>>>;
-    /// The accounts that are definers, each with a kind of object that it defines, such as "a view".
-    fn definers(&self) -> SqlResult<std::collections::HashMap<Who, &'static str>>;
-    /// Transactions of this instance that have locked something.
+    /// Returns the accounts that are definers, each with the kind of one object that it defines, such as "a
+    /// view".
+    fn definers(&self) -> SqlResult<std::collections::HashMap<AccountName, &'static str>>;
+    /// Returns the transactions on this instance that hold locks.
     fn open_transactions(&self) -> Vec<OpenTransaction>;
-    /// A row by its key, if it is committed.
-    fn row_of(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>>;
-    /// Every account.
+    /// Returns the committed row with the given key.
+    fn committed_row(&self, table: &TableDef, key: &Key) -> SqlResult<Option<Vec<Value>>>;
     fn accounts(&self) -> SqlResult<Arc<Accounts>>;
-    /// What an account may do with these of its roles.
-    fn rights(&self, who: &Who, roles: &[Who]) -> SqlResult<Arc<Rights>>;
-    /// A procedure or function; `None` if there is none.
-    fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<Compiled>>>;
-    /// The routines that the session may see, in order of their databases and names.
+    /// Returns the privileges of an account with the given roles active.
+    fn effective_privileges(
+        &self,
+        account: &AccountName,
+        roles: &[AccountName],
+    ) -> SqlResult<Arc<EffectivePrivileges>>;
+    /// Looks up a stored procedure or function.
+    fn routine(&self, database: &str, name: &str, function: bool) -> SqlResult<Option<Arc<CompiledRoutine>>>;
+    /// Returns the routines visible to the session, sorted by database and name.
     fn routines(&self) -> SqlResult<Vec<Routine>>;
-    /// Every event.
-    fn events(&self) -> SqlResult<Arc<Vec<Scheduled>>>;
-    /// When an event has last run, in seconds since 1970.
-    fn last_run(&self, event: &Scheduled) -> SqlResult<Option<i64>>;
-    /// What a table's triggers do, in their order.
-    fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<Program>>>;
-    /// The foreign keys that name a table.
-    fn children(&self, table: &TableDef) -> SqlResult<Arc<Vec<Child>>>;
-    /// Every database in order of their names.
+    /// Returns all scheduled events.
+    fn events(&self) -> SqlResult<Arc<Vec<EventDef>>>;
+    /// Returns when an event last ran, in Unix seconds.
+    fn last_run(&self, event: &EventDef) -> SqlResult<Option<i64>>;
+    /// Returns the compiled bodies of a table's triggers, in execution order.
+    fn triggers(&self, table: &TableDef) -> SqlResult<Arc<Vec<StoredProgram>>>;
+    /// Returns the foreign keys that reference a table.
+    fn referencing_foreign_keys(&self, table: &TableDef) -> SqlResult<Arc<Vec<ReferencingForeignKey>>>;
+    /// Returns all databases, sorted by name.
     fn databases(&self) -> SqlResult<Vec<DatabaseDef>>;
-    /// A database; `None` if there is none.
+    /// Looks up a database by name.
     fn database(&self, name: &str) -> SqlResult<Option<DatabaseDef>>;
 }
 
-/// A foreign key of another table, or of the same.
-pub struct Child {
+/// A foreign key together with its child table, which may also be the parent table.
+pub struct ReferencingForeignKey {
     pub table: Arc<TableDef>,
-    /// Which of its foreign keys.
+    /// Index into the child table's `foreign_keys`.
     pub key: usize,
 }
 
-impl Child {
+impl ReferencingForeignKey {
     pub fn key(&self) -> &ForeignKey {
         &self.table.foreign_keys[self.key]
     }
-    /// Whether it changes with its parent.
-    pub fn follows(&self) -> bool {
+    /// Returns whether changes to the parent propagate to the child (CASCADE or SET NULL).
+    pub fn cascades(&self) -> bool {
         [&self.key().on_delete, &self.key().on_update]
             .iter()
             .any(|it| matches!(&***it, "CASCADE" | "SET NULL"))
     }
 }
 
-/// The ordinals of columns by their names.
-pub fn places(table: &TableDef, names: &[String]) -> Vec<usize> {
+/// Returns the ordinals of the named columns, skipping unknown names.
+pub fn column_ordinals(table: &TableDef, names: &[String]) -> Vec<usize> {
     names.iter().filter_map(|name| table.column(name)).collect()
 }
 
-/// 1059 for more characters than a name may have.
-pub fn check_length(name: &str) -> SqlResult<()> {
+/// Fails with error 1059 if an identifier is longer than 64 characters.
+pub fn check_identifier_length(name: &str) -> SqlResult<()> {
     match name.chars().count() > 64 {
         true => Err(SqlError::new(1059, format!("Identifier name '{name}' is too long"))),
         false => Ok(()),

@@ -1,8 +1,7 @@
-//! What statements, functions and computed tables may know of the session they run in, and of the instance
-//! around it.
+//! Session and instance state available to statements, SQL functions and virtual tables.
 //!
-//! One thread at a time runs a session, so the lock around [`SessionState`] is never waited for; it is there
-//! because SQLite's functions must be `Send`.
+//! Only one thread runs a session at a time, so the mutex around [`SessionState`] is never contended. It
+//! exists because SQLite functions must be `Send`.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -10,46 +9,45 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use node_locks::large::Held;
+use node_locks::large::MemoryReservation;
 use node_locks::{Condvar, Mutex};
-use node_sql_types::error::{Given, SqlError, SqlResult};
+use node_sql_types::error::{ConditionItems, SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-use crate::accounts::{Account, Usage, Who};
+use crate::accounts::{Account, AccountName, ResourceUsage};
 use crate::administrator::Administrator;
-use crate::again::Before;
-use crate::door::{Door, Forwarder, Origin};
-use crate::faults::Fault;
-use crate::fulltext::RowCounts;
+use crate::faults::InjectedFault;
+use crate::forwarding::{ForwardedSession, Forwarder, ForwardingEndpoint};
+use crate::fulltext::RowCountCache;
 use crate::named_locks::NamedLocks;
-use crate::performance::Performance;
-use crate::plan::{LockedTable, Scope};
+use crate::performance_schema::PerformanceSchema;
+use crate::plan::{LockedTable, VariableScope};
 use crate::profiling::Profiles;
-use crate::salted::Logins;
-use crate::statistics::AllStatistics;
-use crate::status::Counters;
-use crate::table_locks::TableLocks;
-use crate::variables::{GlobalVariables, SetTo, Variables};
+use crate::retry::UserVariableUndo;
+use crate::sha_crypt::LoginCache;
+use crate::statistics::StatisticsCache;
+use crate::status::StatusCounters;
+use crate::table_locks::MetadataLockManager;
+use crate::variables::{AssignedValue, GlobalVariables, SessionVariables};
 use crate::xa::Xid;
 
-/// A connection, as SHOW PROCESSLIST has it.
+/// A row of SHOW PROCESSLIST.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessInfo {
-    /// The connection's number.
+    /// The connection ID.
     pub id: u64,
-    /// User name.
     pub user: String,
     /// `host:port` of the client.
     pub host: String,
     /// Default database.
     pub database: Option<String>,
-    /// `Query`, `Sleep`, …
+    /// The current command, such as `Query` or `Sleep`.
     pub command: String,
-    /// Seconds in that state.
+    /// Seconds spent in the current state.
     pub seconds: u64,
-    /// The statement.
+    /// The text of the running statement.
     pub info: Option<String>,
-    /// Whether it speaks TLS.
+    /// Whether the connection uses TLS.
     pub encrypted: bool,
 }
 
@@ -60,335 +58,331 @@ pub struct ReplicaHostStatus {
     pub server_id: String,
     /// `MASTER_SESSION_ID` for writers, an identifier otherwise.
     pub session_id: String,
-    /// When it was last heard of: microseconds since 1970.
+    /// When the instance last reported its status, in Unix microseconds.
     pub last_update_micros: i64,
-    /// Replica lag in milliseconds.
     pub replica_lag_ms: f64,
     /// CPU use in percent.
     pub cpu: f64,
-    /// The lowest position it has read.
+    /// The log position up to which the instance has received changes.
     pub highest_lsn_received: u64,
 }
 
-/// What the process around the sessions provides. All methods may be called from any thread.
+/// Services that the server process provides to SQL sessions. All methods may be called from any thread.
 pub trait Host: Send + Sync + 'static {
-    /// This instance's name (`@@aurora_server_id`).
+    /// Returns this instance's name (`@@aurora_server_id`).
     fn server_id(&self) -> String;
-    /// True in multi-master mode.
+    /// Returns whether the cluster is in multi-master mode.
     fn multi_master(&self) -> bool;
-    /// Names this instance's time as a writer: no other one, before or after, has the same number.
-    fn reign(&self) -> u64;
-    /// Whether an instance is still the writer that it was under that number.
-    fn reigns(&self, server_id: &str, reign: u64) -> bool;
-    /// Whether every instance of the cluster reads this form of what is stored ([`crate::forms`]).
-    fn all_read(&self, form: u8) -> bool;
-    /// Every connection.
+    /// Returns a number that uniquely identifies this instance's current term as a writer.
+    fn writer_term(&self) -> u64;
+    /// Returns whether the named instance is still a writer in the given term.
+    fn is_current_writer(&self, server_id: &str, writer_term: u64) -> bool;
+    /// Returns whether every instance in the cluster can read this catalog format version
+    /// ([`crate::format_versions`]).
+    fn all_support_format(&self, format_version: u8) -> bool;
+    /// Returns all client connections.
     fn processes(&self) -> Vec<ProcessInfo>;
-    /// Every instance of the cluster.
+    /// Returns the status of every instance in the cluster.
     fn replicas(&self) -> Vec<ReplicaHostStatus>;
-    /// Kills a query or a connection; false if there is no such connection.
+    /// Kills a query or a connection. Returns false if the connection does not exist.
     fn kill(&self, id: u64, connection: bool) -> bool;
-    /// Brings about a fault of this instance, or of storage nodes as it meets them.
-    fn fail(&self, fault: &Fault) -> SqlResult<()>;
-    /// How many storage nodes the volume has; each is one disk of ALTER SYSTEM SIMULATE.
+    /// Injects a fault into this instance or into its communication with storage nodes.
+    fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()>;
+    /// Returns the number of storage nodes. ALTER SYSTEM SIMULATE treats each as one disk.
     fn storage_nodes(&self) -> u64;
-    /// SHOW GLOBAL STATUS, beyond what sessions count: `(name, value)`.
+    /// Returns `(name, value)` rows for SHOW GLOBAL STATUS, in addition to the counters that sessions
+    /// maintain.
     fn status(&self) -> Vec<(String, String)>;
-    /// A way to the writer.
-    fn forwarder(&self, door: &Door) -> SqlResult<Box<dyn Forwarder>>;
+    /// Opens a write-forwarding connection to the writer.
+    fn connect_to_writer(&self, endpoint: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>>;
 }
 
-/// What is the same for all sessions of an instance.
-pub struct Instance {
-    /// The process around.
+/// State shared by all sessions of an instance.
+pub struct InstanceState {
+    /// The server process that hosts the sessions.
     pub host: Arc<dyn Host>,
-    /// Global variables.
+    /// Global system variables.
     pub variables: Arc<GlobalVariables>,
-    /// Whom the cluster's configuration names: may do everything.
+    /// The administrator account from the cluster configuration.
     pub administrator: Arc<Administrator>,
-    /// What it counts of its sessions.
-    pub counters: Counters,
-    /// Passwords that have been seen.
-    pub logins: Logins,
-    /// Tables that are still to be stored anew, while this instance writes.
+    /// Status counters aggregated over all sessions.
+    pub counters: StatusCounters,
+    /// Cache of verified passwords.
+    pub login_cache: LoginCache,
+    /// Number of tables whose indexes still need rebuilding; maintained while this instance is a writer.
     pub outdated_tables: AtomicUsize,
-    /// Numbers of the tables that sessions are at a long change of.
-    pub changing: Mutex<HashSet<u32>>,
-    /// Databases and names of the tables that sessions fill.
-    pub filling: Mutex<HashSet<(String, String)>>,
-    pub locks: NamedLocks,
-    pub tables: TableLocks,
-    pub row_counts: RowCounts,
-    pub statistics: AllStatistics,
-    /// Replicas' sessions that this instance writes for, by the connection that they use.
-    pub forwarded: Mutex<HashMap<u64, Origin>>,
-    /// Of XA transactions that sessions work on.
-    pub branches: Mutex<HashSet<Xid>>,
-    pub performance: Performance,
-    /// What accounts have used of what they may.
-    pub usage: Usage,
+    /// IDs of tables on which a session is running a multi-transaction schema change.
+    pub tables_in_ddl: Mutex<HashSet<u32>>,
+    /// Database and name of each table that CREATE TABLE … SELECT is populating.
+    pub tables_being_filled: Mutex<HashSet<(String, String)>>,
+    pub named_locks: NamedLocks,
+    pub table_locks: MetadataLockManager,
+    pub row_counts: RowCountCache,
+    pub statistics: StatisticsCache,
+    /// Replica sessions that forward writes to this instance, by local connection ID.
+    pub forwarded_sessions: Mutex<HashMap<u64, ForwardedSession>>,
+    /// XIDs of the XA transactions that are attached to a session.
+    pub active_xids: Mutex<HashSet<Xid>>,
+    pub performance: PerformanceSchema,
+    /// Per-account usage, checked against resource limits.
+    pub usage: ResourceUsage,
 }
 
-impl Instance {
-    /// With these variables.
+impl InstanceState {
     pub fn new(host: Arc<dyn Host>, variables: GlobalVariables, administrator: Account) -> Self {
-        let measures = variables.get("performance_schema").is_ok_and(|on| on == Value::Int(1));
+        let performance_schema_enabled =
+            variables.get("performance_schema").is_ok_and(|on| on == Value::Int(1));
         Self {
             host,
-            performance: Performance::new(measures),
-            usage: Usage::default(),
+            performance: PerformanceSchema::new(performance_schema_enabled),
+            usage: ResourceUsage::default(),
             variables: Arc::new(variables),
             administrator: Arc::new(Administrator::new(administrator)),
-            counters: Counters::default(),
-            logins: Logins::default(),
+            counters: StatusCounters::default(),
+            login_cache: LoginCache::default(),
             outdated_tables: AtomicUsize::default(),
-            changing: Mutex::default(),
-            filling: Mutex::default(),
-            locks: NamedLocks::default(),
-            tables: TableLocks::default(),
-            row_counts: RowCounts::default(),
-            statistics: AllStatistics::default(),
-            forwarded: Mutex::default(),
-            branches: Mutex::default(),
+            tables_in_ddl: Mutex::default(),
+            tables_being_filled: Mutex::default(),
+            named_locks: NamedLocks::default(),
+            table_locks: MetadataLockManager::default(),
+            row_counts: RowCountCache::default(),
+            statistics: StatisticsCache::default(),
+            forwarded_sessions: Mutex::default(),
+            active_xids: Mutex::default(),
         }
     }
 }
 
-/// SHOW WARNINGS' levels.
+/// The severity of a condition in SHOW WARNINGS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
-    /// Note.
+pub enum WarningLevel {
     Note,
-    /// Warning.
     Warning,
-    /// Error.
     Error,
 }
 
 /// A row of SHOW WARNINGS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// How bad.
-    pub level: Level,
-    /// MySQL's number.
+    pub level: WarningLevel,
+    /// The MySQL error number.
     pub code: u16,
-    /// SQLSTATE.
     pub sqlstate: Cow<'static, str>,
-    /// Its text.
     pub message: String,
-    pub given: Given,
+    pub condition_items: ConditionItems,
 }
 
 impl Warning {
-    /// Of an error.
-    pub fn of(level: Level, error: &SqlError) -> Self {
-        let SqlError { code, sqlstate, message, given, then: _ } = error.clone();
-        Self { level, code, sqlstate, message, given }
+    pub fn from_error(level: WarningLevel, error: &SqlError) -> Self {
+        let SqlError { code, sqlstate, message, condition_items: given, effect: _ } = error.clone();
+        Self { level, code, sqlstate, message, condition_items: given }
     }
 }
 
-/// Whether the statement under way is to end: set from other threads.
+/// Lets other threads interrupt a session's running statement.
 #[derive(Debug, Default)]
-pub struct Kill {
+pub struct KillSignal {
     flag: Arc<AtomicBool>,
-    turn: Mutex<()>,
+    mutex: Mutex<()>,
     changed: Condvar,
 }
 
-impl Kill {
-    /// The flag, for the store.
+impl KillSignal {
+    /// Returns the shared kill flag, which the row store polls.
     pub fn flag(&self) -> Arc<AtomicBool> {
         self.flag.clone()
     }
-    /// The statement is to end.
+    /// Requests that the running statement be interrupted.
     pub fn set(&self) {
         self.flag.store(true, Ordering::SeqCst);
-        let _turn = self.turn.lock();
+        let _turn = self.mutex.lock();
         self.changed.notify_all();
     }
-    /// Whether the statement is to end. Cheap enough for each iteration of a loop.
+    /// Returns whether the statement was killed. Cheap enough to call on every loop iteration.
     pub fn is_set(&self) -> bool {
         self.flag.load(Ordering::Relaxed)
     }
-    /// Fails with 1317 if the statement is to end.
+    /// Fails with error 1317 if the statement was killed.
     pub fn check(&self) -> SqlResult<()> {
         if self.is_set() { Err(SqlError::interrupted()) } else { Ok(()) }
     }
-    /// A new command begins.
+    /// Clears the signal before a new command.
     pub fn clear(&self) {
         self.flag.store(false, Ordering::SeqCst);
     }
-    /// Waits that long; true if the statement was killed meanwhile.
+    /// Sleeps for `length`, waking early if the statement is killed. Returns true if it was killed.
     pub fn wait(&self, length: Duration) -> bool {
         let end = Instant::now() + length;
-        let (mut turn, mut over) = (self.turn.lock(), false);
+        let (mut turn, mut over) = (self.mutex.lock(), false);
         while !over && !self.flag.load(Ordering::SeqCst) {
             (turn, over) = self.changed.wait_until(turn, end);
         }
         self.flag.load(Ordering::SeqCst)
     }
-    /// Waits until the statement is killed, or until it is over, which [`Kill::over`] says; true if it was killed.
-    pub fn wait_unless(&self, over: &AtomicBool) -> bool {
-        let mut turn = self.turn.lock();
+    /// Blocks until the statement is killed or [`KillSignal::notify_finished`] is called. Returns true if it
+    /// was killed.
+    pub fn wait_until_finished(&self, over: &AtomicBool) -> bool {
+        let mut turn = self.mutex.lock();
         while !over.load(Ordering::SeqCst) && !self.flag.load(Ordering::SeqCst) {
             turn = self.changed.wait(turn);
         }
         !over.load(Ordering::SeqCst)
     }
-    /// See [`Kill::wait_unless`].
-    pub fn over(&self, over: &AtomicBool) {
+    /// Wakes [`KillSignal::wait_until_finished`] because the statement has finished.
+    pub fn notify_finished(&self, over: &AtomicBool) {
         over.store(true, Ordering::SeqCst);
-        let _turn = self.turn.lock();
+        let _turn = self.mutex.lock();
         self.changed.notify_all();
     }
 }
 
-/// What a session's statements and functions see and change.
+/// Per-session state that statements and SQL functions read and modify.
 #[derive(Clone)]
 pub struct SessionState {
-    /// CONNECTION_ID().
+    /// The value of CONNECTION_ID().
     pub connection_id: u64,
-    /// User name.
+    /// The user name that the client sent.
     pub user: String,
-    /// The client's host.
     pub client_host: String,
-    /// CURRENT_USER(): the account that logged in, or the definer of the program that is running.
-    pub account: Who,
-    /// While `account` is a definer: the account that logged in.
-    pub login: Option<Who>,
-    /// CURRENT_ROLE().
-    pub roles: Vec<Who>,
+    /// The value of CURRENT_USER(): the login account, or the definer of the running stored program.
+    pub account: AccountName,
+    /// The login account, saved while `account` is a definer.
+    pub login: Option<AccountName>,
+    /// The active roles, as returned by CURRENT_ROLE().
+    pub roles: Vec<AccountName>,
     /// TLS version and cipher suite.
     pub encryption: Option<(String, String)>,
-    /// What the client and the server compress by.
+    /// The negotiated protocol compression algorithm.
     pub compression: Option<&'static str>,
-    /// DATABASE().
+    /// The default database, as returned by DATABASE().
     pub database: Option<String>,
     /// System variables of the session.
-    pub variables: Variables,
-    /// `@name`, by lower-case name.
+    pub variables: SessionVariables,
+    /// User variables (`@name`), keyed by lowercase name.
     pub user_variables: HashMap<String, Value>,
-    /// Memory for large ones.
-    pub large_variables: Held,
-    /// Those of them that are decimals, which are texts there.
+    /// Memory reserved for large user variables.
+    pub variable_memory: MemoryReservation,
+    /// Names of user variables that hold decimals, which `user_variables` stores as strings.
     pub decimal_variables: HashSet<String>,
     /// LAST_INSERT_ID(): the first value generated by the last INSERT, or what `LAST_INSERT_ID(expr)` set.
     pub last_insert_id: u64,
-    /// Set by `LAST_INSERT_ID(expr)` during a statement; goes into its OK.
+    /// Set by `LAST_INSERT_ID(expr)` during a statement, and reported in its OK packet.
     pub last_insert_id_expr: Option<u64>,
-    /// RAND(n): where each call in the statement is in its sequence.
-    pub random: HashMap<i64, (u32, u32)>,
-    /// ROW_COUNT().
+    /// Generator state of each RAND(n) call in the current statement.
+    pub rand_states: HashMap<i64, (u32, u32)>,
+    /// The value of ROW_COUNT().
     pub row_count: i64,
-    /// FOUND_ROWS().
+    /// The value of FOUND_ROWS().
     pub found_rows: u64,
-    /// Rows that the client has got from the statement.
+    /// Rows sent to the client by the current statement.
     pub rows_sent: u64,
-    /// When the statement began: microseconds since 1970 (UTC).
+    /// Start time of the current statement, in Unix microseconds.
     pub statement_micros: i64,
-    /// SHOW WARNINGS: of the last statement that had any.
+    /// Conditions for SHOW WARNINGS, from the last statement that raised any.
     pub warnings: Vec<Warning>,
-    /// How many warnings there were, kept or not.
+    /// Total number of warnings, including those dropped because of `max_error_count`.
     pub warning_count: u64,
-    /// `@@warning_count` and `@@error_count`: of the statement before.
-    pub counted: (u64, u64),
-    /// RESIGNAL has raised another condition: the error stands beside those before it.
+    /// `@@warning_count` and `@@error_count` of the previous statement.
+    pub previous_warning_counts: (u64, u64),
+    /// RESIGNAL raised a new condition, so the error is appended to the earlier conditions.
     pub resignalled: bool,
-    /// Ends what the session waits for.
-    pub kill: Arc<Kill>,
-    /// An error raised in a function during the statement: what the client gets instead of SQLite's words.
+    /// Interrupts the session's statement and any wait in it.
+    pub kill: Arc<KillSignal>,
+    /// An error raised inside a SQL function. It is reported to the client instead of SQLite's message.
     pub error: Option<SqlError>,
-    /// The statement changes rows in strict mode: what would be a warning of a function fails it.
-    pub strict_change: bool,
-    /// The statement says IGNORE: errors that it may pass over are warnings.
-    pub ignores: bool,
-    /// The AUTO_INCREMENT values that the statement has reserved: of a table, from the first one so many.
-    pub reserved: Vec<(u32, u64, u64)>,
-    /// User variables as they were before what is under way.
-    pub before: Before,
-    /// The values of the query under way that are no parameters of SQLite's.
-    pub bound: Arc<Vec<Value>>,
-    /// Temporary tables by database and name: what the catalog calls them.
-    pub temporary: HashMap<(String, String), String>,
-    /// Parts of the expression under way, by their numbers.
-    pub kept: Vec<Value>,
-    /// SHOW PROFILES.
+    /// The statement modifies rows in strict mode, so warnings from functions become errors.
+    pub strict_dml: bool,
+    /// The statement has the IGNORE modifier, so ignorable errors become warnings.
+    pub ignore_errors: bool,
+    /// AUTO_INCREMENT ranges reserved by the statement: table ID, first value and count.
+    pub reserved_auto_increment: Vec<(u32, u64, u64)>,
+    /// Previous values of user variables, restored if the statement is retried.
+    pub variable_undo: UserVariableUndo,
+    /// Values of the running query that are not bound as SQLite parameters.
+    pub bound_values: Arc<Vec<Value>>,
+    /// Maps each temporary table's database and name to its internal name in the catalog.
+    pub temporary_tables: HashMap<(String, String), String>,
+    /// Saved subexpression results of the expression being evaluated, by slot number.
+    pub saved_values: Vec<Value>,
+    /// Statement history for SHOW PROFILES.
     pub profiles: Profiles,
-    /// LOCK TABLES: what the session may use.
-    pub locked: Option<Arc<Vec<LockedTable>>>,
+    /// The tables that the session may use while LOCK TABLES is in effect.
+    pub locked_tables: Option<Arc<Vec<LockedTable>>>,
 }
 
 impl SessionState {
-    /// `'user'@'host'`, as errors name it.
-    pub fn who(&self) -> String {
+    /// Returns `'user'@'host'` as it appears in error messages.
+    pub fn account_for_errors(&self) -> String {
         match self.login {
             Some(_) => self.account.grantee(),
             None => format!("'{}'@'{}'", self.user, self.client_host),
         }
     }
-    /// SET of a system variable.
-    pub fn set_variable(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<()> {
+    /// Assigns a system variable and records any resulting warning.
+    pub fn set_variable(&mut self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
         if let Some(warning) = self.variables.set(scope, name, to)? {
-            self.note(Level::Warning, &warning);
+            self.add_condition(WarningLevel::Warning, &warning);
         }
         if name.eq_ignore_ascii_case("last_insert_id") {
             self.last_insert_id = self.variables.get(name)?.text().parse().unwrap_or(0);
         }
         Ok(())
     }
-    /// Adds a warning to the statement's.
-    pub fn warn(&mut self, level: Level, code: u16, message: impl Into<String>) {
-        self.note(level, &SqlError::new(code, message));
+    /// Adds a warning to the current statement.
+    pub fn warn(&mut self, level: WarningLevel, code: u16, message: impl Into<String>) {
+        self.add_condition(level, &SqlError::new(code, message));
     }
-    /// What the text of a statement is warned of.
-    pub fn note_all(&mut self, warnings: &[SqlError]) {
+    /// Adds the warnings produced while parsing and planning a statement.
+    pub fn add_warnings(&mut self, warnings: &[SqlError]) {
         for warning in warnings {
-            // What is already so is no reason to worry.
-            self.note(if warning.code == 3084 { Level::Note } else { Level::Warning }, warning);
+            // Error 3084 reports a setting that is already in effect, so it is only a note.
+            self.add_condition(
+                if warning.code == 3084 { WarningLevel::Note } else { WarningLevel::Warning },
+                warning,
+            );
         }
     }
-    /// The same of an error that may have an SQLSTATE of its own.
-    pub fn note(&mut self, level: Level, error: &SqlError) {
-        if level == Level::Note && !self.variables.is_on("sql_notes") {
+    /// Records an error as a condition at the given level, preserving its SQLSTATE.
+    pub fn add_condition(&mut self, level: WarningLevel, error: &SqlError) {
+        if level == WarningLevel::Note && !self.variables.is_enabled("sql_notes") {
             return;
         }
-        if self.strict_change
-            && level == Level::Warning
+        if self.strict_dml
+            && level == WarningLevel::Warning
             && matches!(error.code, 1260 | 1264 | 1292 | 1301 | 1365 | 1411 | 1441 | 3020)
         {
             self.error.get_or_insert_with(|| error.clone());
         }
         self.warning_count += 1;
         if i64::try_from(self.warnings.len())
-            .is_ok_and(|kept| kept < self.variables.number("max_error_count"))
+            .is_ok_and(|kept| kept < self.variables.get_int("max_error_count"))
         {
-            self.warnings.push(Warning::of(level, error));
+            self.warnings.push(Warning::from_error(level, error));
         }
     }
-    /// Another statement begins, which may ask how many there were.
-    pub fn count_warnings(&mut self) {
-        let errors = self.warnings.iter().filter(|warning| warning.level == Level::Error).count();
-        self.counted = (self.warning_count, errors as u64);
+    /// Saves the warning and error counts so that the next statement can read them.
+    pub fn save_warning_counts(&mut self) {
+        let errors = self.warnings.iter().filter(|warning| warning.level == WarningLevel::Error).count();
+        self.previous_warning_counts = (self.warning_count, errors as u64);
     }
-    pub fn forget_warnings(&mut self) {
+    pub fn clear_warnings(&mut self) {
         self.warnings.clear();
         (self.warning_count, self.resignalled) = (0, false);
     }
 }
 
-/// A session's state together with its instance: what functions and computed tables capture.
+/// Handles to the session and instance state, captured by SQL functions and virtual tables.
 #[derive(Clone)]
-pub struct Context {
-    /// The session.
+pub struct SessionContext {
     pub session: Arc<Mutex<SessionState>>,
-    /// The instance.
-    pub instance: Arc<Instance>,
+    pub instance: Arc<InstanceState>,
 }
 
-impl Context {
-    /// What the plans of stored programs hold for, which sessions share: nothing if temporary tables may be in them.
-    pub fn shared_version(&self, catalog: u64) -> Option<u64> {
+impl SessionContext {
+    /// Returns the catalog version under which stored program plans may be shared between sessions, or `None`
+    /// if this session has temporary or locked tables.
+    pub fn plan_cache_version(&self, catalog: u64) -> Option<u64> {
         let session = self.session.lock();
-        (session.temporary.is_empty() && session.locked.is_none()).then_some(catalog)
+        (session.temporary_tables.is_empty() && session.locked_tables.is_none()).then_some(catalog)
     }
 }

@@ -1,63 +1,63 @@
-//! Values into columns: MySQL's conversions, with its errors in strict mode and its warnings otherwise.
+//! Converts values to column types as MySQL does, raising errors in strict mode and warnings otherwise.
 
 use std::borrow::Cow;
 use std::iter::{repeat, repeat_n};
 
-use node_sql_geometry::{Geometry, kind_of};
-use node_sql_types::charset::{Charset, first_misfit, fitted};
+use node_sql_geometry::{Geometry, geometry_kind};
+use node_sql_types::charset::{Charset, first_unrepresentable, replace_unrepresentable};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::json::{Json, Wrong};
+use node_sql_types::json::{Json, JsonParseError};
 use node_sql_types::numeric_order::{DecimalParts, decimal_parts};
 use node_sql_types::temporal::{
-    DateTime, MAX_TIME_MICROS, ZeroDates, begin_of_datetime, begin_of_time, date_digits, has_parts,
-    is_zero_date, odd_delimiter, parse_zero_date, time_text,
+    AllowedZeroDates, DateTime, MAX_TIME_MICROS, deprecated_delimiter_warning, format_time, has_date_fields,
+    is_zero_date, pad_date_number, parse_datetime_prefix, parse_time_prefix, parse_zero_date,
 };
-use node_sql_types::types::{ColumnType, GeometryKind, NO_MEMBER, Value};
-use node_sql_types::zone::{Zone, local};
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
+use node_sql_types::types::{ColumnType, GeometryKind, INVALID_ENUM_MARKER, Value};
 
 use crate::catalog::ColumnDef;
-use crate::context::Level;
+use crate::context::WarningLevel;
 
-/// What becomes of a value that does not fit.
-pub struct Conversion<'a> {
-    /// Errors, not warnings (strict mode, and not IGNORE).
+/// Converts values to column types, and decides how invalid or out-of-range values are reported.
+pub struct ColumnConverter<'a> {
+    /// Raise errors instead of warnings (strict mode without IGNORE).
     pub strict: bool,
-    /// The row within the statement, from 1.
+    /// The 1-based row number within the statement, for messages.
     pub row: usize,
-    /// The session's time zone; a TIMESTAMP is kept in UTC.
-    pub zone: Zone,
-    pub zeros: ZeroDates,
-    /// Gets warnings and notes.
-    pub warn: &'a mut dyn FnMut(Level, SqlError),
+    /// The session time zone. TIMESTAMP values are stored in UTC.
+    pub zone: SqlTimeZone,
+    pub zero_dates: AllowedZeroDates,
+    /// Callback that receives warnings and notes.
+    pub warn: &'a mut dyn FnMut(WarningLevel, SqlError),
 }
 
-impl Conversion<'_> {
-    /// A value that does not fit: an error, or a warning and the nearest that does.
-    fn misfit(&mut self, error: SqlError, nearest: Value) -> SqlResult<Value> {
+impl ColumnConverter<'_> {
+    /// Returns the error in strict mode; otherwise records a warning and returns the nearest valid value.
+    fn reject_or_warn(&mut self, error: SqlError, nearest: Value) -> SqlResult<Value> {
         if self.strict {
             return Err(error);
         }
-        (self.warn)(Level::Warning, error);
+        (self.warn)(WarningLevel::Warning, error);
         Ok(nearest)
     }
 
-    /// The same, where the warning says only that data was truncated.
-    fn cut(&mut self, error: SqlError, name: &str, nearest: Value) -> SqlResult<Value> {
+    /// Like `reject_or_warn`, but the warning is the generic "Data truncated".
+    fn reject_or_warn_truncated(&mut self, error: SqlError, name: &str, nearest: Value) -> SqlResult<Value> {
         let error = if self.strict { error } else { SqlError::truncated(name, self.row) };
-        self.misfit(error, nearest)
+        self.reject_or_warn(error, nearest)
     }
 
-    /// Something that says little is left out, in strict mode too.
-    fn note_cut(&mut self, name: &str) {
-        (self.warn)(Level::Note, SqlError::truncated(name, self.row));
+    /// Records a note about insignificant truncation, which is allowed even in strict mode.
+    fn note_truncated(&mut self, name: &str) {
+        (self.warn)(WarningLevel::Note, SqlError::truncated(name, self.row));
     }
 
-    /// Converts a value to a column's type. NULL stays NULL: whether that is allowed is not looked at here.
+    /// Converts a value to a column's type. NULL is returned unchanged; the caller checks nullability.
     ///
     /// # Errors
     ///
-    /// 1264, 1265, 1292, 1366, 1406, 3140 in strict mode.
+    /// Errors 1264, 1265, 1292, 1366, 1406 and 3140 in strict mode.
     pub fn convert(&mut self, value: Value, column: &ColumnDef) -> SqlResult<Value> {
         if value.is_null() {
             return Ok(Value::Null);
@@ -65,35 +65,38 @@ impl Conversion<'_> {
         let name = column.name.as_str();
         match &column.ty {
             ColumnType::Null => Ok(value),
-            ColumnType::Int { kind, unsigned, .. } => self.integer(&value, kind.range(*unsigned), name),
-            ColumnType::Bit(width) => self.bit(&value, *width, name),
-            ColumnType::Year => self.year(&value, name),
+            ColumnType::Int { kind, unsigned, .. } => {
+                self.convert_to_integer(&value, kind.range(*unsigned), name)
+            }
+            ColumnType::Bit(width) => self.convert_to_bit(&value, *width, name),
+            ColumnType::Year => self.convert_to_year(&value, name),
             ColumnType::Decimal { precision, scale, unsigned, .. } => {
-                self.decimal(&value, *precision, *scale, *unsigned, name)
+                self.convert_to_decimal(&value, *precision, *scale, *unsigned, name)
             }
             ColumnType::Float { unsigned, digits, .. } => {
-                let number = self.double(&value, *unsigned, *digits, f32::MAX.into(), name)?;
+                let number = self.convert_to_double(&value, *unsigned, *digits, f32::MAX.into(), name)?;
                 Ok(if let Value::Double(number) = number { f64::from(number as f32).into() } else { number })
             }
             ColumnType::Double { unsigned, digits, .. } => {
-                self.double(&value, *unsigned, *digits, f64::MAX, name)
+                self.convert_to_double(&value, *unsigned, *digits, f64::MAX, name)
             }
             ColumnType::Char { length, .. } => {
-                let mut text = self.characters(in_length(value, *length), column)?;
+                let mut text =
+                    self.convert_to_column_charset(fit_double_to_length(value, *length), column)?;
                 text.truncate(text.trim_end_matches(' ').len());
                 self.limit_characters(text, *length, name)
             }
             ColumnType::VarChar { length, .. } => {
-                let text = self.characters(in_length(value, *length), column)?;
+                let text = self.convert_to_column_charset(fit_double_to_length(value, *length), column)?;
                 self.limit_characters(text, *length, name)
             }
             ColumnType::Text { kind, .. } => {
-                let mut text = self.characters(value, column)?;
+                let mut text = self.convert_to_column_charset(value, column)?;
                 if text.len() <= kind.max_bytes() {
                     return Ok(Value::Text(text));
                 }
                 text.truncate(text.floor_char_boundary(kind.max_bytes()));
-                self.cut(SqlError::too_long(name, self.row), name, Value::Text(text))
+                self.reject_or_warn_truncated(SqlError::too_long(name, self.row), name, Value::Text(text))
             }
             ColumnType::Binary(length) => {
                 let mut padded = self.limit_bytes(value, *length as usize, name)?;
@@ -105,21 +108,22 @@ impl Conversion<'_> {
             }
             ColumnType::Blob(kind) => self.limit_bytes(value, kind.max_bytes(), name).map(Value::Bytes),
             ColumnType::Date | ColumnType::DateTime(_) | ColumnType::Timestamp(_) => {
-                self.date(&value, column)
+                self.convert_to_date(&value, column)
             }
-            ColumnType::Time(fsp) => self.time(&value, *fsp, name),
+            ColumnType::Time(fsp) => self.convert_to_time(&value, *fsp, name),
             ColumnType::Enum { labels, collation } => match enum_label(&value, labels, *collation) {
                 Some(label) => Ok(Value::Text(label)),
-                None => self.misfit(SqlError::truncated(name, self.row), no_member(labels).into()),
+                None => self
+                    .reject_or_warn(SqlError::truncated(name, self.row), invalid_enum_value(labels).into()),
             },
-            ColumnType::Set { labels, collation } => self.set(&value, labels, *collation, name),
-            ColumnType::Json => json(&value, name),
-            ColumnType::Geometry { kind, srid } => geometry(value, *kind, *srid, name),
+            ColumnType::Set { labels, collation } => self.convert_to_set(&value, labels, *collation, name),
+            ColumnType::Json => convert_json(&value, name),
+            ColumnType::Geometry { kind, srid } => convert_geometry(value, *kind, *srid, name),
         }
     }
 
-    /// The number that a value is or begins with, and what is wrong with the text that it is.
-    fn number(&self, value: &Value, kind: &str, name: &str) -> (DecimalParts, Option<SqlError>) {
+    /// Parses the numeric prefix of a value. Also returns an error if a string is not entirely numeric.
+    fn parse_number(&self, value: &Value, kind: &str, name: &str) -> (DecimalParts, Option<SqlError>) {
         let text = value.text();
         let (parts, garbage) = decimal_parts(text.as_bytes());
         let wrong = garbage && matches!(value, Value::Text(_) | Value::Bytes(_));
@@ -134,39 +138,48 @@ impl Conversion<'_> {
         (parts, error)
     }
 
-    fn integer(&mut self, value: &Value, (low, high): (i128, i128), name: &str) -> SqlResult<Value> {
+    fn convert_to_integer(
+        &mut self,
+        value: &Value,
+        (low, high): (i128, i128),
+        name: &str,
+    ) -> SqlResult<Value> {
         let (wide, wrong) = match value {
             Value::Int(v) => (i128::from(*v), None),
             Value::UInt(v) => (i128::from(*v), None),
-            // The even one of two that are as near, unlike a decimal.
+            // Doubles round half to even, unlike decimals.
             Value::Double(v) => (v.round_ties_even() as i128, None),
             other => {
-                let (parts, wrong) = self.number(other, "integer", name);
+                let (parts, wrong) = self.parse_number(other, "integer", name);
                 (rounded_integer(&parts), wrong)
             }
         };
         let nearest = integer_value(wide.clamp(low, high));
         match wrong {
             _ if !(low..=high).contains(&wide) => {
-                self.misfit(SqlError::out_of_range(name, self.row), nearest)
+                self.reject_or_warn(SqlError::out_of_range(name, self.row), nearest)
             }
-            Some(error) => self.misfit(error, nearest),
+            Some(error) => self.reject_or_warn(error, nearest),
             None => Ok(nearest),
         }
     }
 
-    fn bit(&mut self, value: &Value, width: u8, name: &str) -> SqlResult<Value> {
-        // A text is bits too.
+    fn convert_to_bit(&mut self, value: &Value, width: u8, name: &str) -> SqlResult<Value> {
+        // A string is interpreted as a big-endian bit string.
         let bits = |bytes: &[u8]| {
-            let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-            if bytes.len() - zeros > 8 { i128::MAX } else { i128::from(number_of_bytes(&bytes[zeros..])) }
+            let leading_zeros = bytes.iter().take_while(|byte| **byte == 0).count();
+            if bytes.len() - leading_zeros > 8 {
+                i128::MAX
+            } else {
+                i128::from(u64_from_be_bytes(&bytes[leading_zeros..]))
+            }
         };
         let number = match value {
             Value::Null => 0,
             Value::Int(v) => i128::from(*v as u64),
             Value::UInt(v) => i128::from(*v),
             Value::Double(v) => *v as i128,
-            // A number beyond SQLite's comes as its digits.
+            // An integer above `i64::MAX` arrives as a string of digits.
             Value::Text(text) if text.len() > 8 && text.parse::<u64>().is_ok() => text.parse().unwrap_or(0),
             Value::Text(text) => bits(text.as_bytes()),
             Value::Bytes(bytes) => bits(bytes),
@@ -179,34 +192,34 @@ impl Conversion<'_> {
             true => SqlError::too_long(name, self.row),
             false => SqlError::out_of_range(name, self.row),
         };
-        self.misfit(error, integer_value(high))
+        self.reject_or_warn(error, integer_value(high))
     }
 
-    fn year(&mut self, value: &Value, name: &str) -> SqlResult<Value> {
+    fn convert_to_year(&mut self, value: &Value, name: &str) -> SqlResult<Value> {
         let (number, wrong) = match value {
             Value::Double(number) => (*number as i128, None),
             other => {
-                let (parts, wrong) = self.number(other, "integer", name);
+                let (parts, wrong) = self.parse_number(other, "integer", name);
                 (rounded_integer(&parts), wrong)
             }
         };
         let year = match number {
-            // With four digits it is the year 0.
+            // The string '0000' is year 0; other zero strings mean 2000.
             0 if matches!(value, Value::Text(text) if text.len() != 4) && wrong.is_none() => 2000,
             0 => 0,
             1..=69 => number + 2000,
             70..=99 => number + 1900,
             1901..=2155 => number,
-            _ => return self.misfit(SqlError::out_of_range(name, self.row), Value::Int(0)),
+            _ => return self.reject_or_warn(SqlError::out_of_range(name, self.row), Value::Int(0)),
         };
         let year = Value::Int(year as i64);
         match wrong {
-            Some(error) => self.misfit(error, year),
+            Some(error) => self.reject_or_warn(error, year),
             None => Ok(year),
         }
     }
 
-    fn decimal(
+    fn convert_to_decimal(
         &mut self,
         value: &Value,
         precision: u8,
@@ -214,33 +227,34 @@ impl Conversion<'_> {
         unsigned: bool,
         name: &str,
     ) -> SqlResult<Value> {
-        let (parts, wrong) = self.number(value, "decimal", name);
+        let (parts, wrong) = self.parse_number(value, "decimal", name);
         if let Some(error) = wrong {
             let error = match self.strict {
                 true => SqlError::incorrect_value("decimal", &value.text(), name, self.row),
                 false => error,
             };
-            self.misfit(error, Value::Null)?;
+            self.reject_or_warn(error, Value::Null)?;
         }
         let text = decimal_text(&parts, scale);
         if unsigned && text.starts_with('-') {
             let zero = decimal_text(&ZERO, scale).into();
-            return self.misfit(SqlError::out_of_range(name, self.row), zero);
+            return self.reject_or_warn(SqlError::out_of_range(name, self.row), zero);
         }
-        let whole = text.split('.').next().map_or(0, |w| w.trim_start_matches(['-', '0']).len());
-        let room = precision.saturating_sub(scale);
-        if whole <= usize::from(room) {
+        let integer_digits = text.split('.').next().map_or(0, |w| w.trim_start_matches(['-', '0']).len());
+        let max_integer_digits = precision.saturating_sub(scale);
+        if integer_digits <= usize::from(max_integer_digits) {
             if i32::try_from(parts.digits.len()).is_ok_and(|all| all - parts.exponent > i32::from(scale)) {
-                self.note_cut(name);
+                self.note_truncated(name);
             }
             return Ok(Value::Text(text));
         }
         let nines = vec![9; usize::from(precision)];
-        let largest = DecimalParts { negative: parts.negative, exponent: i32::from(room), digits: nines };
-        self.misfit(SqlError::out_of_range(name, self.row), decimal_text(&largest, scale).into())
+        let largest =
+            DecimalParts { negative: parts.negative, exponent: i32::from(max_integer_digits), digits: nines };
+        self.reject_or_warn(SqlError::out_of_range(name, self.row), decimal_text(&largest, scale).into())
     }
 
-    fn double(
+    fn convert_to_double(
         &mut self,
         value: &Value,
         unsigned: bool,
@@ -253,16 +267,16 @@ impl Conversion<'_> {
             Value::UInt(v) => *v as f64,
             Value::Double(v) => *v,
             other => {
-                let (parts, wrong) = self.number(other, "double", name);
+                let (parts, wrong) = self.parse_number(other, "double", name);
                 if wrong.is_some() {
-                    self.misfit(SqlError::truncated(name, self.row), Value::Null)?;
+                    self.reject_or_warn(SqlError::truncated(name, self.row), Value::Null)?;
                 }
                 decimal_to_double(&parts)
             }
         };
         if let Some((precision, scale)) = digits {
             let unit = 10_f64.powi(scale.into());
-            // As MySQL: only what is after the point is rounded, and halves to the even digit.
+            // Like MySQL, round only the fractional part, with ties to even.
             number = number.floor() + ((number - number.floor()) * unit).round_ties_even() / unit;
             largest = 10_f64.powi(i32::from(precision) - i32::from(scale)) - 1.0 / unit;
         }
@@ -273,18 +287,18 @@ impl Conversion<'_> {
         } else {
             return Ok(Value::Double(number));
         };
-        self.misfit(SqlError::out_of_range(name, self.row), Value::Double(nearest))
+        self.reject_or_warn(SqlError::out_of_range(name, self.row), Value::Double(nearest))
     }
 
-    /// What a column of texts takes: only characters of its character set.
-    fn characters(&mut self, value: Value, column: &ColumnDef) -> SqlResult<String> {
+    /// Converts a value to a string that contains only characters of the column's character set.
+    fn convert_to_column_charset(&mut self, value: Value, column: &ColumnDef) -> SqlResult<String> {
         let charset = column.ty.collation().unwrap_or_default().info().charset;
         match value {
-            Value::Text(text) => match first_misfit(charset, &text) {
+            Value::Text(text) => match first_unrepresentable(charset, &text) {
                 None => Ok(text),
                 Some(wrong) => {
-                    self.no_text(&text.as_bytes()[wrong..], column)?;
-                    Ok(fitted(charset, &text).into_owned())
+                    self.reject_invalid_string(&text.as_bytes()[wrong..], column)?;
+                    Ok(replace_unrepresentable(charset, &text).into_owned())
                 }
             },
             Value::Bytes(bytes) => {
@@ -292,11 +306,11 @@ impl Conversion<'_> {
                     return Ok(charset.decode(&bytes).into_owned());
                 }
                 match String::from_utf8(bytes) {
-                    Ok(text) => self.characters(Value::Text(text), column),
+                    Ok(text) => self.convert_to_column_charset(Value::Text(text), column),
                     Err(error) => {
                         let wrong = error.utf8_error().valid_up_to();
                         let bytes = error.into_bytes();
-                        self.no_text(&bytes[wrong..], column)?;
+                        self.reject_invalid_string(&bytes[wrong..], column)?;
                         Ok(String::from_utf8_lossy(&bytes[..wrong]).into_owned())
                     }
                 }
@@ -305,19 +319,19 @@ impl Conversion<'_> {
         }
     }
 
-    /// 1366 for what is no text of a column's character set.
-    fn no_text(&mut self, bytes: &[u8], column: &ColumnDef) -> SqlResult<()> {
-        const SHOWN: usize = 6;
+    /// Raises error or warning 1366 for bytes that are invalid in the column's character set.
+    fn reject_invalid_string(&mut self, bytes: &[u8], column: &ColumnDef) -> SqlResult<()> {
+        const MAX_DISPLAYED_BYTES: usize = 6;
         let letter = |byte: &u8| match byte {
             b' '..=b'~' => char::from(*byte).to_string(),
             _ => format!("\\x{byte:02X}"),
         };
-        let mut shown: String = bytes.iter().take(SHOWN).map(letter).collect();
-        if bytes.len() > SHOWN {
+        let mut shown: String = bytes.iter().take(MAX_DISPLAYED_BYTES).map(letter).collect();
+        if bytes.len() > MAX_DISPLAYED_BYTES {
             shown.push_str("...");
         }
         let error = SqlError::incorrect_value("string", &shown, &column.name, self.row);
-        self.misfit(error, Value::Null).map(drop)
+        self.reject_or_warn(error, Value::Null).map(drop)
     }
 
     fn limit_characters(&mut self, mut text: String, length: u32, name: &str) -> SqlResult<Value> {
@@ -326,14 +340,14 @@ impl Conversion<'_> {
             return Ok(Value::Text(text));
         }
         let Some((end, _)) = text.char_indices().nth(length) else { return Ok(Value::Text(text)) };
-        // Blanks are cut even in strict mode, with a note.
+        // Trailing spaces are truncated with a note, even in strict mode.
         let blank = text[end..].bytes().all(|c| c == b' ');
         text.truncate(end);
         if blank {
-            self.note_cut(name);
+            self.note_truncated(name);
             return Ok(Value::Text(text));
         }
-        self.cut(SqlError::too_long(name, self.row), name, Value::Text(text))
+        self.reject_or_warn_truncated(SqlError::too_long(name, self.row), name, Value::Text(text))
     }
 
     fn limit_bytes(&mut self, value: Value, length: usize, name: &str) -> SqlResult<Vec<u8>> {
@@ -343,60 +357,61 @@ impl Conversion<'_> {
             other => other.text().into_owned().into_bytes(),
         };
         if bytes.len() > length {
-            self.cut(SqlError::too_long(name, self.row), name, Value::Null)?;
+            self.reject_or_warn_truncated(SqlError::too_long(name, self.row), name, Value::Null)?;
             bytes.truncate(length);
         }
         Ok(bytes)
     }
 
-    fn date(&mut self, value: &Value, column: &ColumnDef) -> SqlResult<Value> {
+    fn convert_to_date(&mut self, value: &Value, column: &ColumnDef) -> SqlResult<Value> {
         let text = match value {
-            // No day of the year 2000 without a month.
+            // These numbers would be dates in the year 2000 without a month, which are invalid.
             Value::Int(1..=100) => Cow::Borrowed(""),
-            Value::Int(number) if *number > LAST_MOMENT => Cow::Borrowed(""),
-            Value::Int(number) => Cow::Owned(date_digits(*number)),
-            Value::Double(number) if *number > LAST_MOMENT as f64 => Cow::Borrowed(""),
-            // Only seconds have a fraction.
+            Value::Int(number) if *number > MAX_DATETIME_NUMBER => Cow::Borrowed(""),
+            Value::Int(number) => Cow::Owned(pad_date_number(*number)),
+            Value::Double(number) if *number > MAX_DATETIME_NUMBER as f64 => Cow::Borrowed(""),
+            // A fraction is valid only if the number includes seconds.
             Value::Double(number) if number.fract().abs() > 0.0 && *number < 1e8 => Cow::Borrowed(""),
             Value::Double(number) => {
-                let text = exact_seconds(*number);
+                let text = format_with_nanoseconds(*number);
                 let fraction = text.find('.').map_or("", |point| &text[point..]);
-                Cow::Owned(date_digits(*number as i64) + fraction)
+                Cow::Owned(pad_date_number(*number as i64) + fraction)
             }
             other => other.text(),
         };
-        let text = local(text, || self.zone);
+        let text = apply_utc_offset(text, || self.zone);
         let date = column.ty == ColumnType::Date;
         let shown =
-            |at: DateTime| Value::Text(if date { at.date_text() } else { at.text(column.ty.decimals()) });
-        let begin = begin_of_datetime(&text);
+            |at: DateTime| Value::Text(if date { at.format_date() } else { at.format(column.ty.decimals()) });
+        let begin = parse_datetime_prefix(&text);
         if begin.is_none() && is_zero_date(&text) && !self.strict {
             return Ok(shown(DateTime::default()));
         }
         let timestamp = matches!(column.ty, ColumnType::Timestamp(_));
-        let zeros = ZeroDates { parts: self.zeros.parts && !timestamp, ..self.zeros };
+        let zero_dates =
+            AllowedZeroDates { zero_in_date: self.zero_dates.zero_in_date && !timestamp, ..self.zero_dates };
         if begin.is_none()
-            && let Some(at) = parse_zero_date(&text, zeros)
+            && let Some(at) = parse_zero_date(&text, zero_dates)
         {
             return Ok(shown(at));
         }
-        let when = |at| if timestamp { self.zone.when_shown(at) } else { (at, true) };
+        let when = |at| if timestamp { self.zone.resolve_local(at) } else { (at, true) };
         let parsed = begin.map(|begin| when(begin.value));
-        let is_shown = parsed.is_none_or(|(_, is_shown)| is_shown);
+        let exists_in_zone = parsed.is_none_or(|(_, exists_in_zone)| exists_in_zone);
         let parsed = parsed.map(|(at, _)| at);
-        let timestamps = SECOND..=i64::from(i32::MAX) * SECOND + 999_999;
+        let timestamps = MICROS_PER_SECOND..=i64::from(i32::MAX) * MICROS_PER_SECOND + 999_999;
         let parsed = parsed.filter(|at| !timestamp || timestamps.contains(&at.to_micros()));
         if let Some(at) = parsed
-            && begin.is_some_and(|begin| !begin.cut)
-            && is_shown
+            && begin.is_some_and(|begin| !begin.has_trailing)
+            && exists_in_zone
         {
             if date && at.time_micros() != 0 {
-                self.note_temporal("date", value, &column.name);
+                self.note_temporal_truncated("date", value, &column.name);
             }
             if let Value::Text(text) = value
-                && let Some(odd) = odd_delimiter(text, self.row)
+                && let Some(odd) = deprecated_delimiter_warning(text, self.row)
             {
-                (self.warn)(Level::Warning, odd);
+                (self.warn)(WarningLevel::Warning, odd);
             }
             return Ok(shown(at));
         }
@@ -405,52 +420,52 @@ impl Conversion<'_> {
             Value::Int(number) => !(0..10_000_101_000_000).contains(number),
             Value::UInt(_) => true,
             Value::Double(number) => !(0.0..10_000_101_000_000.0).contains(number),
-            _ => parsed.is_none() && has_parts(&text),
+            _ => parsed.is_none() && has_date_fields(&text),
         };
         let error = match out_of_range {
             _ if self.strict => SqlError::incorrect_temporal(kind, &value.text(), &column.name, self.row),
-            _ if !is_shown => {
+            _ if !exists_in_zone => {
                 let text = format!("Invalid TIMESTAMP value in column '{}' at row {}", column.name, self.row);
                 SqlError::new(1299, text)
             }
             true => SqlError::out_of_range(&column.name, self.row),
             false => SqlError::truncated(&column.name, self.row),
         };
-        self.misfit(error, shown(parsed.unwrap_or_default()))
+        self.reject_or_warn(error, shown(parsed.unwrap_or_default()))
     }
 
-    /// The time in a date or the date in a time is left out.
-    fn note_temporal(&mut self, kind: &str, value: &Value, name: &str) {
+    /// Records a note that the time part of a date, or the date part of a time, was discarded.
+    fn note_temporal_truncated(&mut self, kind: &str, value: &Value, name: &str) {
         let note = match self.strict {
             true => SqlError::incorrect_temporal(kind, &value.text(), name, self.row),
             false => SqlError::truncated(name, self.row),
         };
-        (self.warn)(Level::Note, note);
+        (self.warn)(WarningLevel::Note, note);
     }
 
-    fn time(&mut self, value: &Value, fsp: u8, name: &str) -> SqlResult<Value> {
+    fn convert_to_time(&mut self, value: &Value, fsp: u8, name: &str) -> SqlResult<Value> {
         let (text, number) = match value {
-            Value::Double(number) => (Cow::Owned(exact_seconds(*number)), *number),
+            Value::Double(number) => (Cow::Owned(format_with_nanoseconds(*number)), *number),
             Value::Int(number) => (value.text(), *number as f64),
             Value::UInt(number) => (value.text(), *number as f64),
             _ => (value.text(), 0.0),
         };
         if text.is_empty() {
-            return Ok(Value::Text(time_text(0, fsp)));
+            return Ok(Value::Text(format_time(0, fsp)));
         }
-        let text = local(text, || self.zone);
-        // A number may be a date with a time.
+        let text = apply_utc_offset(text, || self.zone);
+        // A large number may be a full datetime.
         let has_date = number >= 10_000_000_000.0;
-        let begin = begin_of_time(&text).filter(|_| number.abs() <= LAST_MOMENT as f64);
+        let begin = parse_time_prefix(&text).filter(|_| number.abs() <= MAX_DATETIME_NUMBER as f64);
         let too_large = (MAX_TIME_MICROS + 1) * if number < 0.0 { -1 } else { 1 };
-        // Minutes and seconds that are none make nothing of a number.
+        // A number with invalid minutes or seconds converts to zero.
         let nothing = number.abs() <= 8_385_959.0;
         let micros = begin.map_or(if nothing { 0 } else { too_large }, |begin| begin.value);
-        let nearest = Value::Text(time_text(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS), fsp));
+        let nearest = Value::Text(format_time(micros.clamp(-MAX_TIME_MICROS, MAX_TIME_MICROS), fsp));
         let in_range = micros.abs() <= MAX_TIME_MICROS;
-        if begin.is_some_and(|begin| !begin.cut) && in_range {
-            if has_date || text.contains('-') && begin_of_datetime(&text).is_some() {
-                self.note_temporal("time", value, name);
+        if begin.is_some_and(|begin| !begin.has_trailing) && in_range {
+            if has_date || text.contains('-') && parse_datetime_prefix(&text).is_some() {
+                self.note_temporal_truncated("time", value, name);
             }
             return Ok(nearest);
         }
@@ -462,10 +477,10 @@ impl Conversion<'_> {
             true => SqlError::out_of_range(name, self.row),
             false => SqlError::truncated(name, self.row),
         };
-        self.misfit(error, nearest)
+        self.reject_or_warn(error, nearest)
     }
 
-    fn set(
+    fn convert_to_set(
         &mut self,
         value: &Value,
         labels: &[String],
@@ -480,15 +495,15 @@ impl Conversion<'_> {
             other => {
                 let text = other.text();
                 let trimmed = text.trim_end_matches(' ');
-                // Blanks alone are no member.
+                // A string of only spaces is not a valid member.
                 let mut all = (0_u64, trimmed.is_empty() && !text.is_empty());
                 for part in trimmed.split(',').filter(|_| !trimmed.is_empty()) {
                     match labels.iter().position(|l| collation.compare(l, part).is_eq()) {
-                        Some(place) => all.0 |= 1 << place,
+                        Some(position) => all.0 |= 1 << position,
                         None => all.1 = true,
                     }
                 }
-                // Or its bits as a number.
+                // Otherwise the string may be the set's bit mask as a number.
                 match text.parse::<u64>() {
                     Ok(bits) if all.1 && !beyond(bits) => (bits, false),
                     _ => all,
@@ -501,11 +516,11 @@ impl Conversion<'_> {
             [""] => ",".into(),
             members => Value::Text(members.join(",")),
         };
-        if unknown { self.misfit(SqlError::truncated(name, self.row), kept) } else { Ok(kept) }
+        if unknown { self.reject_or_warn(SqlError::truncated(name, self.row), kept) } else { Ok(kept) }
     }
 }
 
-/// What a column's literal default says: of a BIT, the number.
+/// Parses a column's literal default. A BIT default is a number; any other stays a string.
 pub fn default_literal(text: &str, ty: &ColumnType) -> Value {
     match (ty, text.parse()) {
         (ColumnType::Bit(_), Ok(bits)) => Value::UInt(bits),
@@ -513,31 +528,32 @@ pub fn default_literal(text: &str, ty: &ColumnType) -> Value {
     }
 }
 
-/// An integer as SQLite and rows have it.
+/// Returns an integer in its row and SQLite representation: an `i64` if it fits, otherwise a string of
+/// digits.
 pub fn integer_value(number: i128) -> Value {
     i64::try_from(number).map_or_else(|_| Value::Text(number.to_string()), Value::Int)
 }
 
-/// What a value of an AUTO_INCREMENT column counts; nothing below zero.
-pub fn counted(value: &Value) -> Option<u64> {
+/// Returns the counter value of an AUTO_INCREMENT column value, or `None` for a negative integer.
+pub fn auto_increment_value(value: &Value) -> Option<u64> {
     match value {
         Value::Int(number) => u64::try_from(*number).ok(),
         Value::UInt(number) => Some(*number),
         Value::Double(number) => Some(*number as u64),
-        // Above `i64::MAX`.
+        // Integers above `i64::MAX` are stored as strings.
         Value::Text(digits) => digits.parse().ok(),
         _ => None,
     }
 }
 
-/// In microseconds.
-const SECOND: i64 = 1_000_000;
+const MICROS_PER_SECOND: i64 = 1_000_000;
 
-/// The largest number that is a date with a time.
-const LAST_MOMENT: i64 = 99_991_231_235_959;
+/// The largest valid datetime in YYYYMMDDhhmmss format.
+const MAX_DATETIME_NUMBER: i64 = 99_991_231_235_959;
 
-/// A number whose digits are a time, with all of its fraction that counts: the shortest text of a double may say less.
-fn exact_seconds(number: f64) -> String {
+/// Formats a numeric time with nanosecond precision. The shortest representation of a double may drop
+/// significant digits.
+fn format_with_nanoseconds(number: f64) -> String {
     let nanoseconds = ((number - number.trunc()).abs() * 1e9).round();
     match nanoseconds {
         0.0 => format!("{number:.0}"),
@@ -547,19 +563,19 @@ fn exact_seconds(number: f64) -> String {
 
 const ZERO: DecimalParts = DecimalParts { negative: false, exponent: 0, digits: Vec::new() };
 
-/// The number that up to 8 bytes are, as a hexadecimal literal writes them.
-pub fn number_of_bytes(bytes: &[u8]) -> u64 {
+/// Interprets up to 8 bytes as a big-endian number, as for a hexadecimal literal.
+pub fn u64_from_be_bytes(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0, |all, byte| (all << 8) | u64::from(*byte))
 }
 
-/// A decimal number with so many digits after the point, rounded half away from zero.
+/// Formats a decimal with `scale` fractional digits, rounding half away from zero.
 pub fn decimal_text(parts: &DecimalParts, scale: u8) -> String {
     let scale = usize::from(scale);
-    // At least one digit stands before the point.
-    let whole = parts.exponent.max(1);
-    let zeros = repeat_n(0, (whole - parts.exponent) as usize);
-    let digits = zeros.chain(parts.digits.iter().copied()).chain(repeat(0));
-    let mut digits: Vec<u8> = digits.take(whole as usize + scale + 1).collect();
+    // Always emit at least one digit before the decimal point.
+    let integer_digits = parts.exponent.max(1);
+    let leading_zeros = repeat_n(0, (integer_digits - parts.exponent) as usize);
+    let digits = leading_zeros.chain(parts.digits.iter().copied()).chain(repeat(0));
+    let mut digits: Vec<u8> = digits.take(integer_digits as usize + scale + 1).collect();
     let mut carry = digits.pop().is_some_and(|next| next >= 5);
     for digit in digits.iter_mut().rev() {
         if !carry {
@@ -575,8 +591,8 @@ pub fn decimal_text(parts: &DecimalParts, scale: u8) -> String {
     if parts.negative && digits.iter().any(|&d| d != 0) {
         text.push('-');
     }
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    text.extend(whole.iter().map(|d| char::from(b'0' + d)));
+    let (integer_digits, fraction) = digits.split_at(digits.len() - scale);
+    text.extend(integer_digits.iter().map(|d| char::from(b'0' + d)));
     if scale > 0 {
         text.push('.');
         text.extend(fraction.iter().map(|d| char::from(b'0' + d)));
@@ -584,7 +600,7 @@ pub fn decimal_text(parts: &DecimalParts, scale: u8) -> String {
     text
 }
 
-/// Rounded half away from zero; beyond 38 digits it is the largest there is.
+/// Rounds to an integer, half away from zero. Values too large for an `i128` saturate.
 pub fn rounded_integer(parts: &DecimalParts) -> i128 {
     if parts.exponent > 37 {
         return if parts.negative { i128::MIN } else { i128::MAX };
@@ -598,17 +614,17 @@ fn decimal_to_double(parts: &DecimalParts) -> f64 {
     format!("{sign}0.{digits}0e{}", parts.exponent).parse().unwrap_or(0.0)
 }
 
-/// A number that would be too long a text with all its digits has an exponent.
-fn in_length(value: Value, length: u32) -> Value {
+/// Uses scientific notation for a double whose plain representation is longer than the column.
+fn fit_double_to_length(value: Value, length: u32) -> Value {
     match value {
         Value::Double(number) if value.text().len() > length as usize => format!("{number:e}").into(),
         other => other,
     }
 }
 
-/// What an ENUM is that is none of its members.
-pub fn no_member(labels: &[String]) -> &'static str {
-    if labels.iter().any(String::is_empty) { NO_MEMBER } else { "" }
+/// Returns the value stored for an invalid ENUM member.
+pub fn invalid_enum_value(labels: &[String]) -> &'static str {
+    if labels.iter().any(String::is_empty) { INVALID_ENUM_MARKER } else { "" }
 }
 
 fn enum_label(value: &Value, labels: &[String], collation: Collation) -> Option<String> {
@@ -619,18 +635,18 @@ fn enum_label(value: &Value, labels: &[String], collation: Collation) -> Option<
         Value::Double(v) => by_number(*v as i64),
         other => {
             let text = other.text();
-            if text == NO_MEMBER {
-                return Some(no_member(labels).to_owned());
+            if text == INVALID_ENUM_MARKER {
+                return Some(invalid_enum_value(labels).to_owned());
             }
             let found = labels.iter().find(|l| collation.compare(l, text.trim_end_matches(' ')).is_eq());
-            // Written, the number 0 is the label of what was no label.
-            let none = || (text.trim() == "0").then(|| no_member(labels).to_owned());
+            // The string '0' denotes the invalid-member value.
+            let none = || (text.trim() == "0").then(|| invalid_enum_value(labels).to_owned());
             found.cloned().or_else(|| by_number(text.trim().parse().ok()?)).or_else(none)
         }
     }
 }
 
-fn json(value: &Value, name: &str) -> SqlResult<Value> {
+fn convert_json(value: &Value, name: &str) -> SqlResult<Value> {
     if matches!(value, Value::Int(_) | Value::UInt(_) | Value::Double(_)) {
         let why = "not a JSON text, may need CAST";
         let text = format!("Invalid JSON text: \"{why}\" at position 0 in value for column '{name}'.");
@@ -638,20 +654,20 @@ fn json(value: &Value, name: &str) -> SqlResult<Value> {
     }
     match Json::parse(&value.text()) {
         Ok(document) => Ok(Value::Text(document.to_string())),
-        Err(Wrong { why, at }) => {
+        Err(JsonParseError { reason: why, offset: at }) => {
             let text = format!("Invalid JSON text: \"{why}\" at position {at} in value for column '{name}'.");
             Err(SqlError::new(3140, text))
         }
     }
 }
 
-/// The bytes of a geometry of that kind, in the column's reference system if it has one.
-fn geometry(value: Value, kind: GeometryKind, srid: Option<u32>, name: &str) -> SqlResult<Value> {
+/// Checks that a value is a geometry of the column's type and, if the column has an SRID, of that SRID.
+fn convert_geometry(value: Value, kind: GeometryKind, srid: Option<u32>, name: &str) -> SqlResult<Value> {
     let found = match &value {
-        Value::Bytes(bytes) => Geometry::of_bytes(bytes),
+        Value::Bytes(bytes) => Geometry::from_bytes(bytes),
         _ => None,
     };
-    let found = found.filter(|found| kind == GeometryKind::Any || kind_of(&found.shape) == kind);
+    let found = found.filter(|found| kind == GeometryKind::Any || geometry_kind(&found.shape) == kind);
     let Some(found) = found else {
         let text = "Cannot get geometry object from data you send to the GEOMETRY field";
         return Err(SqlError::new(1416, text));
@@ -668,7 +684,8 @@ fn geometry(value: Value, kind: GeometryKind, srid: Option<u32>, name: &str) -> 
     }
 }
 
-/// The value of a NOT NULL column that is not given, outside strict mode (and of rows older than a column).
+/// Returns the implicit default of a NOT NULL column, used in non-strict mode and for rows that predate the
+/// column.
 pub fn implicit_default(ty: &ColumnType) -> Value {
     match ty {
         ColumnType::Null => Value::Null,
@@ -684,7 +701,7 @@ pub fn implicit_default(ty: &ColumnType) -> Value {
             Value::Bytes(Vec::new())
         }
         ColumnType::Date => Value::Text("0000-00-00".to_owned()),
-        ColumnType::Time(fsp) => Value::Text(time_text(0, *fsp)),
+        ColumnType::Time(fsp) => Value::Text(format_time(0, *fsp)),
         ColumnType::DateTime(_) | ColumnType::Timestamp(_) => Value::Text("0000-00-00 00:00:00".to_owned()),
         ColumnType::Enum { labels, .. } => Value::Text(labels.first().cloned().unwrap_or_default()),
         ColumnType::Json => Value::Text("null".to_owned()),
@@ -697,8 +714,8 @@ mod tests {
 
     fn strict(value: impl Into<Value>, ty: ColumnType) -> Result<Value, u16> {
         let column = ColumnDef::new("c", ty);
-        let zeros = ZeroDates::default();
-        Conversion { strict: true, row: 1, zone: Zone::UTC, zeros, warn: &mut |_, _| {} }
+        let zero_dates = AllowedZeroDates::default();
+        ColumnConverter { strict: true, row: 1, zone: SqlTimeZone::UTC, zero_dates, warn: &mut |_, _| {} }
             .convert(value.into(), &column)
             .map_err(|e| e.code)
     }
@@ -707,7 +724,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_read_rounded_and_kept_in_range() {
+    fn numbers_are_parsed_rounded_and_range_checked() {
         assert_eq!(strict("12", ColumnType::INT), Ok(Value::Int(12)));
         assert_eq!(strict("12.5", ColumnType::INT), Ok(Value::Int(13)));
         assert_eq!(strict("-12.5", ColumnType::INT), Ok(Value::Int(-13)));
@@ -731,7 +748,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_cut_or_refused() {
+    fn long_strings_are_truncated_or_rejected() {
         assert_eq!(
             strict("abc  ", ColumnType::Char { length: 3, collation: Default::default() }),
             Ok("abc".into())
@@ -760,12 +777,13 @@ mod tests {
     }
 
     #[test]
-    fn outside_strict_mode_the_nearest_value_is_kept_with_a_warning() {
+    fn non_strict_mode_clamps_values_with_a_warning() {
         let mut warnings = Vec::new();
         let column = ColumnDef::new("c", ColumnType::INT);
         let mut warn = |_, e: SqlError| warnings.push(e.code);
-        let zeros = ZeroDates::default();
-        let mut lenient = Conversion { strict: false, row: 1, zone: Zone::UTC, zeros, warn: &mut warn };
+        let zero_dates = AllowedZeroDates::default();
+        let mut lenient =
+            ColumnConverter { strict: false, row: 1, zone: SqlTimeZone::UTC, zero_dates, warn: &mut warn };
         assert_eq!(lenient.convert(Value::Int(i64::MAX), &column), Ok(Value::Int(i64::from(i32::MAX))));
         assert_eq!(lenient.convert("12abc".into(), &column), Ok(Value::Int(12)));
         assert_eq!(warnings, [1264, 1265]);

@@ -1,56 +1,58 @@
-//! Keys and row values as bytes.
+//! Binary encoding of keys and rows.
 //!
-//! A key is `table id (4, big-endian) ‖ index id (2) ‖ columns`; each column is one byte (0 NULL, 1 not, 2 an integer above
-//! `i64::MAX`) and then bytes that sort as the column's values do. Keys are not read back: a row's value holds every column,
-//! with the text that was written even where the key holds only its weights.
+//! A key is `table id (4, big-endian) ‖ index id (2) ‖ columns`. Each column is a marker byte (0 for NULL, 1
+//! for a value, 2 for an integer above `i64::MAX`) followed by bytes that sort like the column's values. Keys
+//! are never decoded: the row's value holds every column, including the original string where the key holds
+//! only its collation weights.
 //!
-//! An entry of a unique index without a NULL has the row's key as its value. Of any other index the key goes
-//! on with the row's own columns (its key after the index id), or with their hash where it would be longer than the store
-//! takes, and the value is the row's key too.
+//! The value of a secondary index entry is the row key. In a unique index, an entry without NULLs is keyed by
+//! the indexed columns alone. Any other entry appends the row key without its prefix, or a hash of it if the
+//! key would exceed the row store's limit.
 //!
-//! A row's value is a version byte, then `(column id, tagged value)` in the order of the columns: a column that
-//! is not there was added later (see [`ColumnDef::added_with`]), one that is not in the definition was dropped.
+//! A row's value is a version byte followed by `(column id, tagged value)` pairs in column order. A column
+//! missing from the row was added later (see [`ColumnDef::backfill_value`]); a column missing from the
+//! definition was dropped.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use node_core::storable::KEY_BYTES_MAX;
-use node_sql_types::collation::{Comparison, push_weights};
+use node_sql_types::collation::{ComparisonRule, push_weights};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::numeric_order::{leading_double, push_decimal_key, time_micros};
-use node_sql_types::types::{ColumnType, Storage, Value, format_double};
+use node_sql_types::types::{ColumnType, StorageClass, Value, format_double};
 use sha2::{Digest, Sha256};
 
 use crate::catalog::{ColumnDef, IndexDef, TableDef};
 use crate::convert::integer_value;
 use crate::fulltext;
-use crate::store::{Key, KeyRange};
+use crate::row_store::{Key, KeyRange};
 
-/// The index id of the rows themselves.
+/// The ID of the clustered index, which holds the rows.
 pub const ROW_INDEX: u32 = 1;
 const ROW_VERSION: u8 = 1;
-/// The length of what tables and indexes are told apart by.
-pub const PREFIX: usize = 6;
+/// Length of the table ID and index ID at the start of every key.
+pub const KEY_PREFIX_LEN: usize = 6;
 
 const TAG_NULL: u8 = 0;
 const TAG_INT: u8 = 1;
 const TAG_DOUBLE: u8 = 3;
 const TAG_TEXT: u8 = 4;
 const TAG_BYTES: u8 = 5;
-/// Not in stored rows.
+/// Used only by `push_values`, never in stored rows.
 const TAG_UNSIGNED: u8 = 6;
 
-/// Begins a key.
+/// Returns the prefix shared by all keys of an index.
 pub fn index_prefix(table: u32, index: u32) -> Vec<u8> {
     let mut key = Vec::with_capacity(32);
     key.extend_from_slice(&table.to_be_bytes());
-    // Index ids are given out below 2^16 (`ddl` refuses more).
+    // Index IDs fit in 16 bits, because `ddl` refuses to allocate larger ones.
     key.extend_from_slice(&(index as u16).to_be_bytes());
     key
 }
 
-/// The smallest byte string above every one that begins with `prefix`; `None` if there is none.
-pub fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
+/// Returns the smallest byte string greater than every string that starts with `prefix`, if one exists.
+pub fn prefix_successor(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut next = prefix.to_vec();
     while let Some(last) = next.last_mut() {
         if *last == u8::MAX {
@@ -63,18 +65,18 @@ pub fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
     None
 }
 
-/// Every key that begins with `prefix`.
+/// Returns the range of all keys that start with `prefix`.
 pub fn prefix_range(prefix: Vec<u8>) -> KeyRange {
-    let end = successor(&prefix).map(Key::from);
+    let end = prefix_successor(&prefix).map(Key::from);
     KeyRange { start: Key::from(prefix), end }
 }
 
-/// Every key of an index.
+/// Returns the key range of an index.
 pub fn index_range(table: u32, index: u32) -> KeyRange {
     prefix_range(index_prefix(table, index))
 }
 
-/// Every key of a table.
+/// Returns the key range of a table, including all its indexes.
 pub fn table_range(table: u32) -> KeyRange {
     prefix_range(table.to_be_bytes().to_vec())
 }
@@ -93,21 +95,21 @@ fn push_integer(value: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(&((value as u64) ^ (1 << 63)).to_be_bytes());
 }
 
-fn cut(text: &str, prefix: Option<u32>) -> &str {
+fn truncate_to_prefix(text: &str, prefix: Option<u32>) -> &str {
     let Some(characters) = prefix else { return text };
     text.char_indices().nth(characters as usize).map_or(text, |(at, _)| &text[..at])
 }
 
-/// Appends a column's value to a key. The value has the storage class of the type (see [`node_sql_types::types`]), or
-/// is text where a comparison has it so.
+/// Appends a column value to a key. The value must have the type's storage class (see
+/// [`node_sql_types::types`]), or be a string where a comparison represents it as one.
 pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut Vec<u8>) {
     if value.is_null() {
         out.push(0);
         return;
     }
     out.push(1);
-    match ty.storage() {
-        Storage::Integer => {
+    match ty.storage_class() {
+        StorageClass::Integer => {
             let integer = match value {
                 Value::Int(v) => *v,
                 Value::UInt(v) => i64::try_from(*v).unwrap_or(i64::MAX),
@@ -122,33 +124,33 @@ pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut V
             };
             push_integer(integer, out);
         }
-        Storage::Real => {
+        StorageClass::Real => {
             let number = match value {
                 Value::Double(v) => *v,
                 Value::Int(v) => *v as f64,
                 Value::UInt(v) => *v as f64,
                 Value::Text(_) | Value::Bytes(_) | Value::Null => 0.0,
             };
-            // Both zeros are equal.
+            // Encode -0.0 and 0.0 identically.
             let bits = if number == 0.0 { 0 } else { number.to_bits() };
             let ordered = if bits >> 63 == 1 { !bits } else { bits ^ (1 << 63) };
             out.extend_from_slice(&ordered.to_be_bytes());
         }
-        Storage::Decimal => push_decimal_key(value.text().as_bytes(), out),
-        Storage::Blob => match value {
+        StorageClass::Decimal => push_decimal_key(value.text().as_bytes(), out),
+        StorageClass::Blob => match value {
             Value::Bytes(bytes) => {
                 push_escaped(&bytes[..bytes.len().min(prefix.map_or(usize::MAX, |p| p as usize))], out)
             }
             other => push_escaped(other.text().as_bytes(), out),
         },
-        Storage::Text => {
+        StorageClass::Text => {
             let text = value.text();
             if matches!(ty, ColumnType::Time(_)) {
                 return push_integer(time_micros(text.as_bytes()), out);
             }
-            let comparison = ty.collation().map_or(Comparison::Binary, |c| c.info().comparison);
-            let text = cut(&text, prefix);
-            if comparison == Comparison::Binary {
+            let comparison = ty.collation().map_or(ComparisonRule::Binary, |c| c.info().comparison);
+            let text = truncate_to_prefix(&text, prefix);
+            if comparison == ComparisonRule::Binary {
                 push_escaped(text.as_bytes(), out);
             } else {
                 let mut weights = Vec::with_capacity(text.len() + 2);
@@ -159,7 +161,7 @@ pub fn push_key(value: &Value, ty: &ColumnType, prefix: Option<u32>, out: &mut V
     }
 }
 
-/// The columns of an index of a row; true if one of them is NULL.
+/// Appends a row's indexed columns to a key. Returns true if any of them is NULL.
 pub(crate) fn push_index_columns(
     table: &TableDef,
     index: &IndexDef,
@@ -167,43 +169,43 @@ pub(crate) fn push_index_columns(
     out: &mut Vec<u8>,
 ) -> bool {
     let mut null = false;
-    for (place, &column) in index.columns.iter().enumerate() {
+    for (ordinal, &column) in index.columns.iter().enumerate() {
         null |= row[column].is_null();
-        let prefix = index.prefixes.get(place).copied().flatten();
+        let prefix = index.prefixes.get(ordinal).copied().flatten();
         push_key(&row[column], &table.columns[column].ty, prefix, out);
     }
     null
 }
 
-/// The key of a row of a table with a primary key.
+/// Returns the row key for a table with a primary key.
 pub fn row_key(table: &TableDef, primary: &IndexDef, row: &[Value]) -> Key {
     let mut key = index_prefix(table.id, ROW_INDEX);
     push_index_columns(table, primary, row, &mut key);
     key.into()
 }
 
-/// The key of a row of a table without one.
+/// Returns the row key for a table without a primary key.
 pub fn hidden_row_key(table: u32, number: u64) -> Key {
     let mut key = index_prefix(table, ROW_INDEX);
     key.extend_from_slice(&number.to_be_bytes());
     key.into()
 }
 
-/// The number in a hidden key.
+/// Extracts the row number from a hidden row key.
 pub fn hidden_row_number(key: &[u8]) -> Option<u64> {
-    key.get(PREFIX..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes)
+    key.get(KEY_PREFIX_LEN..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes)
 }
 
-/// An index entry of a row.
+/// A row's entry in a secondary index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct IndexEntry {
     pub key: Key,
-    /// True if the key may be there once only: another row's entry with it is a duplicate.
+    /// The key must be unique: an existing entry for another row is a duplicate-key error.
     pub unique: bool,
 }
 
-/// All entries of a row in a secondary index.
-pub fn index_entries(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &Key) -> Vec<Entry> {
+/// Returns all of a row's entries in a secondary index.
+pub fn index_entries(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &Key) -> Vec<IndexEntry> {
     match (index.fulltext, index.spatial) {
         (true, _) => fulltext::entries(table, index, row, row_key),
         (_, true) => Vec::new(),
@@ -211,20 +213,21 @@ pub fn index_entries(table: &TableDef, index: &IndexDef, row: &[Value], row_key:
     }
 }
 
-/// A row's entry in a secondary index, other than of its words.
-pub fn index_entry(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &Key) -> Entry {
+/// Returns a row's entry in an ordered (not FULLTEXT or SPATIAL) secondary index.
+pub fn index_entry(table: &TableDef, index: &IndexDef, row: &[Value], row_key: &Key) -> IndexEntry {
     let mut key = index_prefix(table.id, index.id);
     let null = push_index_columns(table, index, row, &mut key);
     let unique = index.unique && !null;
     if !unique {
-        let tail = row_key.get(PREFIX..).unwrap_or_default();
-        // What would be too long with it ends with its hash: then equal values are not in the order of the rows' keys.
+        let tail = row_key.get(KEY_PREFIX_LEN..).unwrap_or_default();
+        // If appending the row key would make the key too long, append its hash. Equal values are then not in
+        // row key order.
         match key.len() + tail.len() > KEY_BYTES_MAX {
             true => key.extend_from_slice(&Sha256::digest(tail)),
             false => key.extend_from_slice(tail),
         }
     }
-    Entry { key: key.into(), unique }
+    IndexEntry { key: key.into(), unique }
 }
 
 fn push_varint(mut value: u64, out: &mut Vec<u8>) {
@@ -235,8 +238,8 @@ fn push_varint(mut value: u64, out: &mut Vec<u8>) {
     out.push(value as u8);
 }
 
-fn take_varint(bytes: &[u8], at: &mut usize) -> Option<u64> {
-    // Nearly all are that short.
+fn read_varint(bytes: &[u8], at: &mut usize) -> Option<u64> {
+    // Fast path: almost all varints are one byte.
     if let Some(&byte) = bytes.get(*at)
         && byte < 0x80
     {
@@ -263,7 +266,7 @@ fn push_value(value: &Value, out: &mut Vec<u8>) {
             push_varint(((v << 1) ^ (v >> 63)) as u64, out);
         }
         Value::UInt(v) => {
-            // Larger ones are text.
+            // Values above `i64::MAX` arrive as strings, so this one fits.
             out.push(TAG_INT);
             push_varint(v << 1, out);
         }
@@ -284,7 +287,7 @@ fn push_value(value: &Value, out: &mut Vec<u8>) {
     }
 }
 
-/// Values as they are, one after the other.
+/// Appends a sequence of values, preserving their exact types.
 pub fn push_values<'a>(values: impl IntoIterator<Item = &'a Value>, out: &mut Vec<u8>) {
     for value in values {
         if let Value::UInt(number) = value {
@@ -296,21 +299,21 @@ pub fn push_values<'a>(values: impl IntoIterator<Item = &'a Value>, out: &mut Ve
     }
 }
 
-/// What [`push_values`] has written; `None` if it is damaged.
-pub fn take_values(bytes: &[u8]) -> Option<Vec<Value>> {
+/// Decodes the output of [`push_values`]. Returns `None` if it is corrupt.
+pub fn read_values(bytes: &[u8]) -> Option<Vec<Value>> {
     let (mut at, mut values) = (0, Vec::new());
     while at < bytes.len() {
         values.push(if bytes[at] == TAG_UNSIGNED {
             at += 1;
-            Value::UInt(take_varint(bytes, &mut at)?)
+            Value::UInt(read_varint(bytes, &mut at)?)
         } else {
-            take_cell(bytes, &mut at)?.value()
+            read_cell(bytes, &mut at)?.to_value()
         });
     }
     Some(values)
 }
 
-/// A row's value.
+/// Encodes a row for storage.
 pub fn encode_row(table: &TableDef, row: &[Value]) -> Bytes {
     let mut out = Vec::with_capacity(16 + row.len() * 12);
     out.push(ROW_VERSION);
@@ -321,20 +324,19 @@ pub fn encode_row(table: &TableDef, row: &[Value]) -> Bytes {
     out.into()
 }
 
-/// A value that is not copied: one inside a row, or an argument of a function.
+/// A borrowed SQL value, from a stored row or a function argument.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Cell<'a> {
     Null,
     Int(i64),
     Double(f64),
-    /// UTF-8 unless the row is damaged.
+    /// Valid UTF-8 unless the row is corrupt.
     Text(&'a [u8]),
     Bytes(&'a [u8]),
 }
 
 impl Cell<'_> {
-    /// A copy.
-    pub fn value(self) -> Value {
+    pub fn to_value(self) -> Value {
         match self {
             Self::Null => Value::Null,
             Self::Int(v) => Value::Int(v),
@@ -345,17 +347,17 @@ impl Cell<'_> {
     }
 }
 
-fn damaged() -> SqlError {
-    SqlError::internal("a stored row is damaged")
+fn corrupt_row_error() -> SqlError {
+    SqlError::internal("a stored row is corrupt")
 }
 
-fn take_cell<'a>(bytes: &'a [u8], at: &mut usize) -> Option<Cell<'a>> {
+fn read_cell<'a>(bytes: &'a [u8], at: &mut usize) -> Option<Cell<'a>> {
     let tag = *bytes.get(*at)?;
     *at += 1;
     Some(match tag {
         TAG_NULL => Cell::Null,
         TAG_INT => {
-            let zigzag = take_varint(bytes, at)?;
+            let zigzag = read_varint(bytes, at)?;
             Cell::Int(((zigzag >> 1) as i64) ^ -((zigzag & 1) as i64))
         }
         TAG_DOUBLE => {
@@ -364,7 +366,7 @@ fn take_cell<'a>(bytes: &'a [u8], at: &mut usize) -> Option<Cell<'a>> {
             Cell::Double(f64::from_be_bytes(raw))
         }
         TAG_TEXT | TAG_BYTES => {
-            let length = usize::try_from(take_varint(bytes, at)?).ok()?;
+            let length = usize::try_from(read_varint(bytes, at)?).ok()?;
             let end = at.checked_add(length)?;
             let body = bytes.get(*at..end)?;
             *at = end;
@@ -379,26 +381,26 @@ fn skip_cell(bytes: &[u8], at: &mut usize) -> Option<()> {
     *at += 1;
     let length = match tag {
         TAG_NULL => 0,
-        TAG_INT => take_varint(bytes, at).map(|_| 0)?,
+        TAG_INT => read_varint(bytes, at).map(|_| 0)?,
         TAG_DOUBLE => 8,
-        TAG_TEXT | TAG_BYTES => usize::try_from(take_varint(bytes, at)?).ok()?,
+        TAG_TEXT | TAG_BYTES => usize::try_from(read_varint(bytes, at)?).ok()?,
         _ => return None,
     };
     *at = at.checked_add(length).filter(|end| *end <= bytes.len())?;
     Some(())
 }
 
-/// A stored row without the values of dropped columns.
+/// Re-encodes a stored row without the values of dropped columns.
 pub(crate) fn retain_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
     if row.first() != Some(&ROW_VERSION) {
-        return Err(damaged());
+        return Err(corrupt_row_error());
     }
     let (mut out, mut at) = (Vec::with_capacity(row.len()), 1);
     out.push(ROW_VERSION);
     while at < row.len() {
         let start = at;
-        let id = take_varint(row, &mut at).ok_or_else(damaged)?;
-        skip_cell(row, &mut at).ok_or_else(damaged)?;
+        let id = read_varint(row, &mut at).ok_or_else(corrupt_row_error)?;
+        skip_cell(row, &mut at).ok_or_else(corrupt_row_error)?;
         if table.columns.iter().any(|column| u64::from(column.id) == id) {
             out.extend_from_slice(&row[start..at]);
         }
@@ -406,91 +408,95 @@ pub(crate) fn retain_columns(table: &TableDef, row: &[u8]) -> SqlResult<Bytes> {
     Ok(out.into())
 }
 
-/// Where the columns of a row begin, as far as anybody has asked.
+/// Lazily computed byte offsets of the columns in an encoded row.
 #[derive(Default)]
-pub struct Located {
-    /// 0: not stored, or further on.
+pub struct ColumnOffsets {
+    /// 0 means that the column is not stored or has not been reached yet.
     offsets: Vec<u32>,
-    at: usize,
-    next: usize,
+    position: usize,
+    next_column: usize,
 }
 
-impl Located {
-    /// Goes on to another row of a table with so many columns.
-    pub fn begin(&mut self, columns: usize) {
+impl ColumnOffsets {
+    /// Prepares for a new row of a table with `columns` columns.
+    pub fn reset(&mut self, columns: usize) {
         self.offsets.clear();
         self.offsets.resize(columns, 0);
-        (self.at, self.next) = (0, 0);
+        (self.position, self.next_column) = (0, 0);
     }
 
-    /// Where a column begins; 0: it is not stored.
+    /// Returns a column's byte offset, or 0 if the row does not store the column.
     pub fn find(&mut self, columns: &[ColumnDef], bytes: &[u8], column: usize) -> SqlResult<u32> {
-        if self.at == 0 {
+        if self.position == 0 {
             if bytes.first() != Some(&ROW_VERSION) {
-                return Err(damaged());
+                return Err(corrupt_row_error());
             }
-            self.at = 1;
+            self.position = 1;
         }
-        while self.offsets[column] == 0 && self.at < bytes.len() {
-            self.step(columns, bytes).ok_or_else(damaged)?;
+        while self.offsets[column] == 0 && self.position < bytes.len() {
+            self.locate_next_column(columns, bytes).ok_or_else(corrupt_row_error)?;
         }
         Ok(self.offsets[column])
     }
 
-    fn step(&mut self, columns: &[ColumnDef], bytes: &[u8]) -> Option<()> {
-        let id = take_varint(bytes, &mut self.at)?;
-        let here = u32::try_from(self.at).ok()?;
-        skip_cell(bytes, &mut self.at)?;
-        let is_it = |i: usize| columns.get(i).is_some_and(|c| u64::from(c.id) == id);
-        let place = if is_it(self.next) { Some(self.next) } else { (0..columns.len()).find(|&i| is_it(i)) };
-        if let Some(place) = place {
-            self.offsets[place] = here;
-            self.next = place + 1;
+    fn locate_next_column(&mut self, columns: &[ColumnDef], bytes: &[u8]) -> Option<()> {
+        let id = read_varint(bytes, &mut self.position)?;
+        let here = u32::try_from(self.position).ok()?;
+        skip_cell(bytes, &mut self.position)?;
+        let has_id = |i: usize| columns.get(i).is_some_and(|c| u64::from(c.id) == id);
+        let ordinal = if has_id(self.next_column) {
+            Some(self.next_column)
+        } else {
+            (0..columns.len()).find(|&i| has_id(i))
+        };
+        if let Some(ordinal) = ordinal {
+            self.offsets[ordinal] = here;
+            self.next_column = ordinal + 1;
         }
         Some(())
     }
 }
 
-/// The cell at an offset of [`Located`].
+/// Decodes the cell at an offset from [`ColumnOffsets`].
 pub fn cell_at(bytes: &[u8], offset: u32) -> Option<Cell<'_>> {
     let mut at = offset as usize;
-    take_cell(bytes, &mut at)
+    read_cell(bytes, &mut at)
 }
 
-/// The same as it is stored.
+/// Returns the encoded bytes of the cell at an offset.
 pub fn cell_bytes(bytes: &[u8], offset: u32) -> Option<&[u8]> {
     let mut end = offset as usize;
-    take_cell(bytes, &mut end)?;
+    read_cell(bytes, &mut end)?;
     bytes.get(offset as usize..end)
 }
 
-/// The value of a column in rows older than it.
-pub fn value_before(column: &ColumnDef) -> Value {
-    let Some(text) = &column.added_with else { return Value::Null };
-    match column.ty.storage() {
-        Storage::Integer => integer_value(text.parse().unwrap_or(0)),
-        Storage::Real => Value::Double(text.parse().unwrap_or(0.0)),
-        Storage::Decimal | Storage::Text => Value::Text(text.clone()),
-        Storage::Blob => Value::Bytes(text.clone().into_bytes()),
+/// Returns a column's value for rows stored before the column was added.
+pub fn backfilled_value(column: &ColumnDef) -> Value {
+    let Some(text) = &column.backfill_value else { return Value::Null };
+    match column.ty.storage_class() {
+        StorageClass::Integer => integer_value(text.parse().unwrap_or(0)),
+        StorageClass::Real => Value::Double(text.parse().unwrap_or(0.0)),
+        StorageClass::Decimal | StorageClass::Text => Value::Text(text.clone()),
+        StorageClass::Blob => Value::Bytes(text.clone().into_bytes()),
     }
 }
 
-/// A row as values.
+/// Decodes a stored row.
 ///
 /// # Errors
 ///
-/// 1105 for bytes that are no row.
+/// Error 1105 if the row is corrupt.
 pub fn decode_row(table: &TableDef, bytes: &[u8]) -> SqlResult<Vec<Value>> {
-    let mut located = Located::default();
-    located.begin(table.columns.len());
-    let cell = |(place, column)| match located.find(&table.columns, bytes, place)? {
-        0 => Ok(value_before(column)),
-        offset => cell_at(bytes, offset).map(Cell::value).ok_or_else(damaged),
+    let mut offsets = ColumnOffsets::default();
+    offsets.reset(table.columns.len());
+    let cell = |(ordinal, column)| match offsets.find(&table.columns, bytes, ordinal)? {
+        0 => Ok(backfilled_value(column)),
+        offset => cell_at(bytes, offset).map(Cell::to_value).ok_or_else(corrupt_row_error),
     };
     table.columns.iter().enumerate().map(cell).collect()
 }
 
-/// What they are in the form that a function wants, `None` for NULL.
+/// Conversions of function arguments. Each returns `None` for NULL.
 impl<'a> Cell<'a> {
     pub fn bytes(self) -> Option<Cow<'a, [u8]>> {
         match self {
@@ -514,7 +520,7 @@ impl<'a> Cell<'a> {
             Self::Text(bytes) | Self::Bytes(bytes) => leading_double(&String::from_utf8_lossy(bytes)),
         })
     }
-    /// As an integer: rounded if it is a number, the leading digits of a string.
+    /// Converts to an integer by rounding a number or parsing the numeric prefix of a string.
     pub fn int(self) -> Option<i64> {
         Some(match self {
             Self::Null => return None,
@@ -522,8 +528,8 @@ impl<'a> Cell<'a> {
             Self::Double(value) => value.round_ties_even() as i64,
             Self::Text(bytes) | Self::Bytes(bytes) => {
                 let text = String::from_utf8_lossy(bytes);
-                let whole = text.trim().parse::<i64>();
-                whole.unwrap_or_else(|_| leading_double(&text).round() as i64)
+                let integer = text.trim().parse::<i64>();
+                integer.unwrap_or_else(|_| leading_double(&text).round() as i64)
             }
         })
     }
@@ -555,7 +561,7 @@ mod tests {
         out
     }
 
-    /// A table without indexes, its columns numbered.
+    /// Builds a table definition without indexes and assigns column IDs.
     fn table(name: &str, mut columns: Vec<ColumnDef>) -> TableDef {
         for (column, id) in columns.iter_mut().zip(1..) {
             column.id = id;
@@ -595,7 +601,7 @@ mod tests {
             prop_assert_eq!(both(&a).cmp(&both(&b)), a.cmp(&b));
         }
         #[test]
-        fn rows_come_back_as_they_were(i: i64, t: String, b: Vec<u8>, d in -1e300..1e300_f64) {
+        fn rows_round_trip(i: i64, t: String, b: Vec<u8>, d in -1e300..1e300_f64) {
             let mut table = table("t", vec![
                 ColumnDef::new("i", ColumnType::BIGINT),
                 ColumnDef::new("t", ColumnType::long_text()),
@@ -606,11 +612,11 @@ mod tests {
             let row = vec![Value::Int(i), Value::Text(t), Value::Bytes(b), Value::Double(d), Value::Null];
             let bytes = encode_row(&table, &row);
             prop_assert_eq!(&decode_row(&table, &bytes).expect("a row"), &row);
-            // A column dropped, another added.
+            // Drop one column and add another.
             table.columns.remove(1);
-            let mut added = ColumnDef::required("x", ColumnType::INT);
+            let mut added = ColumnDef::not_null("x", ColumnType::INT);
             added.id = 77;
-            added.added_with = Some("5".to_owned());
+            added.backfill_value = Some("5".to_owned());
             table.columns.push(added);
             let seen = decode_row(&table, &bytes).expect("a row");
             prop_assert_eq!(&seen[0], &row[0]);
@@ -618,7 +624,7 @@ mod tests {
             prop_assert_eq!(&seen[4], &Value::Int(5));
         }
         #[test]
-        fn damaged_rows_are_errors_and_no_panics(bytes: Vec<u8>) {
+        fn corrupt_rows_return_errors_without_panicking(bytes: Vec<u8>) {
             let table = table("t", vec![ColumnDef::new("i", ColumnType::BIGINT)]);
             let _ = decode_row(&table, &bytes);
         }

@@ -1,7 +1,7 @@
-//! Faults that a statement brings about, as in Aurora: `ALTER SYSTEM CRASH` and `ALTER SYSTEM SIMULATE …`.
+//! Aurora's fault injection queries: `ALTER SYSTEM CRASH` and `ALTER SYSTEM SIMULATE …`.
 //!
-//! What this instance meets is its host's to do. A replica's failure is ordered where the writer is and happens where the
-//! replica is, so the order goes the way that everything takes to a replica: as a row of the catalog.
+//! The host process injects faults that affect this instance. A replica failure is requested on the writer
+//! but happens on the replica, so the request is replicated as a catalog row.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,68 +9,71 @@ use bytes::Bytes;
 use node_sql_types::error::{SqlError, SqlResult};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog_rows::{decode, encode, fault_key};
-use crate::store::Key;
+use crate::catalog_rows::{decode, encode, replica_fault_key};
+use crate::row_store::Key;
 
-/// What is to go wrong.
+/// A fault requested by ALTER SYSTEM.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Fault {
-    /// This instance ends at once, as if killed.
+pub enum InjectedFault {
+    /// This instance exits immediately, as if killed.
     Crash,
-    /// Replicas do not hear of new transactions.
+    /// Replicas stop receiving new transactions.
     Replicas(ReplicaFault),
-    /// Storage nodes, as this instance meets them.
+    /// Storage nodes appear slow or unavailable to this instance.
     Disks(DiskFault),
 }
 
 /// `SIMULATE … READ REPLICA FAILURE`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaFault {
-    /// In this share of the time, 0 to 1.
-    pub share: f64,
-    /// One replica, or all.
+    /// Fraction of the time during which the fault is active, from 0 to 1.
+    #[serde(rename = "share")]
+    pub fraction: f64,
+    /// The affected replica; `None` means all replicas.
     pub replica: Option<String>,
-    /// How long; of an order that was read, what is left of it.
-    pub time: Duration,
+    /// How long the fault lasts. After decoding a row, this is the remaining time.
+    #[serde(rename = "time")]
+    pub duration: Duration,
 }
 
 /// `SIMULATE … DISK FAILURE` and `… DISK CONGESTION`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DiskFault {
-    /// In this share of the time, 0 to 1.
-    pub share: f64,
-    /// The storage node by its number, or all of them.
+    /// Fraction of the time during which the fault is active, from 0 to 1.
+    pub fraction: f64,
+    /// The number of the affected storage node; `None` means all nodes.
     pub node: Option<u64>,
-    /// Each answer comes later by something between these; `None`: no answer comes.
+    /// Minimum and maximum delay added to each response; `None` drops the responses.
     pub delay: Option<(Duration, Duration)>,
-    /// How long.
-    pub time: Duration,
+    pub duration: Duration,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Row {
+struct ReplicaFaultRow {
     fault: ReplicaFault,
-    /// Milliseconds since 1970.
-    ends: u64,
+    /// Unix time in milliseconds.
+    #[serde(rename = "ends")]
+    end_time_ms: u64,
 }
 
-fn now() -> Duration {
+fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 impl ReplicaFault {
-    /// The row that orders it.
-    pub fn row(&self) -> SqlResult<Bytes> {
-        let ends = u64::try_from((now() + self.time).as_millis()).map_err(SqlError::internal)?;
-        encode(ends, &Row { fault: self.clone(), ends })
+    /// Encodes the catalog row that requests this fault.
+    pub fn encode_row(&self) -> SqlResult<Bytes> {
+        let end_time_ms =
+            u64::try_from((unix_time() + self.duration).as_millis()).map_err(SqlError::internal)?;
+        encode(end_time_ms, &ReplicaFaultRow { fault: self.clone(), end_time_ms })
     }
-    /// The order that a row is, if it is one and not over.
-    pub fn of_row(key: &Key, value: Option<&Bytes>) -> Option<ReplicaFault> {
-        if *key != fault_key() {
+    /// Decodes a replica fault from a row. Returns `None` for any other row, or if the fault has expired.
+    pub fn from_row(key: &Key, value: Option<&Bytes>) -> Option<ReplicaFault> {
+        if *key != replica_fault_key() {
             return None;
         }
-        let Row { fault, ends } = decode(value?).ok()?;
-        let time = Duration::from_millis(ends).checked_sub(now())?;
-        Some(ReplicaFault { time, ..fault })
+        let ReplicaFaultRow { fault, end_time_ms } = decode(value?).ok()?;
+        let duration = Duration::from_millis(end_time_ms).checked_sub(unix_time())?;
+        Some(ReplicaFault { duration, ..fault })
     }
 }

@@ -1,10 +1,10 @@
-//! Indexes as their tables keep them: what one may be of, and what it is called.
+//! Validates index specifications, names indexes and adds them to table definitions.
 
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind};
 
-use crate::catalog::{ColumnDef, IndexDef, TableDef, check_length};
+use crate::catalog::{ColumnDef, IndexDef, TableDef, check_identifier_length};
 use crate::plan::IndexSpec;
 
 pub fn duplicate_key_name(name: &str) -> SqlError {
@@ -15,30 +15,30 @@ pub fn no_such_key(name: &str) -> SqlError {
     SqlError::new(1091, format!("Can't DROP '{name}'; check that column/key exists"))
 }
 
-pub fn index_place(table: &TableDef, name: &str) -> Option<usize> {
+pub fn index_position(table: &TableDef, name: &str) -> Option<usize> {
     table.indexes.iter().position(|index| index.name.eq_ignore_ascii_case(name))
 }
 
-pub fn column_place(table: &TableDef, name: &str) -> SqlResult<usize> {
+pub fn column_ordinal(table: &TableDef, name: &str) -> SqlResult<usize> {
     table.column(name).ok_or_else(|| SqlError::unknown_column(name, &table.name))
 }
 
-/// The longest part of a key.
+/// Maximum length of an index key, as in InnoDB.
 const KEY_BYTES_MAX: usize = 3072;
 
-/// Columns that an index may have.
+/// Maximum number of columns in an index.
 const KEY_PARTS_MAX: usize = 16;
 
-fn too_long(most: usize) -> SqlError {
-    SqlError::new(1071, format!("Specified key was too long; max key length is {most} bytes"))
+fn key_too_long_error(max_bytes: usize) -> SqlError {
+    SqlError::new(1071, format!("Specified key was too long; max key length is {max_bytes} bytes"))
 }
 
-/// Refuses a part of an index that MySQL would: what is too long, or cut where it cannot be. Returns its bytes.
+/// Validates a key part's type, length and prefix as MySQL does. Returns its length in bytes.
 pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usize> {
     let name = &column.name;
-    let large = column.ty.is_large();
+    let large = column.ty.is_lob();
     let length = match (&column.ty, prefix) {
-        // Its index is a SPATIAL one, without keys.
+        // A geometry column gets a SPATIAL index, which stores no keys.
         (ColumnType::Geometry { .. }, None) => 0,
         (ColumnType::Char { length: 0, .. } | ColumnType::VarChar { length: 0, .. }, _) => {
             let text = format!("The used storage engine can't index column '{name}'");
@@ -54,7 +54,7 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
             let text = format!("BLOB/TEXT column '{name}' used in key specification without a key length");
             return Err(SqlError::new(1170, text));
         }
-        // How long it is counts in rows, not in keys.
+        // The two length bytes count toward the row size but not the key size.
         (ty @ (ColumnType::VarChar { .. } | ColumnType::VarBinary(_)), None) => ty.key_bytes() - 2,
         (ty, None) => ty.key_bytes(),
         (ty, Some(prefix)) => {
@@ -69,16 +69,17 @@ pub fn check_key_part(column: &ColumnDef, prefix: Option<u32>) -> SqlResult<usiz
                 let text = "Incorrect prefix key; the used key part isn't a string, the used length is longer than the key part, or the storage engine doesn't support unique prefix keys";
                 return Err(SqlError::new(1089, text));
             }
-            prefix as usize * ty.collation().map_or(1, Collation::character_bytes) as usize
+            prefix as usize * ty.collation().map_or(1, Collation::max_char_bytes) as usize
         }
     };
     let tiny =
         matches!(column.ty, ColumnType::Text { kind: LobKind::Tiny, .. } | ColumnType::Blob(LobKind::Tiny));
-    let most = if tiny { LobKind::Tiny.max_bytes() } else { KEY_BYTES_MAX };
-    if length > most { Err(too_long(most)) } else { Ok(length) }
+    let max_bytes = if tiny { LobKind::Tiny.max_bytes() } else { KEY_BYTES_MAX };
+    if length > max_bytes { Err(key_too_long_error(max_bytes)) } else { Ok(length) }
 }
 
-/// The same of all columns of an index. FULLTEXT has texts of one collation, however long.
+/// Validates all columns of an index. FULLTEXT requires string columns with one collation, and has no length
+/// limit.
 fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlResult<()> {
     if columns.len() > KEY_PARTS_MAX {
         let text = format!("Too many key parts specified; max {KEY_PARTS_MAX} parts allowed");
@@ -103,19 +104,19 @@ fn check_key_parts(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Sql
             bytes += check_key_part(column, *prefix)?;
             continue;
         }
-        let searched = matches!(
+        let is_string = matches!(
             column.ty,
             ColumnType::Char { .. } | ColumnType::VarChar { .. } | ColumnType::Text { .. }
         );
-        if !searched || column.ty.collation() != table.columns[columns[0]].ty.collation() {
+        if !is_string || column.ty.collation() != table.columns[columns[0]].ty.collation() {
             let text = format!("Column '{}' cannot be part of FULLTEXT index", column.name);
             return Err(SqlError::new(1283, text));
         }
     }
-    if bytes > KEY_BYTES_MAX { Err(too_long(KEY_BYTES_MAX)) } else { Ok(()) }
+    if bytes > KEY_BYTES_MAX { Err(key_too_long_error(KEY_BYTES_MAX)) } else { Ok(()) }
 }
 
-/// A SPATIAL index is of one geometry, which is never NULL.
+/// Checks that a SPATIAL index has exactly one NOT NULL geometry column.
 fn check_spatial(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlResult<()> {
     let [ordinal] = columns else {
         return Err(SqlError::new(1070, "Too many key parts specified; max 1 parts allowed"));
@@ -132,48 +133,48 @@ fn check_spatial(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> SqlRe
     Err(SqlError::new(code, text))
 }
 
-/// The prefixes that leave something out; none if no part has one.
+/// Returns the prefix lengths that are shorter than their columns, or an empty list if there are none.
 fn needed_prefixes(table: &TableDef, columns: &[usize], spec: &IndexSpec) -> Vec<Option<u32>> {
     let needed = |(column, (_, prefix)): (&usize, &(String, Option<u32>))| {
-        let whole = match &table.columns[*column].ty {
+        let full_length = match &table.columns[*column].ty {
             ColumnType::Char { length, .. } | ColumnType::VarChar { length, .. } => Some(*length),
             ColumnType::Binary(length) | ColumnType::VarBinary(length) => Some(*length),
             _ => None,
         };
-        prefix.filter(|prefix| Some(*prefix) != whole)
+        prefix.filter(|prefix| Some(*prefix) != full_length)
     };
     let prefixes: Vec<Option<u32>> = columns.iter().zip(&spec.columns).map(needed).collect();
     if prefixes.iter().any(Option::is_some) { prefixes } else { Vec::new() }
 }
 
-/// 1280 for what no index can be called.
+/// Fails with error 1280 if the index name is invalid.
 pub fn check_index_name(name: &str) -> SqlResult<()> {
     if name.is_empty() || name.ends_with(' ') || name.eq_ignore_ascii_case("PRIMARY") {
         return Err(SqlError::new(1280, format!("Incorrect index name '{name}'")));
     }
-    check_length(name)
+    check_identifier_length(name)
 }
 
-/// An index as its table is to keep it.
-pub fn make_index(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
+/// Validates an index specification and converts it to a definition.
+pub fn build_index_def(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
     if spec.primary && table.primary().is_some() {
         return Err(SqlError::new(1068, "Multiple primary key defined"));
     }
-    let given = spec.name.as_ref().filter(|_| !spec.primary);
-    if let Some(name) = given {
+    let explicit_name = spec.name.as_ref().filter(|_| !spec.primary);
+    if let Some(name) = explicit_name {
         check_index_name(name)?;
         if table.index(name).is_some() {
             return Err(duplicate_key_name(name));
         }
     }
-    let place = |(name, _): &(String, Option<u32>)| {
+    let position = |(name, _): &(String, Option<u32>)| {
         table.column(name).ok_or_else(|| SqlError::unknown_key_column(name))
     };
-    let columns = spec.columns.iter().map(place).collect::<SqlResult<Vec<usize>>>()?;
-    if let Some(twice) = (1..columns.len()).find(|at| columns[..*at].contains(&columns[*at])) {
-        return Err(SqlError::duplicate_column(&spec.columns[twice].0));
+    let columns = spec.columns.iter().map(position).collect::<SqlResult<Vec<usize>>>()?;
+    if let Some(duplicate) = (1..columns.len()).find(|at| columns[..*at].contains(&columns[*at])) {
+        return Err(SqlError::duplicate_column(&spec.columns[duplicate].0));
     }
-    // Any index of a geometry is one.
+    // An index on a geometry column is implicitly SPATIAL.
     let is_geometry = |(at, (_, prefix)): (&usize, &(String, Option<u32>))| {
         prefix.is_none() && matches!(table.columns[*at].ty, ColumnType::Geometry { .. })
     };
@@ -181,10 +182,10 @@ pub fn make_index(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
     let spec = &IndexSpec { spatial, ..spec.clone() };
     check_key_parts(table, &columns, spec)?;
     let prefixes = needed_prefixes(table, &columns, spec);
-    let name = match given {
+    let name = match explicit_name {
         _ if spec.primary => "PRIMARY".to_owned(),
         Some(name) => name.clone(),
-        None => free_index_name(table, &table.columns[columns[0]]),
+        None => generate_index_name(table, &table.columns[columns[0]]),
     };
     Ok(IndexDef {
         id: if spec.primary { 1 } else { table.next_index_id.max(2) },
@@ -204,15 +205,15 @@ pub fn make_index(table: &TableDef, spec: &IndexSpec) -> SqlResult<IndexDef> {
     })
 }
 
-/// What decides whether an index does the work of one that came with a foreign key.
-struct Reach {
-    /// The columns that it begins with, whole and ascending, in lower case.
+/// The properties that decide whether an index can replace a foreign key's implicit index.
+struct IndexCoverage {
+    /// Lowercase names of the leading columns that are ascending and have no prefix length.
     columns: Vec<String>,
     generated: bool,
 }
 
-impl Reach {
-    fn of(spec: &IndexSpec) -> Self {
+impl IndexCoverage {
+    fn from_spec(spec: &IndexSpec) -> Self {
         let serves = |(part, (_, prefix)): &(usize, &(String, Option<u32>))| {
             !spec.fulltext && !spec.spatial && prefix.is_none() && spec.descending.get(*part) != Some(&true)
         };
@@ -223,46 +224,51 @@ impl Reach {
         }
     }
 
-    fn of_stored(table: &TableDef, index: &IndexDef) -> Self {
+    fn from_index(table: &TableDef, index: &IndexDef) -> Self {
         let serves = |parts: &usize| {
-            index.serves(&index.columns[..*parts]) && index.descending.get(parts - 1) != Some(&true)
+            index.supports_foreign_key(&index.columns[..*parts])
+                && index.descending.get(parts - 1) != Some(&true)
         };
         let columns = &index.columns[..(1..=index.columns.len()).take_while(serves).count()];
         let columns = columns.iter().map(|column| table.columns[*column].name.to_lowercase());
         Self { columns: columns.collect(), generated: index.generated }
     }
 
-    /// Of two that came with foreign keys the longer one stays, or else the later one.
-    fn yields_to(&self, other: &Self, is_later: bool) -> bool {
+    /// Returns whether `other` makes this implicit index redundant. Of two implicit indexes the longer is
+    /// kept, or the later if they are equally long.
+    fn is_superseded_by(&self, other: &Self, is_later: bool) -> bool {
         let wins = !other.generated || other.columns.len() > self.columns.len() || is_later;
         self.generated && wins && other.columns.starts_with(&self.columns)
     }
 }
 
-/// Those of a statement's new indexes that the table needs. An index that comes with a foreign key is none of them if another
-/// begins with its columns, and for the same reason one that the table has goes: before names are given, so its name is free.
+/// Returns the new indexes that the table needs, omitting a foreign key's implicit index if another index
+/// starts with its columns. Existing implicit indexes are dropped by the same rule before names are assigned,
+/// so their names can be reused.
 pub fn needed_indexes<'s>(table: &mut TableDef, new: Vec<&'s IndexSpec>) -> Vec<&'s IndexSpec> {
-    let stored = table.indexes.iter().map(|index| Reach::of_stored(table, index));
-    let all: Vec<Reach> = stored.chain(new.iter().map(|spec| Reach::of(spec))).collect();
+    let stored = table.indexes.iter().map(|index| IndexCoverage::from_index(table, index));
+    let all: Vec<IndexCoverage> =
+        stored.chain(new.iter().map(|spec| IndexCoverage::from_spec(spec))).collect();
     let old = table.indexes.len();
     let mut stay = all.iter().enumerate().map(|(at, own)| {
         let mut others = all.iter().enumerate().filter(|(other, _)| *other != at && at.max(*other) >= old);
-        !others.any(|(place, other)| own.yields_to(other, place > at))
+        !others.any(|(position, other)| own.is_superseded_by(other, position > at))
     });
     table.indexes.retain(|_| stay.next().unwrap_or(true));
     new.into_iter().zip(stay).filter_map(|(spec, stays)| stays.then_some(spec)).collect()
 }
 
-/// A name for an index that has none: its first column's, with `_2`, `_3` … if taken.
-fn free_index_name(table: &TableDef, first: &ColumnDef) -> String {
-    let wanted = if first.of_index().is_some() { "functional_index" } else { &first.name };
+/// Names an unnamed index after its first column, adding `_2`, `_3` … if that name is taken.
+fn generate_index_name(table: &TableDef, first: &ColumnDef) -> String {
+    let base_name =
+        if first.functional_index_expression().is_some() { "functional_index" } else { &first.name };
     let is_free = |name: &String| !name.eq_ignore_ascii_case("PRIMARY") && table.index(name).is_none();
-    let numbered = (2..).map(|number| format!("{wanted}_{number}"));
-    std::iter::once(wanted.to_owned()).chain(numbered).find(is_free).unwrap_or_default()
+    let numbered = (2..).map(|number| format!("{base_name}_{number}"));
+    std::iter::once(base_name.to_owned()).chain(numbered).find(is_free).unwrap_or_default()
 }
 
-/// Gives a table an index.
-pub fn publish(table: &mut TableDef, index: IndexDef) {
+/// Adds an index to a table definition and increments the table's version.
+pub fn add_index(table: &mut TableDef, index: IndexDef) {
     table.next_index_id = table.next_index_id.max(index.id + 1);
     if index.primary {
         for &column in &index.columns {

@@ -1,40 +1,41 @@
-//! What statements are about and what they become: tables, accounts, programs, plans, and what sessions and instances know.
+//! The SQL catalog and shared data structures: tables, accounts, stored programs, plans, and session and
+//! instance state.
 #![allow(
     missing_docs,
-    reason = "only the crates of the SQL layer use it: comments stand where names do not tell"
+    reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
-pub mod account_rules;
+pub mod account_policy;
 pub mod accounts;
 pub mod administrator;
-pub mod again;
+pub mod builtin_accounts;
 pub mod catalog;
 pub mod catalog_rows;
+pub mod column_spec;
 pub mod context;
 pub mod convert;
-pub mod described;
-pub mod door;
+mod effective_privileges;
 pub mod encoding;
+pub mod event_schedule;
 pub mod faults;
-pub mod forms;
+pub mod format_versions;
+pub mod forwarding;
 pub mod fulltext;
 pub mod indexes;
-pub mod large;
+pub mod large_values;
 pub mod live_rows;
-pub mod load;
+pub mod load_data;
 pub mod named_locks;
 pub mod partitions;
-pub mod performance;
+pub mod performance_schema;
 pub mod plan;
 pub mod profiling;
-pub mod program;
-mod rights;
-pub mod salted;
-pub mod schedule;
-pub mod server_accounts;
+pub mod retry;
+pub mod row_store;
+pub mod sha_crypt;
 pub mod statistics;
 pub mod status;
-pub mod store;
+pub mod stored_program;
 pub mod table_locks;
 pub mod variables;
 pub mod xa;

@@ -1,7 +1,8 @@
-//! Which stored data SQL can still reach: what an exported snapshot may contain.
+//! Filters data that SQL can no longer reach out of exported snapshots.
 //!
-//! The store keeps the rows of a dropped table or index until they are swept, and the values of a dropped column until
-//! their row is written again. The filter removes only what the catalog proves to be unreachable; any other key stays.
+//! The row store keeps the rows of a dropped table or index until garbage collection, and the values of a
+//! dropped column until their row is rewritten. The filter removes only what the catalog proves to be
+//! unreachable; all other keys are kept.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,32 +10,32 @@ use bytes::Bytes;
 use node_sql_types::error::SqlResult;
 
 use crate::catalog::TableDef;
-use crate::catalog_rows::{Garbage, all_tables_range, decode, door_key, garbage_range};
+use crate::catalog_rows::{GarbageKeys, all_tables_range, decode, forwarding_endpoint_key, garbage_range};
 use crate::encoding::{ROW_INDEX, retain_columns};
-use crate::store::KeyRange;
+use crate::row_store::KeyRange;
 
-/// Filters all rows of a volume in key order, in which the catalog comes first.
+/// Filters the rows of a volume. Rows must arrive in key order, which puts the catalog first.
 #[derive(Default)]
-pub struct LiveRows {
-    /// By id, without temporary tables.
+pub struct LiveRowFilter {
+    /// Permanent tables by ID.
     tables: HashMap<u32, TableDef>,
-    /// Table ids, each with one index id or with `None` for the whole table.
+    /// Dropped objects as (table ID, index ID); `None` means the whole table.
     dropped: HashSet<(u32, Option<u32>)>,
 }
 
-impl LiveRows {
-    /// The value that the export has for this key, or `None` if the key is left out.
+impl LiveRowFilter {
+    /// Returns the value to export for a key, or `None` to omit the key.
     ///
     /// # Errors
     ///
-    /// A row is damaged, or has a form that this build does not read.
+    /// Fails if a row is corrupt or has an unsupported format version.
     pub fn filter(&mut self, key: &[u8], value: Bytes) -> SqlResult<Option<Bytes>> {
         let &[a, b, c, d, e, ref rest @ ..] = key else { return Ok(Some(value)) };
         let id = u32::from_be_bytes([a, b, c, d]);
         if id == 0 {
             self.read_catalog(key, &value)?;
-            // That row has the secret with which replicas forward writes to the source's writer.
-            return Ok((*key != door_key()[..]).then_some(value));
+            // Omit the row that holds the source cluster's write-forwarding secret.
+            return Ok((*key != forwarding_endpoint_key()[..]).then_some(value));
         }
         let Some(index) = rest.first().map(|low| u32::from(u16::from_be_bytes([e, *low]))) else {
             return Ok(Some(value));
@@ -51,13 +52,14 @@ impl LiveRows {
         if contains(&all_tables_range(), key) {
             let table: TableDef = decode(value)?;
             if table.temporary.is_some() {
-                // Its session does not exist in a cluster that begins from the export.
+                // The session that owns a temporary table does not exist in a cluster restored from the
+                // export.
                 self.dropped.insert((table.id, None));
             } else {
                 self.tables.insert(table.id, table);
             }
         } else if contains(&garbage_range(), key) {
-            let Garbage { table, index } = decode(value)?;
+            let GarbageKeys { table, index } = decode(value)?;
             self.dropped.insert((table, index));
         }
         Ok(())
@@ -75,14 +77,14 @@ mod tests {
     use crate::encoding::index_prefix;
 
     #[test]
-    fn keys_that_wait_to_be_swept_are_left_out_and_unknown_ones_stay() {
-        let mut live = LiveRows::default();
+    fn filter_drops_garbage_keys_and_keeps_unknown_keys() {
+        let mut live = LiveRowFilter::default();
         for (table, index) in [(7, None), (8, Some(3))] {
-            let row = encode(1, &Garbage { table, index }).expect("it encodes");
+            let row = encode(1, &GarbageKeys { table, index }).expect("it encodes");
             assert!(live.filter(&garbage_key(table, index), row).expect("it decodes").is_some());
         }
         let mut stays = |key: &[u8]| live.filter(key, Bytes::new()).expect("it is not read").is_some();
-        assert!(!stays(&door_key()));
+        assert!(!stays(&forwarding_endpoint_key()));
         for (table, index, expected) in
             [(7, 1, false), (7, 2, false), (8, 2, true), (8, 3, false), (u32::MAX - 1, 1, true)]
         {

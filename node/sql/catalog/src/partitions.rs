@@ -1,28 +1,27 @@
-//! PARTITION BY: a rule that says of each row which partition it is in.
+//! Table partitioning (PARTITION BY), implemented as predicates on rows.
 //!
-//! Rows lie together whatever the rule says, in the order of their keys. A partition is a condition on rows, in MySQL's
-//! SQL, which whoever names it puts into the statement, so indexes find its rows as they find others. A new rule moves
-//! nothing, and a partition that is dropped costs as much as deleting its rows.
+//! Rows are stored together in key order regardless of partitioning. Each partition is a MySQL predicate that
+//! is added to any statement naming the partition, so ordinary indexes find its rows. Repartitioning moves no
+//! data, and dropping a partition costs as much as deleting its rows.
 
 use std::fmt::{Display, Formatter};
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_keyword;
-use node_sql_types::literals::{quoted, text};
+use node_sql_types::literals::{quote_identifier, quote_string};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::TableDef;
 
-/// How rows are told apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum By {
+pub enum PartitionMethod {
     Range,
     List,
     Hash,
     Key,
 }
 
-impl By {
+impl PartitionMethod {
     pub fn name(self) -> &'static str {
         match self {
             Self::Range => "RANGE",
@@ -34,61 +33,68 @@ impl By {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rule {
-    pub by: By,
+pub struct PartitionRule {
+    #[serde(rename = "by")]
+    pub method: PartitionMethod,
     pub linear: bool,
-    /// MySQL's text, as it is shown.
+    /// The partitioning expression as displayed SQL text.
     pub expression: Option<String>,
-    /// Without an expression: RANGE COLUMNS, LIST COLUMNS, KEY. A KEY without any is the table's own.
+    /// The columns of RANGE COLUMNS, LIST COLUMNS or KEY partitioning. An empty KEY list means the primary
+    /// key.
     pub columns: Vec<String>,
 }
 
-/// What the rows of a partition have.
+/// The VALUES clause of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Values {
-    /// The rule tells by its number.
+pub enum PartitionValues {
+    /// No VALUES clause: HASH and KEY assign rows by partition number.
     Any,
-    /// LESS THAN: literals of MySQL's, one for each column, or MAXVALUE.
-    Below(Vec<String>),
-    /// IN: lists of them.
+    /// VALUES LESS THAN: one SQL literal or MAXVALUE per column.
+    #[serde(rename = "Below")]
+    LessThan(Vec<String>),
+    /// VALUES IN: tuples of SQL literals.
     In(Vec<Vec<String>>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
     pub name: String,
-    pub values: Values,
+    pub values: PartitionValues,
     pub comment: String,
-    /// Names of its subpartitions.
-    pub within: Vec<String>,
+    #[serde(rename = "within")]
+    pub subpartitions: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partitioning {
-    pub rule: Rule,
+    pub rule: PartitionRule,
     pub partitions: Vec<Partition>,
     /// SUBPARTITION BY.
-    pub within: Option<Rule>,
-    /// Partitions, and subpartitions, were given names: they are shown one by one.
-    pub named: bool,
-    pub named_within: bool,
+    #[serde(rename = "within")]
+    pub subpartition_rule: Option<PartitionRule>,
+    /// The partitions were named explicitly, so SHOW CREATE TABLE lists each one.
+    #[serde(rename = "named")]
+    pub explicit_names: bool,
+    #[serde(rename = "named_within")]
+    pub explicit_subpartition_names: bool,
 }
 
-/// Partitions of a table at most, with their subpartitions.
-pub const PARTITIONS_MAX: usize = 8192;
+/// Maximum number of partitions per table, including subpartitions.
+pub const MAX_PARTITIONS: usize = 8192;
 pub const MAXVALUE: &str = "MAXVALUE";
 
-impl Rule {
-    /// What is compared, or counted.
-    fn terms(&self, table: &TableDef) -> Vec<String> {
+impl PartitionRule {
+    /// Returns the SQL expressions that are compared or hashed to choose a partition.
+    fn key_expressions(&self, table: &TableDef) -> Vec<String> {
         if let Some(expression) = &self.expression {
             return vec![format!("({expression})")];
         }
-        self.names(table).iter().map(|name| quoted(name)).collect()
+        self.column_names(table).iter().map(|name| quote_identifier(name)).collect()
     }
 
-    /// The columns that it names; an expression names its own.
-    pub fn names(&self, table: &TableDef) -> Vec<String> {
+    /// Returns the partitioning columns, defaulting to the primary key. Columns inside an expression are not
+    /// included.
+    pub fn column_names(&self, table: &TableDef) -> Vec<String> {
         match table.primary() {
             Some(primary) if self.columns.is_empty() => {
                 primary.columns.iter().map(|column| table.columns[*column].name.clone()).collect()
@@ -97,24 +103,25 @@ impl Rule {
         }
     }
 
-    /// The kind of rule, as `information_schema` has it.
-    pub fn method(&self) -> String {
-        let columns = if self.expression.is_none() && self.by != By::Key { " COLUMNS" } else { "" };
-        format!("{}{}{columns}", if self.linear { "LINEAR " } else { "" }, self.by.name())
+    /// Returns PARTITION_METHOD as shown in `information_schema`.
+    pub fn method_name(&self) -> String {
+        let columns =
+            if self.expression.is_none() && self.method != PartitionMethod::Key { " COLUMNS" } else { "" };
+        format!("{}{}{columns}", if self.linear { "LINEAR " } else { "" }, self.method.name())
     }
 
-    /// What it looks at, in the same place.
-    pub fn told_by(&self) -> String {
-        let quoted = || self.columns.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(",");
+    /// Returns PARTITION_EXPRESSION as shown in `information_schema`.
+    pub fn expression_sql(&self) -> String {
+        let quoted = || self.columns.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(",");
         self.expression.clone().unwrap_or_else(quoted)
     }
 
-    /// Rows with this number among so many, by HASH and KEY.
-    fn numbered(&self, table: &TableDef, number: usize, count: usize) -> String {
-        let terms = self.terms(table).join(",");
-        let term = match self.by {
-            By::Key => format!("CRC32(CONCAT_WS(',',{terms}))"),
-            // To MySQL NULL is the lowest number that there is.
+    /// Returns the predicate for partition `number` out of `count` under HASH or KEY partitioning.
+    fn hash_predicate(&self, table: &TableDef, number: usize, count: usize) -> String {
+        let terms = self.key_expressions(table).join(",");
+        let term = match self.method {
+            PartitionMethod::Key => format!("CRC32(CONCAT_WS(',',{terms}))"),
+            // MySQL treats NULL as the smallest BIGINT here.
             _ => format!("COALESCE({terms},-9223372036854775808)"),
         };
         if self.linear {
@@ -126,8 +133,8 @@ impl Rule {
     }
 }
 
-/// Rows below a limit, by their first column that differs; NULL is below everything.
-fn below(terms: &[String], limit: &[String], null: bool) -> String {
+/// Returns a predicate for rows that sort lexicographically below `limit`. NULL sorts before every value.
+fn less_than_predicate(terms: &[String], limit: &[String], null: bool) -> String {
     let ([term, terms @ ..], [value, values @ ..]) = (terms, limit) else { return "FALSE".to_owned() };
     if value == MAXVALUE {
         return "TRUE".to_owned();
@@ -136,23 +143,23 @@ fn below(terms: &[String], limit: &[String], null: bool) -> String {
     if terms.is_empty() {
         less
     } else {
-        format!("({less} OR {term}={value} AND {})", below(terms, values, true))
+        format!("({less} OR {term}={value} AND {})", less_than_predicate(terms, values, true))
     }
 }
 
-/// The others.
-fn at_least(terms: &[String], limit: &[String]) -> String {
+/// Returns a predicate for rows that sort at or above `limit`.
+fn at_least_predicate(terms: &[String], limit: &[String]) -> String {
     let ([term, terms @ ..], [value, values @ ..]) = (terms, limit) else { return "TRUE".to_owned() };
     if value == MAXVALUE {
         return "FALSE".to_owned();
     }
     match terms {
         [] => format!("{term}>={value}"),
-        _ => format!("({term}>{value} OR {term}={value} AND {})", at_least(terms, values)),
+        _ => format!("({term}>{value} OR {term}={value} AND {})", at_least_predicate(terms, values)),
     }
 }
 
-fn one_of(terms: &[String], lists: &[Vec<String>]) -> String {
+fn in_list_predicate(terms: &[String], lists: &[Vec<String>]) -> String {
     let is = |list: &Vec<String>| {
         let same: Vec<String> =
             terms.iter().zip(list).map(|(term, value)| format!("{term}<=>{value}")).collect();
@@ -161,103 +168,113 @@ fn one_of(terms: &[String], lists: &[Vec<String>]) -> String {
     let [term] = terms else { return format!("({})", lists.iter().map(is).collect::<Vec<_>>().join(" OR ")) };
     let (null, values): (Vec<&String>, Vec<&String>) =
         lists.iter().flatten().partition(|value| *value == "NULL");
-    let mut ways = Vec::new();
+    let mut alternatives = Vec::new();
     if !values.is_empty() {
-        ways.push(format!("{term} IN ({})", values.into_iter().cloned().collect::<Vec<_>>().join(",")));
+        alternatives
+            .push(format!("{term} IN ({})", values.into_iter().cloned().collect::<Vec<_>>().join(",")));
     }
     if !null.is_empty() {
-        ways.push(format!("{term} IS NULL"));
+        alternatives.push(format!("{term} IS NULL"));
     }
-    format!("({})", ways.join(" OR "))
+    format!("({})", alternatives.join(" OR "))
 }
 
 impl Partitioning {
-    /// What the rows of a partition fulfil.
-    fn condition(&self, table: &TableDef, place: usize) -> String {
-        let terms = self.rule.terms(table);
-        match &self.partitions[place].values {
-            Values::Any => self.rule.numbered(table, place, self.partitions.len()),
-            Values::In(lists) => one_of(&terms, lists),
-            Values::Below(limit) => {
-                match place.checked_sub(1).map(|before| &self.partitions[before].values) {
-                    Some(Values::Below(least)) => {
-                        format!("({} AND {})", at_least(&terms, least), below(&terms, limit, false))
+    /// Returns the predicate for the partition at an index.
+    fn predicate_at(&self, table: &TableDef, position: usize) -> String {
+        let terms = self.rule.key_expressions(table);
+        match &self.partitions[position].values {
+            PartitionValues::Any => self.rule.hash_predicate(table, position, self.partitions.len()),
+            PartitionValues::In(lists) => in_list_predicate(&terms, lists),
+            PartitionValues::LessThan(limit) => {
+                match position.checked_sub(1).map(|before| &self.partitions[before].values) {
+                    Some(PartitionValues::LessThan(least)) => {
+                        format!(
+                            "({} AND {})",
+                            at_least_predicate(&terms, least),
+                            less_than_predicate(&terms, limit, false)
+                        )
                     }
-                    _ => below(&terms, limit, true),
+                    _ => less_than_predicate(&terms, limit, true),
                 }
             }
         }
     }
 
-    /// The same of a partition, or subpartition, by its name.
-    fn condition_named(&self, table: &TableDef, name: &str) -> Option<String> {
-        for (place, partition) in self.partitions.iter().enumerate() {
+    /// Returns the predicate for a named partition or subpartition.
+    fn predicate_for_name(&self, table: &TableDef, name: &str) -> Option<String> {
+        for (position, partition) in self.partitions.iter().enumerate() {
             if partition.name.eq_ignore_ascii_case(name) {
-                return Some(self.condition(table, place));
+                return Some(self.predicate_at(table, position));
             }
-            let within = partition.within.iter().position(|own| own.eq_ignore_ascii_case(name));
-            if let (Some(within), Some(rule)) = (within, &self.within) {
-                let own = rule.numbered(table, within, partition.within.len());
-                return Some(format!("({} AND {own})", self.condition(table, place)));
+            let within = partition.subpartitions.iter().position(|own| own.eq_ignore_ascii_case(name));
+            if let (Some(within), Some(rule)) = (within, &self.subpartition_rule) {
+                let own = rule.hash_predicate(table, within, partition.subpartitions.len());
+                return Some(format!("({} AND {own})", self.predicate_at(table, position)));
             }
         }
         None
     }
 
-    /// What the rows of some partitions fulfil.
-    pub fn condition_of(&self, table: &TableDef, names: &[String]) -> SqlResult<String> {
+    /// Returns a predicate for rows in any of the named partitions.
+    pub fn predicate_for_names(&self, table: &TableDef, partition_names: &[String]) -> SqlResult<String> {
         let condition = |name: &String| {
             let unknown = || format!("Unknown partition '{name}' in table '{}'", table.name);
-            self.condition_named(table, name).ok_or_else(|| SqlError::new(1735, unknown()))
+            self.predicate_for_name(table, name).ok_or_else(|| SqlError::new(1735, unknown()))
         };
-        Ok(names.iter().map(condition).collect::<SqlResult<Vec<_>>>()?.join(" OR "))
+        Ok(partition_names.iter().map(condition).collect::<SqlResult<Vec<_>>>()?.join(" OR "))
     }
 
-    /// What rows must fulfil to be in any partition, if there are others.
-    pub fn condition_of_all(&self, table: &TableDef) -> Option<String> {
-        let terms = self.rule.terms(table);
+    /// Returns the predicate that a row must satisfy to belong to some partition, or `None` if every row
+    /// does.
+    pub fn any_partition_predicate(&self, table: &TableDef) -> Option<String> {
+        let terms = self.rule.key_expressions(table);
         match self.partitions.last().map(|last| &last.values) {
-            Some(Values::Below(limit)) if limit[0] != MAXVALUE => Some(below(&terms, limit, true)),
-            Some(Values::In(_)) => {
+            Some(PartitionValues::LessThan(limit)) if limit[0] != MAXVALUE => {
+                Some(less_than_predicate(&terms, limit, true))
+            }
+            Some(PartitionValues::In(_)) => {
                 let lists = self.partitions.iter().flat_map(|partition| match &partition.values {
-                    Values::In(lists) => lists.clone(),
+                    PartitionValues::In(lists) => lists.clone(),
                     _ => Vec::new(),
                 });
-                Some(one_of(&terms, &lists.collect::<Vec<_>>()))
+                Some(in_list_predicate(&terms, &lists.collect::<Vec<_>>()))
             }
             _ => None,
         }
     }
 
-    /// What an error says of a row in none: the value, where it is one.
-    pub fn value(&self) -> String {
-        let column_list = || text("from column_list");
+    /// Returns the SQL expression whose value is reported when a row matches no partition.
+    pub fn error_value_sql(&self) -> String {
+        let column_list = || quote_string("from column_list");
         self.rule.expression.as_ref().map_or_else(column_list, |expression| format!("({expression})"))
     }
 }
 
-/// `name, name` as definitions show it.
-fn names(columns: &[String]) -> String {
-    columns.iter().map(|name| shown_name(name)).collect::<Vec<_>>().join(",")
+/// Formats column names as a comma-separated list.
+fn format_column_list(columns: &[String]) -> String {
+    columns.iter().map(|name| quote_if_needed(name)).collect::<Vec<_>>().join(",")
 }
 
-impl Display for Rule {
+impl Display for PartitionRule {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         let linear = if self.linear { "LINEAR " } else { "" };
         match &self.expression {
-            Some(expression) => write!(f, "{linear}{} ({expression})", self.by.name()),
-            None if self.by == By::Key => write!(f, "{linear}KEY ({})", names(&self.columns)),
-            None => write!(f, "{}  COLUMNS({})", self.by.name(), names(&self.columns)),
+            Some(expression) => write!(f, "{linear}{} ({expression})", self.method.name()),
+            None if self.method == PartitionMethod::Key => {
+                write!(f, "{linear}KEY ({})", format_column_list(&self.columns))
+            }
+            None => write!(f, "{}  COLUMNS({})", self.method.name(), format_column_list(&self.columns)),
         }
     }
 }
 
-impl Display for Values {
-    /// Without the parentheses around all, as `information_schema` has them.
+impl Display for PartitionValues {
+    /// Formats the values without the outer parentheses, as in `information_schema`.
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Any => Ok(()),
-            Self::Below(limit) => f.write_str(&limit.join(",")),
+            Self::LessThan(limit) => f.write_str(&limit.join(",")),
             Self::In(lists) => {
                 let list = |list: &Vec<String>| match &list[..] {
                     [value] => value.clone(),
@@ -270,23 +287,25 @@ impl Display for Values {
 }
 
 impl Partition {
-    fn shown(&self, partitioning: &Partitioning) -> String {
+    fn to_sql(&self, partitioning: &Partitioning) -> String {
         let values = match &self.values {
-            Values::Any => String::new(),
-            Values::Below(limit) if partitioning.rule.expression.is_some() && limit[0] == MAXVALUE => {
+            PartitionValues::Any => String::new(),
+            PartitionValues::LessThan(limit)
+                if partitioning.rule.expression.is_some() && limit[0] == MAXVALUE =>
+            {
                 format!(" VALUES LESS THAN {MAXVALUE}")
             }
-            Values::Below(_) => format!(" VALUES LESS THAN ({})", self.values),
-            Values::In(_) => format!(" VALUES IN ({})", self.values),
+            PartitionValues::LessThan(_) => format!(" VALUES LESS THAN ({})", self.values),
+            PartitionValues::In(_) => format!(" VALUES IN ({})", self.values),
         };
         let comment = match self.comment.as_str() {
             "" => String::new(),
-            comment => format!(" COMMENT = {}", text(comment)),
+            comment => format!(" COMMENT = {}", quote_string(comment)),
         };
-        let mut shown = format!("PARTITION {}{values}", shown_name(&self.name));
-        if partitioning.named_within {
-            let one = |name: &String| format!("SUBPARTITION {} ENGINE = InnoDB", shown_name(name));
-            let within: Vec<String> = self.within.iter().map(one).collect();
+        let mut shown = format!("PARTITION {}{values}", quote_if_needed(&self.name));
+        if partitioning.explicit_subpartition_names {
+            let one = |name: &String| format!("SUBPARTITION {} ENGINE = InnoDB", quote_if_needed(name));
+            let within: Vec<String> = self.subpartitions.iter().map(one).collect();
             shown.push_str(&format!("{comment}\n ({})", within.join(",\n  ")));
         } else {
             shown.push_str(&format!("{comment} ENGINE = InnoDB"));
@@ -296,24 +315,24 @@ impl Partition {
 }
 
 impl Display for Partitioning {
-    /// As SHOW CREATE TABLE has it.
+    /// Formats the PARTITION BY clause for SHOW CREATE TABLE.
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        // The version that can read it.
-        let columns = self.rule.expression.is_none() && self.rule.by != By::Key;
-        let mut rules = [Some(&self.rule), self.within.as_ref()].into_iter().flatten();
+        // The version comment names the first MySQL release that supports this syntax.
+        let columns = self.rule.expression.is_none() && self.rule.method != PartitionMethod::Key;
+        let mut rules = [Some(&self.rule), self.subpartition_rule.as_ref()].into_iter().flatten();
         let by_seconds =
             rules.any(|rule| rule.expression.as_ref().is_some_and(|text| text.contains("to_seconds(")));
         let version = if columns || by_seconds { 50500 } else { 50100 };
         write!(f, "/*!{version} PARTITION BY {}", self.rule)?;
-        if let Some(rule) = &self.within {
+        if let Some(rule) = &self.subpartition_rule {
             write!(f, "\nSUBPARTITION BY {rule}")?;
-            // One is what there is when nothing is said.
-            if !self.named_within && self.partitions[0].within.len() > 1 {
-                write!(f, "\nSUBPARTITIONS {}", self.partitions[0].within.len())?;
+            // One subpartition is the default, so it is not printed.
+            if !self.explicit_subpartition_names && self.partitions[0].subpartitions.len() > 1 {
+                write!(f, "\nSUBPARTITIONS {}", self.partitions[0].subpartitions.len())?;
             }
         }
-        if self.named {
-            let all: Vec<String> = self.partitions.iter().map(|partition| partition.shown(self)).collect();
+        if self.explicit_names {
+            let all: Vec<String> = self.partitions.iter().map(|partition| partition.to_sql(self)).collect();
             write!(f, "\n({})", all.join(",\n "))?;
         } else if self.partitions.len() > 1 {
             write!(f, "\nPARTITIONS {}", self.partitions.len())?;
@@ -322,9 +341,13 @@ impl Display for Partitioning {
     }
 }
 
-/// A name as definitions show it where quotes are only for those that need them.
-pub(crate) fn shown_name(name: &str) -> String {
-    let plain = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
-    let number = name.chars().all(|letter| letter.is_ascii_digit());
-    if name.chars().all(plain) && !number && !is_keyword(name) { name.to_owned() } else { quoted(name) }
+/// Quotes an identifier only if it requires quoting.
+pub(crate) fn quote_if_needed(name: &str) -> String {
+    let plain = |ch: char| ch.is_alphanumeric() || matches!(ch, '_' | '$');
+    let number = name.chars().all(|ch| ch.is_ascii_digit());
+    if name.chars().all(plain) && !number && !is_keyword(name) {
+        name.to_owned()
+    } else {
+        quote_identifier(name)
+    }
 }

@@ -1,13 +1,13 @@
-//! What a translated statement is: the contract between `translate` (which makes it from MySQL's
-//! text) and `session` and `change` (which carry it out).
+//! Statement plans: the interface between the frontend, which translates MySQL text, and the executor.
 //!
-//! SQL in here is SQLite's. A table is named by its module: see [`module_name`]. Every module has a hidden last column `_k`
-//! (BLOB): the key of the row, which changes need. Parameters are numbered (`?1`, `?2`, …): `?N` is bound from `binds[N - 1]`.
+//! All SQL in a plan is in SQLite's dialect. A table is referenced by its virtual table module name; see
+//! [`module_name`]. Every module has a hidden last column `_k` (BLOB) that holds the row key, which DML
+//! needs. Parameters are numbered (`?1`, `?2`, …), and `?N` is bound from `binds[N - 1]`.
 
 mod accounts;
 mod handlers;
-mod shown;
-mod upkeep;
+mod maintenance;
+mod show;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,239 +19,246 @@ use serde::{Deserialize, Serialize};
 
 use crate::accounts::Privileges;
 use crate::catalog::{
-    Characteristics, Check, ColumnDef, Default as ColumnDefault, ForeignKey, MadeWith, Routine, TableDef,
-    Trigger,
+    CheckConstraint, ColumnDef, ColumnDefault, CreationContext, ForeignKey, Routine, RoutineCharacteristics,
+    TableDef, Trigger,
 };
-use crate::faults::Fault;
-use crate::load::FileFormat;
+use crate::event_schedule::{EventStatus, Schedule};
+use crate::faults::InjectedFault;
+use crate::load_data::FileFormat;
 use crate::partitions::{Partition, Partitioning};
-use crate::program::Program;
-use crate::schedule::{Schedule, Status as EventStatus};
-use crate::xa::Xa;
-pub use accounts::{AccountChange, AccountSpec, RoleChoice, Rule};
-pub use handlers::{Handler, HandlerFrom, HandlerRead};
-pub use shown::{ExplainForm, Explained, Show, ShownTable};
-pub use upkeep::{Checksum, Histograms, Measured};
+use crate::stored_program::StoredProgram;
+use crate::xa::XaStatement;
+pub use accounts::{AccountChange, AccountSpec, PolicyOption, RoleSelection};
+pub use handlers::{HandlerPosition, HandlerRead, HandlerStatement};
+pub use maintenance::{ChecksumTable, HistogramUpdate, InstrumentationChange};
+pub use show::{ExplainFormat, ExplainStatement, ExplainTable, Show};
 
-/// Where the value of a SQLite parameter comes from.
+/// The source of a SQLite parameter's value.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Bind {
-    /// The client's parameter, counted from 0.
+pub enum BindSource {
+    /// A client-supplied parameter, by zero-based index.
     Parameter(usize),
-    /// A constant taken out of the statement.
+    /// A literal extracted from the statement.
     Constant(Value),
-    /// ON DUPLICATE KEY UPDATE only: a column (ordinal in the table) of the row that is there.
+    /// In ON DUPLICATE KEY UPDATE: a column of the existing row, by ordinal.
     Old(usize),
-    /// A variable of the stored program that the statement is in.
+    /// A local variable of the enclosing stored program.
     Local(usize),
-    /// ON DUPLICATE KEY UPDATE only: a column of the row that could not be inserted (`VALUES(c)`).
+    /// In ON DUPLICATE KEY UPDATE: a column of the rejected new row (`VALUES(c)`).
     New(usize),
 }
 
-/// How the rows of a table reference are read.
+/// How the rows of a referenced table are read and locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Access {
-    /// At the snapshot.
+pub enum TableAccess {
+    /// A consistent, non-locking read.
     Snapshot,
-    /// `FOR UPDATE`, UPDATE, DELETE.
+    /// Exclusive locks: `FOR UPDATE`, UPDATE and DELETE.
     Update,
-    /// `FOR SHARE`.
+    /// Shared locks: `FOR SHARE`.
     Share,
-    /// What a change reads beside the rows that it changes: as `Share`, or under READ COMMITTED as `Snapshot`.
-    Source,
-    /// As `Update`; a row that somebody else has locked is an error.
+    /// A table that a DML statement reads but does not modify. Behaves like `Share`, or like `Snapshot` under
+    /// READ COMMITTED.
+    DmlSource,
+    /// Like `Update`, but fails if another transaction has locked a row.
     NoWait,
-    /// As `Update`, without the rows that somebody else has locked.
+    /// Like `Update`, but skips rows that other transactions have locked.
     SkipLocked,
 }
 
-impl Access {
-    /// Whether rows are changed, or locked for it.
-    pub fn changes(self) -> bool {
+impl TableAccess {
+    /// Returns whether rows are locked exclusively.
+    pub fn is_exclusive(self) -> bool {
         matches!(self, Self::Update | Self::NoWait | Self::SkipLocked)
     }
 }
 
-/// A table that a query reads; its module is registered before the query is prepared.
+/// A table that a query reads. Its virtual table module is registered before the query is prepared.
 #[derive(Clone, Debug)]
-pub struct TableUse {
+pub struct TableReference {
     pub table: Arc<TableDef>,
-    /// How it is read.
-    pub access: Access,
+    pub access: TableAccess,
 }
 
-impl TableUse {
-    /// The name of the module, unquoted.
+impl TableReference {
+    /// Returns the unquoted module name.
     pub fn module(&self) -> String {
         module_name(&self.table.database, self.table.stored_name(), self.access)
     }
 }
 
-/// The name of a table's module, unquoted: put it in double quotes (doubling any inside). Names may have points in them:
-/// how long the database's is tells where the table's begins.
-pub fn module_name(database: &str, table: &str, access: Access) -> String {
+/// Returns the unquoted name of a table's virtual table module; callers must quote it. It includes the length
+/// of the database name, because names may contain dots.
+pub fn module_name(database: &str, table: &str, access: TableAccess) -> String {
     let prefix = match access {
-        Access::Snapshot => "r",
-        Access::Update => "u",
-        Access::Share => "s",
-        Access::Source => "c",
-        Access::NoWait => "n",
-        Access::SkipLocked => "k",
+        TableAccess::Snapshot => "r",
+        TableAccess::Update => "u",
+        TableAccess::Share => "s",
+        TableAccess::DmlSource => "c",
+        TableAccess::NoWait => "n",
+        TableAccess::SkipLocked => "k",
     };
     format!("{prefix}{}.{database}.{table}", database.len())
 }
 
-/// The most parameters that a query of SQLite's is given. It compares each constant with all before it, unless that is a
-/// function's value: so the values beyond these are `bound_value`'s, and a million of them take a million steps.
-pub const PARAMETERS_MAX: usize = 1000;
+/// Maximum number of parameters in a SQLite query. SQLite compares each constant with all earlier ones unless
+/// it is a function result, so further values are read through `bound_value`, which keeps the cost linear.
+pub const MAX_SQLITE_PARAMETERS: usize = 1000;
 
-/// A SELECT in SQLite's SQL.
+/// A SELECT statement in SQLite's dialect.
 #[derive(Clone, Debug)]
 pub struct Query {
     pub sql: String,
-    /// Where its parameters come from.
-    pub binds: Vec<Bind>,
-    /// Its result columns. For queries that are part of a change, only the types are looked at.
+    /// The source of each parameter.
+    pub binds: Vec<BindSource>,
+    /// The result columns. For a query inside a DML statement, only their types matter.
     pub columns: Vec<ColumnMeta>,
-    /// The tables it reads, each once per module.
-    pub tables: Vec<TableUse>,
-    /// Rows are locked.
+    /// The tables that the query reads, listed once per module.
+    pub tables: Vec<TableReference>,
+    /// Whether the query locks rows.
     pub locking: bool,
-    /// SQL_CALC_FOUND_ROWS with LIMIT: the query gives all rows, of which the client gets these.
-    pub page: Option<Page>,
-    /// It calls stored functions, which may read and write tables.
-    pub calls: bool,
-    /// What a hint says of `max_execution_time`.
+    /// For SQL_CALC_FOUND_ROWS with LIMIT: the query produces all rows, and only this page is sent to the
+    /// client.
+    pub page: Option<ResultPage>,
+    /// Whether the query calls stored functions, which may read and write tables.
+    pub calls_stored_functions: bool,
+    /// The limit from a MAX_EXECUTION_TIME optimizer hint.
     pub time_limit: Option<Duration>,
-    /// `sql_safe_updates`: tables, by their names in the SQL, that must not be read as a whole.
-    pub keyed: Vec<String>,
-    /// `max_join_size` without `sql_big_selects`: it may not have to look at more rows than these.
-    pub examined_max: Option<u64>,
-    /// Expressions beyond as many as SQLite has columns in a row: each query gives one, whose columns follow.
-    pub beside: Vec<Query>,
+    /// Under `sql_safe_updates`: the SQL names of tables that must not be fully scanned.
+    pub require_index_tables: Vec<String>,
+    /// The `max_join_size` limit on examined rows, set when `sql_big_selects` is off.
+    pub max_examined_rows: Option<u64>,
+    /// Extra single-row queries for expressions beyond SQLite's column limit. Their columns are appended to
+    /// the row.
+    pub overflow_queries: Vec<Query>,
 }
 
-/// Some rows of a result.
+/// The LIMIT and OFFSET applied to a result.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Page {
-    pub count: Bind,
-    pub offset: Option<Bind>,
+pub struct ResultPage {
+    pub count: BindSource,
+    pub offset: Option<BindSource>,
 }
 
 impl Query {
-    /// Whether it reads a table, in whatever way.
-    pub fn reads(&self, table: &TableDef) -> bool {
+    /// Returns whether the query reads the table in any access mode.
+    pub fn reads_table(&self, table: &TableDef) -> bool {
         self.tables.iter().any(|used| used.table.id == table.id)
     }
 }
 
-/// A statement ready to be carried out.
+/// A statement that is ready to execute.
 #[derive(Clone, Debug)]
 pub enum Statement {
-    /// Rows for the client.
+    /// A query that returns rows to the client.
     Query(Query),
-    /// `SELECT … INTO @a, b`: at most one row.
-    SelectInto(Query, Vec<Target>),
+    /// `SELECT … INTO @a, b`, which allows at most one row.
+    SelectInto(Query, Vec<AssignmentTarget>),
     /// `CALL p(…)`.
-    Call(Call),
-    /// EXPLAIN of a query, or of the one that a change begins with.
-    Explain(Explained),
+    CallProcedure(CallStatement),
+    /// EXPLAIN of a query, or of the query that drives a DML statement.
+    Explain(ExplainStatement),
     /// INSERT and REPLACE.
     Insert(Insert),
-    /// UPDATE.
     Update(Update),
-    /// DELETE.
     Delete(Delete),
-    /// A change of the catalog.
+    /// A schema or account change.
     Ddl(Ddl),
     /// CREATE EVENT and ALTER EVENT.
     Event(Box<EventChange>),
-    /// BEGIN, COMMIT and so on.
+    /// Transaction control: BEGIN, COMMIT and related statements.
     Transaction(Transaction),
-    /// XA START and so on.
-    Xa(Xa),
-    /// SET.
+    /// An XA transaction statement.
+    Xa(XaStatement),
     Set(Vec<SetItem>),
-    /// USE.
     Use(String),
-    /// SHOW, DESCRIBE and other tables that are computed: see `show`.
+    /// SHOW, DESCRIBE and other statements with a computed result.
     Show(Show),
-    /// `PREPARE name FROM 'text'` / `FROM @v`: the name in lower case, and a query giving one row with the text.
-    Prepare { name: String, text: Query },
-    /// `EXECUTE name USING @a, @b`: all names in lower case, those of variables without `@`.
-    Execute { name: String, using: Vec<String> },
+    /// `PREPARE name FROM 'text'` or `FROM @v`. The name is lowercase, and the query returns the text as a
+    /// single row.
+    Prepare {
+        name: String,
+        text: Query,
+    },
+    /// `EXECUTE name USING @a, @b`. All names are lowercase, and variable names omit the `@`.
+    Execute {
+        name: String,
+        using: Vec<String>,
+    },
     /// `DEALLOCATE PREPARE name`.
     Deallocate(String),
-    /// `DO expr`: evaluated, no rows.
+    /// `DO expr`: evaluates the expression and returns no rows.
     Do(Query),
     /// `KILL [CONNECTION | QUERY] expr`.
-    Kill { connection: bool, id: Query },
-    /// UPDATE, TRUNCATE and RENAME of what tells of this server's measurements.
-    Measured(Measured),
+    Kill {
+        connection: bool,
+        id: Query,
+    },
+    /// UPDATE, TRUNCATE or RENAME of an instrumentation or log table.
+    Instrumentation(InstrumentationChange),
     /// ANALYZE TABLE … UPDATE HISTOGRAM and DROP HISTOGRAM.
-    Histograms(Histograms),
+    Histograms(HistogramUpdate),
     /// CHECKSUM TABLE.
-    Checksum(Checksum),
-    /// SET ROLE.
-    SetRole(RoleChoice),
+    Checksum(ChecksumTable),
+    SetRole(RoleSelection),
     /// `GET DIAGNOSTICS`.
-    Diagnostics(Diagnostics),
-    /// A statement of stored programs on its own: SIGNAL and RESIGNAL.
-    Program(Arc<Program>),
-    /// `ALTER SYSTEM …` of Aurora.
-    Fail(Fault),
-    /// LOCK TABLES and its like.
-    Lock(Lock),
-    /// HANDLER.
-    Handler(Handler),
-    /// FLUSH and RESET of what is never stale here: commits. It needs any one privilege of each set.
-    /// With `logins` passwords are asked for anew.
-    Flush { needs: Vec<Privileges>, logins: bool },
-    /// A comment.
-    Nothing,
+    GetDiagnostics(GetDiagnostics),
+    /// SIGNAL or RESIGNAL used outside a stored program.
+    Program(Arc<StoredProgram>),
+    /// Aurora's `ALTER SYSTEM …` fault injection.
+    InjectFault(InjectedFault),
+    /// LOCK TABLES and related statements.
+    Locking(LockStatement),
+    Handler(HandlerStatement),
+    /// A FLUSH or RESET statement, which has nothing to refresh here but commits implicitly. Requires at
+    /// least one privilege from each set. `clears_login_cache` forces passwords to be verified again.
+    Flush {
+        required_privileges: Vec<Privileges>,
+        clears_login_cache: bool,
+    },
+    /// A statement that consists only of a comment.
+    NoOp,
 }
 
-/// What a session keeps others from, until it says otherwise or ends.
+/// A statement that acquires or releases explicit session-level locks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lock {
+pub enum LockStatement {
     Tables(Vec<LockedTable>),
-    /// UNLOCK TABLES.
-    NoTables,
-    /// `FLUSH TABLES WITH READ LOCK`: of changing anything.
-    Changes,
-    /// `LOCK INSTANCE FOR BACKUP`: of changing definitions.
-    Definitions,
-    /// UNLOCK INSTANCE.
-    NoDefinitions,
+    UnlockTables,
+    /// `FLUSH TABLES WITH READ LOCK`: blocks all writes.
+    GlobalRead,
+    /// `LOCK INSTANCE FOR BACKUP`: blocks schema changes.
+    InstanceForBackup,
+    UnlockInstance,
 }
 
-/// A table that a session has locked.
+/// A table locked with LOCK TABLES.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockedTable {
     pub table: TableName,
-    /// The name that its statements have to use.
+    /// The name by which the session's statements must refer to the table.
     pub alias: String,
     pub write: bool,
 }
 
-/// Whether it lists what the statement before has raised.
+/// Returns whether a SHOW statement reports the previous statement's warnings or errors.
 pub fn is_diagnostic(show: &Show) -> bool {
     matches!(show, Show::Warnings { .. } | Show::WarningCount { .. })
 }
 
 impl Statement {
-    /// Whether it only looks at what the one before has raised, which stays.
+    /// Returns whether the statement only reads the diagnostics area and therefore must not clear it.
     pub fn is_diagnostic(&self) -> bool {
         match self {
             Self::Show(show) => is_diagnostic(show),
-            other => matches!(other, Self::Diagnostics(_)),
+            other => matches!(other, Self::GetDiagnostics(_)),
         }
     }
-    /// Whether it changes rows or definitions, as `MAX_UPDATES_PER_HOUR` counts.
-    pub fn is_change(&self) -> bool {
+    /// Returns whether the statement counts toward `MAX_UPDATES_PER_HOUR`.
+    pub fn is_update(&self) -> bool {
         matches!(self, Self::Insert(_) | Self::Update(_) | Self::Delete(_) | Self::Ddl(_) | Self::Event(_))
     }
-    /// Whether PREPARE takes it.
+    /// Returns whether the statement is allowed in PREPARE.
     pub fn is_preparable(&self) -> bool {
         match self {
             Self::Transaction(transaction) => matches!(
@@ -268,7 +275,7 @@ impl Statement {
                     | Ddl::DropTrigger { .. }
                     | Ddl::DropEvent { .. }
             ),
-            Self::Lock(lock) => *lock == Lock::Changes,
+            Self::Locking(lock) => *lock == LockStatement::GlobalRead,
             Self::Event(_)
             | Self::Xa(_)
             | Self::Use(_)
@@ -279,147 +286,146 @@ impl Statement {
             other => !other.is_diagnostic() && !other.reads_file(),
         }
     }
-    /// Whether it asks the client for a file.
+    /// Returns whether the statement requests a file from the client.
     pub fn reads_file(&self) -> bool {
         matches!(self, Self::Insert(Insert { source: InsertSource::File { .. }, .. }))
     }
 }
 
-/// A variable that gets a value.
+/// The variable that receives a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// `@name`.
+pub enum AssignmentTarget {
+    /// A user variable, `@name`.
     User(String),
-    /// Of the stored program that the statement is in.
+    /// A local variable of the enclosing stored program.
     Local(usize),
-    /// The variable that EXECUTE gives for a parameter.
+    /// The variable that EXECUTE … USING passes for a parameter.
     Parameter(usize),
 }
 
-/// GET DIAGNOSTICS.
 #[derive(Clone, Debug)]
-pub struct Diagnostics {
-    /// Of what a handler handles.
+pub struct GetDiagnostics {
+    /// GET STACKED DIAGNOSTICS: reads the conditions that activated the current handler.
     pub stacked: bool,
-    /// Gives the number of the condition that is asked about; `None`: about the statement.
+    /// Evaluates to the condition number; `None` requests statement information.
     pub condition: Option<Query>,
-    pub items: Vec<(Target, DiagnosticItem)>,
+    pub items: Vec<(AssignmentTarget, DiagnosticItem)>,
 }
 
-/// What GET DIAGNOSTICS tells.
+/// An item that GET DIAGNOSTICS can return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiagnosticItem {
-    /// How many conditions there are.
+    /// The number of conditions.
     Number,
     RowCount,
     SqlState,
     Code,
     Message,
-    /// What a SIGNAL may say, by its name; else it is empty, but for the origins: `ISO 9075` or `MySQL`, by the SQLSTATE.
-    Given(&'static str),
+    /// A named item that SIGNAL can set. It defaults to empty, except that the origin items are `ISO 9075` or
+    /// `MySQL` depending on the SQLSTATE.
+    ConditionItem(&'static str),
 }
 
-/// CALL.
 #[derive(Clone, Debug)]
-pub struct Call {
+pub struct CallStatement {
     pub database: String,
     pub name: String,
-    /// Each with the variable that it is, if it is one.
-    pub arguments: Vec<(Query, Option<Target>)>,
+    /// Each argument's expression, and the variable if the argument is one.
+    pub arguments: Vec<(Query, Option<AssignmentTarget>)>,
 }
 
-/// What translation gives.
+/// A translated statement with its planning metadata.
 #[derive(Clone, Debug)]
-pub struct Translated {
+pub struct StatementPlan {
     pub statement: Statement,
-    /// How many `?` it has.
-    pub parameters: usize,
-    /// Whether the same text always gives the same plan while the catalog, the database and the `sql_mode`
-    /// stay the same (false for what was translated with values of variables in it).
+    /// The number of `?` placeholders.
+    pub parameter_count: usize,
+    /// Whether the plan can be reused while the catalog, default database and `sql_mode` are unchanged. False
+    /// if variable values were inlined.
     pub cacheable: bool,
-    /// Whether the type of something is that of a parameter's value, as in `SELECT ?`.
+    /// Whether some type depends on a parameter's value, as in `SELECT ?`.
     pub typed_by_parameters: bool,
-    /// What the text alone is warned of.
+    /// Warnings raised during translation.
     pub warnings: Vec<SqlError>,
 }
 
-/// INSERT IGNORE and REPLACE differ in what a duplicate key does.
+/// How an INSERT, INSERT IGNORE or REPLACE handles a duplicate key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InsertKind {
-    /// A duplicate is an error (or ON DUPLICATE KEY UPDATE's case).
+    /// A duplicate is an error, or triggers ON DUPLICATE KEY UPDATE.
     Insert,
-    /// A duplicate is skipped, errors of values are warnings.
+    /// A duplicate is skipped, and invalid values raise warnings instead of errors.
     Ignore,
-    /// A duplicate is deleted first.
+    /// The existing row is deleted first.
     Replace,
 }
 
 #[derive(Clone, Debug)]
 pub struct Insert {
     pub table: Arc<TableDef>,
-    /// What a duplicate does.
     pub kind: InsertKind,
-    /// The columns given (ordinals); the others get their defaults.
+    /// Ordinals of the supplied columns; the others get their defaults.
     pub columns: Vec<usize>,
     pub source: InsertSource,
     pub on_duplicate: Option<Box<OnDuplicate>>,
-    pub through: Option<Through>,
+    pub write_filter: Option<WriteFilter>,
 }
 
-/// The view that rows are changed through.
+/// The view or partition list through which rows are written, with the checks that those rows must pass.
 #[derive(Clone, Debug)]
-pub struct Through {
+pub struct WriteFilter {
     pub view: TableName,
-    /// It is no view: the statement names partitions.
-    pub partitions: bool,
-    /// For each CHECK OPTION: gives a row if the one with the key ([`Bind::Old`] 0) is shown.
+    /// The statement names partitions rather than a view.
+    pub is_partition_list: bool,
+    /// One query per CHECK OPTION. It returns a row if the row with key [`BindSource::Old`] 0 is visible.
     pub checks: Vec<Query>,
 }
 
-/// Where the rows of an INSERT come from.
+/// The source of an INSERT's rows.
 #[derive(Clone, Debug)]
 pub enum InsertSource {
-    /// `VALUES`, `SET`.
+    /// A `VALUES` or `SET` clause.
     Rows(Vec<InsertRow>),
     /// `SELECT`: one result column per target column.
     Select(Query),
-    /// `LOAD DATA`: the cells read the fields of each row as parameters, so many of them.
+    /// `LOAD DATA`: the fields of each input row are bound as parameters of `row`.
     File { format: Box<FileFormat>, fields: Vec<Option<usize>>, row: InsertRow },
 }
 
 /// A row of VALUES: one cell per target column.
 #[derive(Clone, Debug)]
 pub struct InsertRow {
-    pub cells: Vec<Cell>,
-    /// Evaluates the cells that are expressions: one row. `None` if there are none.
+    pub cells: Vec<InsertValue>,
+    /// A single-row query that evaluates the expression cells; `None` if there are none.
     pub expressions: Option<Query>,
 }
 
 /// A value to insert.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Cell {
-    /// `DEFAULT` (also what `()` gives).
+pub enum InsertValue {
+    /// `DEFAULT`, also used for an empty row `()`.
     Default,
     /// A literal or a parameter.
-    Bind(Bind),
+    Bound(BindSource),
     /// A result column of [`InsertRow::expressions`].
     Expression(usize),
 }
 
-/// ON DUPLICATE KEY UPDATE: assignments from left to right, a later one seeing the earlier ones' values (the
-/// translator puts them in place of the columns).
+/// ON DUPLICATE KEY UPDATE. Assignments apply from left to right, and later ones see earlier results because
+/// the translator substitutes them for the columns.
 #[derive(Clone, Debug)]
 pub struct OnDuplicate {
-    /// The columns assigned (ordinals).
+    /// Ordinals of the assigned columns.
     pub columns: Vec<usize>,
-    /// One row with a value per column; reads the old and the new row by [`Bind::Old`] and [`Bind::New`].
+    /// Returns one row with a value per assigned column. Reads the old and new rows through
+    /// [`BindSource::Old`] and [`BindSource::New`].
     pub values: Query,
 }
 
 /// UPDATE of one or several tables.
 #[derive(Clone, Debug)]
 pub struct Update {
-    /// Gives keys and new values; reads its targets with [`Access::Update`].
+    /// Returns row keys and new values, reading the target tables with [`TableAccess::Update`].
     pub select: Query,
     pub targets: Vec<UpdateTarget>,
     pub ignore: bool,
@@ -429,17 +435,17 @@ pub struct Update {
 #[derive(Clone, Debug)]
 pub struct UpdateTarget {
     pub table: Arc<TableDef>,
-    /// Which result column of the select is its `_k` (NULL: no row, from an outer join).
+    /// The result column that holds this table's `_k`. It is NULL where an outer join found no row.
     pub key: usize,
-    /// `(ordinal in the table, which result column has its new value)`.
+    /// Pairs of table column ordinal and the result column that holds the new value.
     pub assignments: Vec<(usize, usize)>,
-    pub through: Option<Through>,
+    pub write_filter: Option<WriteFilter>,
 }
 
 /// DELETE from one or several tables.
 #[derive(Clone, Debug)]
 pub struct Delete {
-    /// Gives keys; reads its targets with [`Access::Update`].
+    /// Returns row keys, reading the target tables with [`TableAccess::Update`].
     pub select: Query,
     pub targets: Vec<DeleteTarget>,
     pub ignore: bool,
@@ -449,12 +455,12 @@ pub struct Delete {
 #[derive(Clone, Debug)]
 pub struct DeleteTarget {
     pub table: Arc<TableDef>,
-    /// Which result column of the select is its `_k`.
+    /// The result column that holds this table's `_k`.
     pub key: usize,
-    pub through: Option<Through>,
+    pub write_filter: Option<WriteFilter>,
 }
 
-/// A table's place: database (resolved by the translator) and name.
+/// A fully qualified table name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableName {
     pub database: String,
@@ -462,82 +468,125 @@ pub struct TableName {
 }
 
 impl TableName {
-    /// What a table is called.
-    pub fn of(table: &TableDef) -> Self {
+    pub fn from_table(table: &TableDef) -> Self {
         Self { database: table.database.clone(), table: table.name.clone() }
     }
 }
 
-/// The rows that CREATE TABLE … SELECT puts into the new table.
+/// The SELECT part of CREATE TABLE … SELECT.
 #[derive(Clone, Debug)]
-pub struct Selected {
-    /// What a duplicate does.
+pub struct CreateTableSelect {
     pub kind: InsertKind,
-    /// The columns that it gives (ordinals).
+    /// Ordinals of the columns that the query supplies.
     pub columns: Vec<usize>,
     pub query: Query,
 }
 
 #[derive(Clone, Debug)]
 pub enum Ddl {
-    /// CREATE DATABASE.
-    CreateDatabase { name: String, if_not_exists: bool, collation: Collation },
-    /// ALTER DATABASE.
-    AlterDatabase { name: String, collation: Collation },
-    /// DROP DATABASE.
-    DropDatabase { name: String, if_exists: bool },
-    /// CREATE TABLE with columns. The definition has ids 0: `ddl` gives them, and versions. The primary
-    /// key's index is named `PRIMARY`, others have names already (MySQL's rule: the first column's name, with `_2`,
-    /// `_3` … if taken). `AS SELECT`: its result columns have been added to the definition by the translator.
-    CreateTable { table: Box<TableDef>, if_not_exists: bool, select: Option<Selected>, temporary: bool },
-    /// CREATE TABLE LIKE.
-    CreateTableLike { name: TableName, like: TableName, if_not_exists: bool, temporary: bool },
-    /// DROP TABLE; with TEMPORARY of such tables only.
-    DropTable { tables: Vec<TableName>, if_exists: bool, temporary: bool },
-    /// CREATE VIEW, ALTER VIEW. The definition has ids 0.
-    CreateView { view: Box<TableDef>, replace: bool },
-    /// DROP VIEW.
-    DropView { views: Vec<TableName>, if_exists: bool },
+    CreateDatabase {
+        name: String,
+        if_not_exists: bool,
+        collation: Collation,
+    },
+    AlterDatabase {
+        name: String,
+        collation: Collation,
+    },
+    DropDatabase {
+        name: String,
+        if_exists: bool,
+    },
+    /// CREATE TABLE. All IDs in the definition are 0; `ddl` assigns IDs and versions. Indexes are already
+    /// named: `PRIMARY` for the primary key, and by default the first column's name with `_2`, `_3` … if
+    /// needed. For `AS SELECT`, the translator has added the result columns to the definition.
+    CreateTable {
+        table: Box<TableDef>,
+        if_not_exists: bool,
+        select: Option<CreateTableSelect>,
+        temporary: bool,
+    },
+    CreateTableLike {
+        name: TableName,
+        like: TableName,
+        if_not_exists: bool,
+        temporary: bool,
+    },
+    /// DROP TABLE. With `temporary`, only temporary tables are dropped.
+    DropTable {
+        tables: Vec<TableName>,
+        if_exists: bool,
+        temporary: bool,
+    },
+    /// CREATE VIEW or ALTER VIEW. All IDs in the definition are 0.
+    CreateView {
+        view: Box<TableDef>,
+        replace: bool,
+    },
+    DropView {
+        views: Vec<TableName>,
+        if_exists: bool,
+    },
     /// CREATE PROCEDURE, CREATE FUNCTION.
-    CreateRoutine { routine: Box<Routine>, if_not_exists: bool },
+    CreateRoutine {
+        routine: Box<Routine>,
+        if_not_exists: bool,
+    },
     /// ALTER PROCEDURE, ALTER FUNCTION.
-    AlterRoutine { database: String, name: String, function: bool, characteristics: Characteristics },
+    AlterRoutine {
+        database: String,
+        name: String,
+        function: bool,
+        characteristics: RoutineCharacteristics,
+    },
     /// DROP PROCEDURE, DROP FUNCTION.
-    DropRoutine { database: String, name: String, function: bool, if_exists: bool },
-    /// CREATE TRIGGER.
+    DropRoutine {
+        database: String,
+        name: String,
+        function: bool,
+        if_exists: bool,
+    },
     CreateTrigger {
         table: TableName,
         trigger: Box<Trigger>,
-        /// Behind (true) or before that one.
-        beside: Option<(bool, String)>,
+        /// FOLLOWS (true) or PRECEDES (false), and the other trigger's name.
+        order: Option<(bool, String)>,
         if_not_exists: bool,
     },
-    /// DROP TRIGGER.
-    DropTrigger { database: String, name: String, if_exists: bool },
-    /// CREATE EVENT.
-    CreateEvent { event: Box<EventSpec>, if_not_exists: bool },
-    /// ALTER EVENT.
+    DropTrigger {
+        database: String,
+        name: String,
+        if_exists: bool,
+    },
+    CreateEvent {
+        event: Box<EventSpec>,
+        if_not_exists: bool,
+    },
     AlterEvent(Box<EventSpec>),
-    /// DROP EVENT.
-    DropEvent { name: TableName, if_exists: bool },
-    /// TRUNCATE TABLE.
+    DropEvent {
+        name: TableName,
+        if_exists: bool,
+    },
     Truncate(TableName),
     /// RENAME TABLE.
     Rename(Vec<(TableName, TableName)>),
-    /// CREATE USER, GRANT and their like.
+    /// CREATE USER, GRANT and other account management statements.
     Accounts(AccountChange),
     /// ALTER TABLE, CREATE INDEX, DROP INDEX.
-    Alter { table: TableName, actions: Vec<AlterAction> },
+    Alter {
+        table: TableName,
+        actions: Vec<AlterAction>,
+    },
 }
 
-/// What a statement says of an event; nothing of what is `None`.
+/// The clauses of CREATE EVENT or ALTER EVENT. `None` means unspecified.
 #[derive(Clone, Debug, Default)]
 pub struct EventSpec {
     pub name: TableName,
     pub definer: String,
     pub sql_mode: String,
-    pub made_with: MadeWith,
-    /// The session's, once the schedule is known.
+    pub creation_context: CreationContext,
+    /// The session time zone, set once the schedule has been evaluated.
     pub zone: String,
     pub schedule: Option<Schedule>,
     pub preserve: Option<bool>,
@@ -547,28 +596,28 @@ pub struct EventSpec {
     pub body: Option<String>,
 }
 
-/// CREATE EVENT and ALTER EVENT.
+/// A planned CREATE EVENT or ALTER EVENT.
 #[derive(Clone, Debug)]
 pub struct EventChange {
-    /// CREATE, and whether IF NOT EXISTS.
+    /// For CREATE, whether IF NOT EXISTS was given; `None` for ALTER.
     pub create: Option<bool>,
-    /// Makes the schedule.
-    pub timing: Option<Timing>,
+    /// The ON SCHEDULE clause, not yet evaluated.
+    pub timing: Option<ScheduleSpec>,
     pub event: EventSpec,
 }
 
-/// ON SCHEDULE: each query gives one value.
+/// An ON SCHEDULE clause. Each query returns one value.
 #[derive(Clone, Debug)]
-#[allow(clippy::large_enum_variant)] // One for each CREATE EVENT.
-pub enum Timing {
+#[allow(clippy::large_enum_variant)] // Only one value exists per CREATE EVENT statement.
+pub enum ScheduleSpec {
     At(Query),
     Every { amount: Query, unit: String, starts: Option<Query>, ends: Option<Query> },
 }
 
-/// An index by the names of its columns.
+/// An index specification that refers to columns by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IndexSpec {
-    /// Its name; `None`: to be made up. The primary key's is `PRIMARY`.
+    /// `None` means that a name is generated. The primary key is named `PRIMARY`.
     pub name: Option<String>,
     /// Names of columns, with prefix lengths.
     pub columns: Vec<(String, Option<u32>)>,
@@ -587,149 +636,181 @@ pub struct IndexSpec {
     pub comment: String,
 }
 
-/// Where a new column goes.
+/// The position of an added or modified column.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Position {
-    /// Last (or, for MODIFY, where it is).
+pub enum ColumnPosition {
+    /// Last for ADD COLUMN; unchanged for MODIFY.
     Default,
     First,
     After(String),
 }
 
-/// What ALTER TABLE does to partitions.
+/// A partitioning operation of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub enum PartitionChange {
-    By(Box<Partitioning>),
+    Repartition(Box<Partitioning>),
     /// REMOVE PARTITIONING.
     Remove,
     Add(Vec<Partition>),
     /// `ADD PARTITION PARTITIONS n`.
-    AddSome(usize),
+    AddCount(usize),
     Drop(Vec<String>),
-    /// None: ALL.
+    /// An empty list means ALL.
     Truncate(Vec<String>),
     Reorganize(Vec<String>, Vec<Partition>),
     Coalesce(usize),
-    /// Rows lie as they should.
+    /// A no-op, because partitioning does not affect how rows are stored.
     Rebuild,
 }
 
-/// A part of ALTER TABLE.
+/// One clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub enum AlterAction {
-    /// ADD COLUMN.
-    AddColumn(ColumnDef, Position),
-    /// DROP COLUMN.
-    DropColumn { name: String },
+    AddColumn(ColumnDef, ColumnPosition),
+    DropColumn {
+        name: String,
+    },
     /// MODIFY and CHANGE COLUMN.
-    ModifyColumn { old_name: String, column: ColumnDef, position: Position },
-    /// RENAME COLUMN.
-    RenameColumn { old_name: String, new_name: String },
-    /// ALTER COLUMN SET DEFAULT; `None`: DROP DEFAULT.
-    SetDefault { column: String, default: Option<ColumnDefault> },
+    ModifyColumn {
+        old_name: String,
+        column: ColumnDef,
+        position: ColumnPosition,
+    },
+    RenameColumn {
+        old_name: String,
+        new_name: String,
+    },
+    /// ALTER COLUMN SET DEFAULT, or DROP DEFAULT if `default` is `None`.
+    SetDefault {
+        column: String,
+        default: Option<ColumnDefault>,
+    },
     /// ADD INDEX / UNIQUE / PRIMARY KEY, CREATE INDEX.
     AddIndex(IndexSpec),
     /// DROP INDEX / KEY / PRIMARY KEY (by the name `PRIMARY`).
-    DropIndex { name: String, if_exists: bool },
-    /// RENAME INDEX.
-    RenameIndex { old_name: String, new_name: String },
+    DropIndex {
+        name: String,
+        if_exists: bool,
+    },
+    RenameIndex {
+        old_name: String,
+        new_name: String,
+    },
     /// ALTER INDEX … VISIBLE or INVISIBLE.
-    HideIndex { name: String, invisible: bool },
+    SetIndexVisibility {
+        name: String,
+        invisible: bool,
+    },
     /// RENAME TO.
     RenameTable(TableName),
     /// `AUTO_INCREMENT = n`.
     AutoIncrement(u64),
     /// `COMMENT = '…'`.
     Comment(String),
-    /// See [`TableDef::options`]; one whose value is empty goes.
+    /// See [`TableDef::options`]. An empty value removes the option.
     Options(Vec<(String, String)>),
-    /// Default collation of columns to come.
+    /// Sets the default collation for columns added later.
     Collation(Collation),
-    /// ADD FOREIGN KEY.
     AddForeignKey(ForeignKey),
-    /// DROP FOREIGN KEY.
     DropForeignKey(String),
-    /// ADD CHECK; without a name it gets one.
-    AddCheck(Check),
-    /// DROP CHECK, or DROP CONSTRAINT of whatever has the name.
-    DropConstraint { name: String, check: bool },
+    /// ADD CHECK. An unnamed constraint gets a generated name.
+    AddCheck(CheckConstraint),
+    /// DROP CHECK, or DROP CONSTRAINT for a constraint of any type.
+    DropConstraint {
+        name: String,
+        check: bool,
+    },
     /// ALTER CHECK … [NOT] ENFORCED.
-    EnforceCheck { name: String, enforced: bool },
-    /// PARTITION BY, ADD PARTITION and their like.
+    EnforceCheck {
+        name: String,
+        enforced: bool,
+    },
+    /// PARTITION BY, ADD PARTITION and other partitioning clauses.
     Partitions(PartitionChange),
-    /// `ALGORITHM =`, in upper case.
+    /// The uppercase value of `ALGORITHM =`.
     Algorithm(&'static str),
-    /// `LOCK =`, in upper case.
-    Lock(&'static str),
-    /// `FORCE`: its rows are written anew.
+    /// The uppercase value of `LOCK =`.
+    LockOption(&'static str),
+    /// `FORCE`: rebuilds the table.
     Force,
-    /// What changes nothing here: `ENABLE KEYS`.
-    Nothing,
+    /// A clause that has no effect here, such as `ENABLE KEYS`.
+    NoOp,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IsolationLevel {
-    /// Read as READ COMMITTED here.
+    /// Behaves like READ COMMITTED.
     ReadUncommitted,
     ReadCommitted,
     #[default]
     RepeatableRead,
-    /// In single-master mode only.
+    /// Available only in single-master mode.
     Serializable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Transaction {
     /// BEGIN, START TRANSACTION.
-    Begin { read_only: Option<bool>, consistent_snapshot: bool },
-    /// COMMIT.
-    Commit { chain: bool, release: bool },
-    /// ROLLBACK.
-    Rollback { chain: bool, release: bool },
-    /// SAVEPOINT.
+    Begin {
+        read_only: Option<bool>,
+        consistent_snapshot: bool,
+    },
+    Commit {
+        chain: bool,
+        release: bool,
+    },
+    Rollback {
+        chain: bool,
+        release: bool,
+    },
     Savepoint(String),
     /// ROLLBACK TO SAVEPOINT.
     RollbackTo(String),
     /// RELEASE SAVEPOINT.
     Release(String),
-    /// SET [SESSION | GLOBAL] TRANSACTION …; scope `None`: the next transaction only.
-    Set { scope: Option<Scope>, isolation: Option<IsolationLevel>, read_only: Option<bool> },
+    /// SET [SESSION | GLOBAL] TRANSACTION …. Without a scope it applies to the next transaction only.
+    Set {
+        scope: Option<VariableScope>,
+        isolation: Option<IsolationLevel>,
+        read_only: Option<bool>,
+    },
 }
 
-/// Whose variable.
+/// The scope of a system variable assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// This session's.
+pub enum VariableScope {
+    /// Applies to the current session.
     Session,
-    /// Every new session's on this instance.
+    /// Applies to new sessions on this instance.
     Global,
 }
 
-/// A part of SET. Names are in lower case, those of variables without `@`.
+/// One assignment of a SET statement. Names are lowercase, and variable names omit the `@`.
 #[derive(Clone, Debug)]
 pub enum SetItem {
     /// A system variable.
-    Variable { scope: Scope, name: String, value: SetValue },
-    /// `@name`.
+    Variable { scope: VariableScope, name: String, value: SetValue },
+    /// A user variable, `@name`.
     User { name: String, value: SetValue },
-    /// A variable of the stored program that the statement is in.
-    Local { target: Target, value: SetValue },
-    /// SET NAMES, which is about literals too, or SET CHARACTER SET; a character set of `None` is DEFAULT.
+    /// A local variable of the enclosing stored program.
+    Local { target: AssignmentTarget, value: SetValue },
+    /// SET NAMES (`literals` is true, as it also affects string literals) or SET CHARACTER SET. A `charset`
+    /// of `None` means DEFAULT.
     Names { charset: Option<String>, collation: Option<String>, literals: bool },
 }
 
-/// The value of a SET.
+/// The right-hand side of a SET assignment.
 #[derive(Clone, Debug)]
 pub enum SetValue {
     /// A literal, or a bare word (`SET x = ON`).
     Constant(Value),
     Default,
-    /// An expression: one row, one column.
+    /// An expression, as a query with one row and one column.
     Expression(Box<Query>),
 }
 
 impl SetValue {
-    /// Whether a user variable becomes a decimal by it.
+    /// Returns whether the assigned value is a DECIMAL.
     pub fn is_decimal(&self) -> bool {
         let decimal = |column: &ColumnMeta| matches!(column.ty, ColumnType::Decimal { .. });
         matches!(self, Self::Expression(query) if query.columns.first().is_some_and(decimal))

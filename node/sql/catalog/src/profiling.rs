@@ -1,50 +1,53 @@
-//! SHOW PROFILES: how long a session's statements took, while `@@profiling` is on.
+//! SHOW PROFILES: the durations of a session's statements while `@@profiling` is on.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use node_sql_types::types::Value;
 
-/// Longest text kept of a statement, in characters, as in MySQL.
-const TEXT_MAX: usize = 300;
+/// Maximum stored statement length, as in MySQL.
+const MAX_SQL_TEXT_CHARS: usize = 300;
 
 #[derive(Clone, Debug)]
-struct Profile {
+struct StatementProfile {
     number: u64,
     text: String,
-    took: Duration,
+    duration: Duration,
 }
 
-/// The newest statements, the last one at the end.
+/// A session's most recent statements, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct Profiles {
-    last: u64,
-    kept: VecDeque<Profile>,
+    last_query_id: u64,
+    history: VecDeque<StatementProfile>,
 }
 
 impl Profiles {
-    /// Adds a statement and keeps so many.
-    pub fn add(&mut self, text: &str, took: Duration, most: usize) {
-        self.last += 1;
-        let text = text.chars().take(TEXT_MAX).collect();
-        self.kept.push_back(Profile { number: self.last, text, took });
-        while self.kept.len() > most {
-            self.kept.pop_front();
+    /// Records a statement, keeping at most `history_size` entries.
+    pub fn add(&mut self, text: &str, duration: Duration, history_size: usize) {
+        self.last_query_id += 1;
+        let text = text.chars().take(MAX_SQL_TEXT_CHARS).collect();
+        self.history.push_back(StatementProfile { number: self.last_query_id, text, duration });
+        while self.history.len() > history_size {
+            self.history.pop_front();
         }
     }
-    /// Number, seconds and text of each.
+    /// Returns the SHOW PROFILES rows: query ID, duration in seconds and text.
     pub fn rows(&self) -> Vec<Vec<Value>> {
-        let row = |it: &Profile| vec![Value::UInt(it.number), seconds(it.took), it.text.as_str().into()];
-        self.kept.iter().map(row).collect()
+        let row = |it: &StatementProfile| {
+            vec![Value::UInt(it.number), format_seconds(it.duration), it.text.as_str().into()]
+        };
+        self.history.iter().map(row).collect()
     }
-    /// `information_schema.PROFILING`: a statement has one step here.
-    pub fn steps(&self) -> Vec<Vec<Value>> {
-        let step =
-            |it: &Profile| vec![Value::UInt(it.number), Value::Int(1), "executing".into(), seconds(it.took)];
-        self.kept.iter().map(step).collect()
+    /// Returns the rows of `information_schema.PROFILING`, with a single stage per statement.
+    pub fn profiling_rows(&self) -> Vec<Vec<Value>> {
+        let step = |it: &StatementProfile| {
+            vec![Value::UInt(it.number), Value::Int(1), "executing".into(), format_seconds(it.duration)]
+        };
+        self.history.iter().map(step).collect()
     }
 }
 
-fn seconds(took: Duration) -> Value {
-    Value::Text(format!("{:.8}", took.as_secs_f64()))
+fn format_seconds(duration: Duration) -> Value {
+    Value::Text(format!("{:.8}", duration.as_secs_f64()))
 }

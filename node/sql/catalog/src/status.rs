@@ -1,55 +1,57 @@
-//! What an instance counts, and SHOW STATUS: `status.txt` has all names, with what an idle server says of them.
+//! Status counters and SHOW STATUS. `status.txt` lists every status variable with its value on an idle
+//! server.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::context::Context;
+use crate::context::SessionContext;
 
-struct Counted {
+struct StatusVariable {
     name: &'static str,
-    /// What performance_schema calls the statements that it counts.
+    /// The `performance_schema` event name of the counted statements.
     event: String,
-    /// What it is where nothing counts it.
-    idle: &'static str,
-    of_sessions: bool,
+    /// The value reported when nothing updates the variable.
+    idle_value: &'static str,
+    session_only: bool,
 }
 
-/// Sorted by name.
-static ALL: LazyLock<Vec<Counted>> = LazyLock::new(|| {
+/// All status variables, sorted by name.
+static STATUS_VARIABLES: LazyLock<Vec<StatusVariable>> = LazyLock::new(|| {
     let lines = include_str!("status.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|line| {
             let own = line.strip_prefix("session ");
-            let (name, idle) = own.unwrap_or(line).split_once(' ').unwrap_or((own.unwrap_or(line), ""));
+            let (name, idle_value) = own.unwrap_or(line).split_once(' ').unwrap_or((own.unwrap_or(line), ""));
             let event = name.strip_prefix("Com_").map_or(String::new(), |of| format!("statement/sql/{of}"));
-            Counted { name, event, idle, of_sessions: own.is_some() }
+            StatusVariable { name, event, idle_value, session_only: own.is_some() }
         })
         .collect()
 });
 
-/// Where a counter is in [`Counters`].
+/// An index into [`StatusCounters`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counter(usize);
+pub struct StatusCounter(usize);
 
-/// The events that performance_schema has of statements.
-pub fn statement_events() -> impl Iterator<Item = &'static str> {
-    ALL.iter().map(|counted| counted.event.as_str()).filter(|event| !event.is_empty())
+/// Returns the names of all `performance_schema` statement events.
+pub fn statement_event_names() -> impl Iterator<Item = &'static str> {
+    STATUS_VARIABLES.iter().map(|variable| variable.event.as_str()).filter(|event| !event.is_empty())
 }
 
-impl Counter {
-    /// What performance_schema calls such a statement.
-    pub fn event(self) -> &'static str {
-        &ALL[self.0].event
+impl StatusCounter {
+    /// Returns the `performance_schema` event name for this statement counter.
+    pub fn event_name(self) -> &'static str {
+        &STATUS_VARIABLES[self.0].event
     }
-    fn named(name: &str) -> Option<Self> {
-        ALL.binary_search_by(|counted| counted.name.cmp(name)).ok().map(Self)
+    fn by_name(name: &str) -> Option<Self> {
+        STATUS_VARIABLES.binary_search_by(|variable| variable.name.cmp(name)).ok().map(Self)
     }
-    /// The `Com_…` of a statement, by the words that it begins with. `selects`: an INSERT or REPLACE of what a SELECT gives.
-    pub fn of_statement(sql: &str, selects: bool) -> Option<Self> {
+    /// Returns a statement's `Com_…` counter, based on its first words. `selects` marks INSERT … SELECT and
+    /// REPLACE … SELECT.
+    pub fn for_statement(sql: &str, selects: bool) -> Option<Self> {
         let words = first_words(sql);
         let first = words.first()?.as_str();
-        let known = |name: &str| Self::named(&format!("Com_{name}"));
+        let known = |name: &str| Self::by_name(&format!("Com_{name}"));
         match first {
             "select" | "with" | "values" | "table" => return known("select"),
             "insert" | "replace" if selects => return known(&format!("{first}_select")),
@@ -63,20 +65,20 @@ impl Counter {
             "deallocate" => return known("dealloc_sql"),
             _ => {}
         }
-        // What stands between the words that tell is left out, such as UNIQUE, TEMPORARY and a DEFINER.
-        let told = |at: usize| {
+        // Skip modifiers between the significant keywords, such as UNIQUE, TEMPORARY and DEFINER.
+        let counter_at = |at: usize| {
             let (word, next) = (&words[at], words.get(at + 1));
             let two = next.and_then(|next| known(&format!("{first}_{word}_{next}")));
             two.or_else(|| known(&format!("{first}_{word}")))
         };
-        (1..words.len()).find_map(told).or_else(|| known(first))
+        (1..words.len()).find_map(counter_at).or_else(|| known(first))
     }
 }
 
-/// What tells a statement stands so near its beginning.
-const WORDS_BYTES: usize = 256;
+/// The keywords that identify a statement type are within this many bytes of its start.
+const STATEMENT_PREFIX_BYTES: usize = 256;
 
-/// In lower case, and as the counters call them.
+/// Returns a statement's first words, in lowercase and spelled as in the counter names.
 fn first_words<'s>(sql: &'s str) -> Vec<String> {
     let mut rest = sql.trim_start();
     let after_comment = |text: &'s str| match text.strip_prefix("/*") {
@@ -86,54 +88,55 @@ fn first_words<'s>(sql: &'s str) -> Vec<String> {
     while let Some((_, after)) = after_comment(rest) {
         rest = after.trim_start();
     }
-    // One of them may be a text of megabytes.
-    rest = &rest[..rest.floor_char_boundary(WORDS_BYTES)];
-    let words = rest.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    // Limit the scan, because the statement may contain megabytes of data.
+    rest = &rest[..rest.floor_char_boundary(STATEMENT_PREFIX_BYTES)];
+    let words = rest.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_');
     let words = words.filter(|word| !word.is_empty()).take(8).map(str::to_ascii_lowercase);
     let mut words: Vec<String> = words.collect();
     let begins = |at: usize, with: &str| words.get(at).is_some_and(|word| word == with);
-    let (shows, shows_made) = (begins(0, "show"), begins(0, "show") && begins(1, "create"));
+    let (shows, shows_create) = (begins(0, "show"), begins(0, "show") && begins(1, "create"));
     for word in &mut words {
-        let called = match word.as_str() {
+        let canonical = match word.as_str() {
             "database" | "schema" => "db",
             "schemas" => "databases",
             "columns" => "fields",
             "index" | "indexes" if shows => "keys",
-            "procedure" if shows_made => "proc",
-            "function" if shows_made => "func",
+            "procedure" if shows_create => "proc",
+            "function" if shows_create => "func",
             _ => continue,
         };
-        called.clone_into(word);
+        canonical.clone_into(word);
     }
     words
 }
 
-/// What an instance counts of its sessions' statements. Each costs one addition that nobody waits for.
-pub struct Counters {
-    pub begun: Instant,
+/// Per-instance statement counters, updated with lock-free additions.
+pub struct StatusCounters {
+    pub started_at: Instant,
     questions: AtomicU64,
-    /// One for each of [`ALL`].
+    /// One counter for each of [`STATUS_VARIABLES`].
     all: Vec<AtomicU64>,
 }
 
-impl Default for Counters {
+impl Default for StatusCounters {
     fn default() -> Self {
-        let all = ALL.iter().map(|_| AtomicU64::default()).collect();
-        Self { begun: Instant::now(), questions: AtomicU64::default(), all }
+        let all = STATUS_VARIABLES.iter().map(|_| AtomicU64::default()).collect();
+        Self { started_at: Instant::now(), questions: AtomicU64::default(), all }
     }
 }
 
-impl Counters {
-    /// A statement, whatever comes of it.
-    pub fn count(&self, counter: Option<Counter>) {
+impl StatusCounters {
+    /// Counts a statement, whether or not it succeeds.
+    pub fn record_statement(&self, counter: Option<StatusCounter>) {
         self.questions.fetch_add(1, Ordering::Relaxed);
-        if let Some(Counter(place)) = counter {
-            self.all[place].fetch_add(1, Ordering::Relaxed);
+        if let Some(StatusCounter(index)) = counter {
+            self.all[index].fetch_add(1, Ordering::Relaxed);
         }
     }
-    /// The one line that tells how the server is, as `mysqladmin status` prints it.
+    /// Returns the one-line summary printed by `mysqladmin status`.
     pub fn summary(&self, threads: usize) -> String {
-        let (seconds, questions) = (self.begun.elapsed().as_secs(), self.questions.load(Ordering::Relaxed));
+        let (seconds, questions) =
+            (self.started_at.elapsed().as_secs(), self.questions.load(Ordering::Relaxed));
         let each_second = questions as f64 / seconds.max(1) as f64;
         format!(
             "Uptime: {seconds}  Threads: {threads}  Questions: {questions}  Slow queries: 0  Opens: 0  Flush tables: 0  Open tables: 0  Queries per second avg: {each_second:.3}"
@@ -141,16 +144,16 @@ impl Counters {
     }
 }
 
-/// SHOW STATUS; without `session` what is of sessions only is left out.
-pub fn list(context: &Context, session: bool) -> Vec<(String, String)> {
+/// Returns the rows of SHOW STATUS. Session-only variables are included only if `session` is true.
+pub fn show_status(context: &SessionContext, session: bool) -> Vec<(String, String)> {
     let counters = &context.instance.counters;
     let mut own = context.instance.host.status();
-    let seconds = counters.begun.elapsed().as_secs().to_string();
+    let seconds = counters.started_at.elapsed().as_secs().to_string();
     let questions = counters.questions.load(Ordering::Relaxed).to_string();
-    own.extend([("Uptime", &seconds), ("Uptime_since_flush_status", &seconds)].map(told));
-    own.extend([("Queries", &questions), ("Questions", &questions)].map(told));
-    let rows = context.instance.performance.tables.lock().total;
-    let of_rows = [
+    own.extend([("Uptime", &seconds), ("Uptime_since_flush_status", &seconds)].map(to_row));
+    own.extend([("Queries", &questions), ("Questions", &questions)].map(to_row));
+    let rows = context.instance.performance.table_io.lock().total;
+    let row_counters = [
         ("Handler_delete", rows.deleted),
         ("Handler_update", rows.updated),
         ("Handler_write", rows.inserted),
@@ -161,37 +164,38 @@ pub fn list(context: &Context, session: bool) -> Vec<(String, String)> {
         ("Innodb_rows_read", rows.fetched),
         ("Innodb_rows_updated", rows.updated),
     ];
-    own.extend(of_rows.map(|(name, count)| (name.to_owned(), count.to_string())));
+    own.extend(row_counters.map(|(name, count)| (name.to_owned(), count.to_string())));
     if session {
         let connection = context.session.lock();
         if let Some((version, cipher)) = &connection.encryption {
-            own.extend([("Ssl_cipher", cipher), ("Ssl_version", version)].map(told));
+            own.extend([("Ssl_cipher", cipher), ("Ssl_version", version)].map(to_row));
         }
         if let Some(algorithm) = connection.compression {
-            // The level is that of `node-mysql`.
-            let said =
+            // The compression level must match the one that `node-mysql` uses.
+            let compression =
                 [("Compression", "ON"), ("Compression_algorithm", algorithm), ("Compression_level", "1")];
-            own.extend(said.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            own.extend(compression.map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
     }
-    let shown = ALL.iter().zip(&counters.all).filter(|(counted, _)| session || !counted.of_sessions);
+    let shown =
+        STATUS_VARIABLES.iter().zip(&counters.all).filter(|(variable, _)| session || !variable.session_only);
     let mut all: Vec<(String, String)> = shown
-        .map(|(Counted { name, idle, .. }, count)| {
+        .map(|(StatusVariable { name, idle_value, .. }, count)| {
             let known = own.iter().position(|(own, _)| own == name);
             let value = known.map(|at| own.swap_remove(at).1).filter(|value| value != "0");
             let value = value.unwrap_or_else(|| match count.load(Ordering::Relaxed) {
-                0 => (*idle).to_owned(),
+                0 => (*idle_value).to_owned(),
                 count => count.to_string(),
             });
             ((*name).to_owned(), value)
         })
         .collect();
-    // What no MySQL has.
+    // Append the variables that are specific to Borealis.
     all.append(&mut own);
     all
 }
 
-fn told((name, value): (&str, &String)) -> (String, String) {
+fn to_row((name, value): (&str, &String)) -> (String, String) {
     (name.to_owned(), value.clone())
 }
 
@@ -200,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn statements_are_counted_as_mysql_names_them() {
+    fn statements_map_to_mysql_com_counters() {
         for (sql, name) in [
             ("/* shop */ SELECT 1", "select"),
             ("(SELECT 1) UNION (SELECT 2)", "select"),
@@ -217,9 +221,13 @@ mod tests {
             ("LOCK TABLES t READ", "lock_tables"),
             ("TRUNCATE t", "truncate"),
         ] {
-            let found = Counter::of_statement(sql, false).map(|Counter(place)| ALL[place].name);
+            let found = StatusCounter::for_statement(sql, false)
+                .map(|StatusCounter(index)| STATUS_VARIABLES[index].name);
             assert_eq!(found, Some(&*format!("Com_{name}")), "{sql}");
         }
-        assert!(Counter::of_statement("INSERT INTO t SELECT 1", true) == Counter::named("Com_insert_select"));
+        assert!(
+            StatusCounter::for_statement("INSERT INTO t SELECT 1", true)
+                == StatusCounter::by_name("Com_insert_select")
+        );
     }
 }

@@ -1,11 +1,11 @@
-//! Which tables the sessions of this instance use, and which they lock: MySQL's metadata locks.
+//! MySQL's metadata locks, for the sessions of one instance.
 //!
-//! A transaction holds what it has read or changed until it ends, LOCK TABLES what it names until that is given up. Each
-//! session waits for one thing at a time, in the order of names where it wants several; whoever would wait for ever is told
-//! so (1213), statements rather than those who lock tables or change them.
+//! A transaction locks the tables that it reads or writes until it ends; LOCK TABLES holds its locks until
+//! they are released. A session waits for one lock at a time and acquires multiple locks in name order. A
+//! deadlock aborts one waiter with error 1213, preferring DML statements as victims over LOCK TABLES and DDL.
 //!
-//! Whoever changes a definition goes first, also before statements that have waited longer: tools that swap tables rely on
-//! it.
+//! DDL has priority even over statements that have waited longer, because tools that swap tables rely on
+//! that.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -17,21 +17,21 @@ use node_locks::{Condvar, Mutex};
 use node_sql_types::error::{SqlError, SqlResult};
 use smallvec::SmallVec;
 
-use crate::context::{Context, Instance};
+use crate::context::{InstanceState, SessionContext};
 
-const WAITS_FOR_TABLE: &str = "Waiting for table metadata lock";
-/// How often a waiter looks whether its statement was killed.
-const KILL_POLL: Duration = Duration::from_millis(50);
+const TABLE_WAIT_STATE: &str = "Waiting for table metadata lock";
+/// How often a waiting session checks whether its statement was killed.
+const KILL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What is locked: a table's name, as a number. Should two ever have the same one, they would wait for each other.
+/// Identifies a metadata lock by a hash of the table name. Tables whose hashes collide share a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Place(u64);
+pub struct LockKey(u64);
 
-impl Place {
-    /// Whatever changes rows, while it does: FLUSH TABLES WITH READ LOCK keeps it from that.
-    pub const CHANGES: Place = Place(0);
-    /// Whatever changes definitions: LOCK INSTANCE FOR BACKUP keeps it from that.
-    pub const DEFINITIONS: Place = Place(1);
+impl LockKey {
+    /// Held by every statement that modifies rows. FLUSH TABLES WITH READ LOCK conflicts with it.
+    pub const GLOBAL_WRITE: LockKey = LockKey(0);
+    /// Held by every DDL statement. LOCK INSTANCE FOR BACKUP conflicts with it.
+    pub const GLOBAL_DDL: LockKey = LockKey(1);
 
     pub fn table(database: &str, table: &str) -> Self {
         let mut hasher = DefaultHasher::new();
@@ -40,114 +40,135 @@ impl Place {
     }
 }
 
-/// What somebody does to it, or keeps others from doing.
+/// The mode in which a metadata lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Use {
+pub enum MetadataLockMode {
     Read,
-    /// Rows are changed, or locked for it.
+    /// Modifying rows or locking them for update.
     Write,
-    /// ALTER TABLE, once nobody uses the table as it was.
+    /// ALTER TABLE, once no transaction still uses the old definition.
     Alter,
-    /// LOCK TABLES … READ: nobody writes.
-    Keep,
+    /// LOCK TABLES … READ, which blocks all writes.
+    ReadOnly,
     /// LOCK TABLES … WRITE.
-    Lock,
-    /// A definition is changed.
-    Alone,
+    NoReadWrite,
+    /// Changing the table definition.
+    Exclusive,
 }
 
-impl Use {
-    fn goes_with(self, other: Use) -> bool {
-        use Use::{Alter, Keep, Read, Write};
+impl MetadataLockMode {
+    fn is_compatible_with(self, other: MetadataLockMode) -> bool {
+        use MetadataLockMode::{Alter, Read, ReadOnly, Write};
         matches!(
             (self, other),
-            (Read, Read | Write | Keep | Alter)
-                | (Write | Keep | Alter, Read)
+            (Read, Read | Write | ReadOnly | Alter)
+                | (Write | ReadOnly | Alter, Read)
                 | (Write, Write)
-                | (Keep, Keep)
+                | (ReadOnly, ReadOnly)
         )
     }
-    fn covers(self, wanted: Use) -> bool {
-        self == wanted || self == Use::Alone || wanted == Use::Read || self == Use::Lock && wanted < Use::Lock
+    fn covers(self, requested: MetadataLockMode) -> bool {
+        self == requested
+            || self == MetadataLockMode::Exclusive
+            || requested == MetadataLockMode::Read
+            || self == MetadataLockMode::NoReadWrite && requested < MetadataLockMode::NoReadWrite
     }
-    /// Whether it lets somebody go first who waits already.
-    fn yields_to(self, waiting: Use, place: Place) -> bool {
+    /// Returns whether a request in this mode must queue behind a waiting request.
+    fn yields_to(self, waiting: MetadataLockMode, key: LockKey) -> bool {
         match waiting {
-            Use::Alone => self != Use::Alone,
-            Use::Lock => matches!(self, Use::Read | Use::Write | Use::Keep),
-            Use::Write => self == Use::Keep,
-            // Otherwise it would never be its turn.
-            Use::Keep => self == Use::Write && place < Place(2),
-            Use::Read | Use::Alter => false,
+            MetadataLockMode::Exclusive => self != MetadataLockMode::Exclusive,
+            MetadataLockMode::NoReadWrite => {
+                matches!(self, MetadataLockMode::Read | MetadataLockMode::Write | MetadataLockMode::ReadOnly)
+            }
+            MetadataLockMode::Write => self == MetadataLockMode::ReadOnly,
+            // On the global locks, a stream of writers would otherwise starve the waiting request.
+            MetadataLockMode::ReadOnly => self == MetadataLockMode::Write && key < LockKey(2),
+            MetadataLockMode::Read | MetadataLockMode::Alter => false,
         }
     }
 }
 
-/// Places, and what is wanted of them.
-type Wanted = SmallVec<[(Place, Use); 2]>;
+/// Lock keys with their requested modes.
+type LockRequests = SmallVec<[(LockKey, MetadataLockMode); 2]>;
 
 struct Waiter {
-    /// Of the first it waits for; the others come next.
-    wanted: Wanted,
-    /// Whose session it is.
+    /// The locks still needed. The session is currently waiting for the first.
+    requested: LockRequests,
+    /// The waiting session's connection ID.
     connection: u64,
-    /// It is to end with 1213.
-    doomed: bool,
+    /// Chosen as a deadlock victim; the wait fails with error 1213.
+    is_victim: bool,
 }
 
 #[derive(Default)]
-struct State {
-    held: HashMap<Place, SmallVec<[(u64, Use); 2]>>,
+struct MetadataLockState {
+    held: HashMap<LockKey, SmallVec<[(u64, MetadataLockMode); 2]>>,
     waiting: HashMap<u64, Waiter>,
-    /// Connections that wait for a table that is being changed, maybe by another instance.
-    patient: Vec<u64>,
+    /// Connections waiting for a schema change to finish, possibly one on another instance.
+    ddl_waiters: Vec<u64>,
 }
 
-impl State {
-    fn held(&self, place: Place) -> &[(u64, Use)] {
-        self.held.get(&place).map_or(&[], |held| held)
+impl MetadataLockState {
+    fn held(&self, key: LockKey) -> &[(u64, MetadataLockMode)] {
+        self.held.get(&key).map_or(&[], |held| held)
     }
-    /// Who has it in a way that does not go with what the owner wants.
-    fn in_the_way(&self, owner: u64, (place, wanted): (Place, Use)) -> impl Iterator<Item = u64> {
-        let others = self.held(place).iter().filter(move |(holder, _)| *holder != owner);
-        others.filter(move |(_, held)| !wanted.goes_with(*held)).map(|(holder, _)| *holder)
+    /// Returns the other owners that hold the lock in an incompatible mode.
+    fn conflicting_holders(
+        &self,
+        owner: u64,
+        (key, requested): (LockKey, MetadataLockMode),
+    ) -> impl Iterator<Item = u64> {
+        let others = self.held(key).iter().filter(move |(holder, _)| *holder != owner);
+        others.filter(move |(_, held)| !requested.is_compatible_with(*held)).map(|(holder, _)| *holder)
     }
-    /// Whether somebody who waits goes first there. Also who is about to come to it: what it waits for has just been given up.
-    fn goes_first(&self, waiter: u64, asked: &Waiter, (place, wanted): (Place, Use)) -> bool {
-        let at =
-            asked.wanted.iter().position(|(other, used)| *other == place && wanted.yields_to(*used, place));
-        at.is_some_and(|at| at == 0 || self.in_the_way(waiter, asked.wanted[0]).next().is_none())
+    /// Returns whether a waiter takes precedence on this key. This includes a waiter that will request the
+    /// key next, because the lock it was waiting for has just been released.
+    fn has_priority(
+        &self,
+        waiter: u64,
+        waiting_request: &Waiter,
+        (key, requested): (LockKey, MetadataLockMode),
+    ) -> bool {
+        let at = waiting_request
+            .requested
+            .iter()
+            .position(|(other, mode)| *other == key && requested.yields_to(*mode, key));
+        at.is_some_and(|at| {
+            at == 0 || self.conflicting_holders(waiter, waiting_request.requested[0]).next().is_none()
+        })
     }
-    /// Whom the owner has to wait for.
-    fn before(&self, owner: u64, (place, wanted): (Place, Use)) -> Vec<u64> {
-        if self.held(place).iter().any(|(holder, held)| *holder == owner && held.covers(wanted)) {
+    /// Returns the owners for which `owner` must wait.
+    fn blockers(&self, owner: u64, (key, requested): (LockKey, MetadataLockMode)) -> Vec<u64> {
+        if self.held(key).iter().any(|(holder, held)| *holder == owner && held.covers(requested)) {
             return Vec::new();
         }
         let others = self.waiting.iter().filter(|(waiter, _)| **waiter != owner);
-        let first = others.filter(|(waiter, asked)| self.goes_first(**waiter, asked, (place, wanted)));
-        self.in_the_way(owner, (place, wanted)).chain(first.map(|(waiter, _)| *waiter)).collect()
+        let first = others.filter(|(waiter, waiting_request)| {
+            self.has_priority(**waiter, waiting_request, (key, requested))
+        });
+        self.conflicting_holders(owner, (key, requested)).chain(first.map(|(waiter, _)| *waiter)).collect()
     }
-    fn give_up(&mut self, owner: u64, held: &[(Place, Use)]) {
-        for (place, used) in held {
-            let Some(holders) = self.held.get_mut(place) else { continue };
-            if let Some(at) = holders.iter().position(|holder| *holder == (owner, *used)) {
+    fn release(&mut self, owner: u64, held: &[(LockKey, MetadataLockMode)]) {
+        for (key, mode) in held {
+            let Some(holders) = self.held.get_mut(key) else { continue };
+            if let Some(at) = holders.iter().position(|holder| *holder == (owner, *mode)) {
                 holders.swap_remove(at);
             }
             if holders.is_empty() {
-                self.held.remove(place);
+                self.held.remove(key);
             }
         }
     }
-    /// Those who wait for each other, the owner among them.
-    fn circle(&self, owner: u64) -> Vec<u64> {
-        let (mut seen, mut path) = (HashSet::new(), Vec::new());
-        if self.leads_back(owner, owner, &mut seen, &mut path) { path } else { Vec::new() }
+    /// Returns a wait cycle that includes `owner`, or an empty list if there is none.
+    fn find_deadlock(&self, owner: u64) -> Vec<u64> {
+        let (mut visited, mut path) = (HashSet::new(), Vec::new());
+        if self.find_wait_path(owner, owner, &mut visited, &mut path) { path } else { Vec::new() }
     }
-    fn leads_back(&self, from: u64, to: u64, seen: &mut HashSet<u64>, path: &mut Vec<u64>) -> bool {
-        let Some(waiter) = self.waiting.get(&from).filter(|waiter| !waiter.doomed) else { return false };
+    fn find_wait_path(&self, from: u64, to: u64, visited: &mut HashSet<u64>, path: &mut Vec<u64>) -> bool {
+        let Some(waiter) = self.waiting.get(&from).filter(|waiter| !waiter.is_victim) else { return false };
         path.push(from);
-        for next in self.before(from, waiter.wanted[0]) {
-            if next == to || (seen.insert(next) && self.leads_back(next, to, seen, path)) {
+        for next in self.blockers(from, waiter.requested[0]) {
+            if next == to || (visited.insert(next) && self.find_wait_path(next, to, visited, path)) {
                 return true;
             }
         }
@@ -156,191 +177,211 @@ impl State {
     }
 }
 
-/// The tables that the sessions of an instance use.
+/// The metadata locks of one instance.
 #[derive(Default)]
-pub struct TableLocks {
-    state: Mutex<State>,
+pub struct MetadataLockManager {
+    state: Mutex<MetadataLockState>,
     changed: Condvar,
-    owners: AtomicU64,
+    next_owner_id: AtomicU64,
 }
 
-impl TableLocks {
-    /// What the sessions that wait are waiting for, as the process list has it, by their connections.
-    pub fn waits(&self) -> HashMap<u64, &'static str> {
+impl MetadataLockManager {
+    /// Returns the process list state of each waiting session, by connection ID.
+    pub fn wait_states(&self) -> HashMap<u64, &'static str> {
         let state = self.state.lock();
-        let of = |waiter: &Waiter| match waiter.wanted[0].0 {
-            Place::CHANGES => "Waiting for global read lock",
-            Place::DEFINITIONS => "Waiting for backup lock",
-            _ => WAITS_FOR_TABLE,
+        let wait_state = |waiter: &Waiter| match waiter.requested[0].0 {
+            LockKey::GLOBAL_WRITE => "Waiting for global read lock",
+            LockKey::GLOBAL_DDL => "Waiting for backup lock",
+            _ => TABLE_WAIT_STATE,
         };
-        let patient = state.patient.iter().map(|connection| (*connection, WAITS_FOR_TABLE));
-        state.waiting.values().map(|waiter| (waiter.connection, of(waiter))).chain(patient).collect()
+        let ddl_waiters = state.ddl_waiters.iter().map(|connection| (*connection, TABLE_WAIT_STATE));
+        state
+            .waiting
+            .values()
+            .map(|waiter| (waiter.connection, wait_state(waiter)))
+            .chain(ddl_waiters)
+            .collect()
     }
-    /// How a table is held, once for each who does, as `performance_schema.metadata_locks` has it.
-    pub fn holds(&self, database: &str, table: &str) -> Vec<&'static str> {
-        let kind = |(_, used): &(u64, Use)| match used {
-            Use::Read => "SHARED_READ",
-            Use::Write => "SHARED_WRITE",
-            Use::Alter => "SHARED_UPGRADABLE",
-            Use::Keep => "SHARED_READ_ONLY",
-            Use::Lock => "SHARED_NO_READ_WRITE",
-            Use::Alone => "EXCLUSIVE",
+    /// Returns the lock type of each holder of a table, as in `performance_schema.metadata_locks`.
+    pub fn granted_lock_types(&self, database: &str, table: &str) -> Vec<&'static str> {
+        let kind = |(_, mode): &(u64, MetadataLockMode)| match mode {
+            MetadataLockMode::Read => "SHARED_READ",
+            MetadataLockMode::Write => "SHARED_WRITE",
+            MetadataLockMode::Alter => "SHARED_UPGRADABLE",
+            MetadataLockMode::ReadOnly => "SHARED_READ_ONLY",
+            MetadataLockMode::NoReadWrite => "SHARED_NO_READ_WRITE",
+            MetadataLockMode::Exclusive => "EXCLUSIVE",
         };
-        self.state.lock().held(Place::table(database, table)).iter().map(kind).collect()
+        self.state.lock().held(LockKey::table(database, table)).iter().map(kind).collect()
     }
-    /// Lets [`TableLocks::waits`] know of a session that waits for a change of a table, until it is dropped.
-    pub fn patient(&self, connection: u64) -> Patient<'_> {
-        self.state.lock().patient.push(connection);
-        Patient { locks: self, connection }
+    /// Reports a session in [`MetadataLockManager::wait_states`] as waiting for a schema change, until the
+    /// guard is dropped.
+    pub fn register_ddl_wait(&self, connection: u64) -> DdlWaitGuard<'_> {
+        self.state.lock().ddl_waiters.push(connection);
+        DdlWaitGuard { locks: self, connection }
     }
 
-    /// Takes places one after the other. After an error it has taken none.
-    fn take(&self, owner: u64, all: &[(Place, Use)], context: &Context) -> SqlResult<()> {
+    /// Acquires locks in order. On error, none of them is held.
+    fn acquire(
+        &self,
+        owner: u64,
+        all: &[(LockKey, MetadataLockMode)],
+        context: &SessionContext,
+    ) -> SqlResult<()> {
         let mut state = self.state.lock();
-        let mut patience = None;
+        let mut wait_context = None;
         let mut taken = 0;
         loop {
-            let doomed = state.waiting.remove(&owner).is_some_and(|waiter| waiter.doomed);
-            while !doomed && taken < all.len() && state.before(owner, all[taken]).is_empty() {
-                let (place, used) = all[taken];
-                state.held.entry(place).or_default().push((owner, used));
+            let is_victim = state.waiting.remove(&owner).is_some_and(|waiter| waiter.is_victim);
+            while !is_victim && taken < all.len() && state.blockers(owner, all[taken]).is_empty() {
+                let (key, mode) = all[taken];
+                state.held.entry(key).or_default().push((owner, mode));
                 taken += 1;
             }
             if taken == all.len() {
                 return Ok(());
             }
             let now = Instant::now();
-            let (end, killed, connection) = patience.get_or_insert_with(|| {
+            let (end, killed, connection) = wait_context.get_or_insert_with(|| {
                 let session = context.session.lock();
-                let wait = session.variables.number("lock_wait_timeout").unsigned_abs();
+                let wait = session.variables.get_int("lock_wait_timeout").unsigned_abs();
                 (now + Duration::from_secs(wait), session.kill.flag(), session.connection_id)
             });
             let (end, killed, connection) = (*end, killed.load(Ordering::Relaxed), *connection);
-            let failed = match (doomed, killed) {
+            let failed = match (is_victim, killed) {
                 (true, _) => Some(SqlError::deadlock()),
                 (_, true) => Some(SqlError::interrupted()),
                 _ => (now >= end).then(SqlError::lock_timeout),
             };
             if let Some(error) = failed {
-                state.give_up(owner, &all[..taken]);
-                // Others may have let it go first.
+                state.release(owner, &all[..taken]);
+                // Wake requests that were queued behind this one.
                 self.changed.notify_all();
                 return Err(error);
             }
-            let wanted = Wanted::from_slice(&all[taken..]);
-            state.waiting.insert(owner, Waiter { wanted, connection, doomed: false });
-            let circle = state.circle(owner);
-            if !circle.is_empty() {
-                let light = |one: &&u64| {
-                    let wanted = state.waiting.get(one).map(|it| it.wanted[0].1);
-                    matches!(wanted, Some(Use::Read | Use::Write))
+            let requested = LockRequests::from_slice(&all[taken..]);
+            state.waiting.insert(owner, Waiter { requested, connection, is_victim: false });
+            let cycle = state.find_deadlock(owner);
+            if !cycle.is_empty() {
+                let is_dml = |one: &&u64| {
+                    let requested = state.waiting.get(one).map(|it| it.requested[0].1);
+                    matches!(requested, Some(MetadataLockMode::Read | MetadataLockMode::Write))
                 };
-                let victim = *circle.iter().find(light).unwrap_or(&owner);
+                let victim = *cycle.iter().find(is_dml).unwrap_or(&owner);
                 if let Some(waiter) = state.waiting.get_mut(&victim) {
-                    waiter.doomed = true;
+                    waiter.is_victim = true;
                 }
                 self.changed.notify_all();
                 if victim == owner {
                     continue;
                 }
             }
-            state = self.changed.wait_until(state, end.min(now + KILL_POLL)).0;
+            state = self.changed.wait_until(state, end.min(now + KILL_POLL_INTERVAL)).0;
         }
     }
 
-    fn give_up(&self, owner: u64, held: &[(Place, Use)]) {
+    fn release(&self, owner: u64, held: &[(LockKey, MetadataLockMode)]) {
         if held.is_empty() {
             return;
         }
         let mut state = self.state.lock();
-        state.give_up(owner, held);
+        state.release(owner, held);
         if !state.waiting.is_empty() {
             self.changed.notify_all();
         }
     }
 }
 
-/// See [`TableLocks::patient`].
-pub struct Patient<'a> {
-    locks: &'a TableLocks,
+/// See [`MetadataLockManager::register_ddl_wait`].
+pub struct DdlWaitGuard<'a> {
+    locks: &'a MetadataLockManager,
     connection: u64,
 }
 
-impl Drop for Patient<'_> {
+impl Drop for DdlWaitGuard<'_> {
     fn drop(&mut self) {
-        let patient = &mut self.locks.state.lock().patient;
-        if let Some(at) = patient.iter().position(|connection| *connection == self.connection) {
-            patient.swap_remove(at);
+        let ddl_waiters = &mut self.locks.state.lock().ddl_waiters;
+        if let Some(at) = ddl_waiters.iter().position(|connection| *connection == self.connection) {
+            ddl_waiters.swap_remove(at);
         }
     }
 }
 
-/// What a session holds for one reason; given up when it is dropped.
-pub struct Holds {
-    instance: Arc<Instance>,
+/// A group of metadata locks that a session holds for one purpose. Dropping it releases them.
+pub struct MetadataLockSet {
+    instance: Arc<InstanceState>,
     owner: u64,
-    held: SmallVec<[(Place, Use); 4]>,
+    held: SmallVec<[(LockKey, MetadataLockMode); 4]>,
 }
 
-impl Holds {
-    pub fn new(instance: Arc<Instance>) -> Self {
-        let owner = instance.tables.owners.fetch_add(1, Ordering::Relaxed);
+impl MetadataLockSet {
+    pub fn new(instance: Arc<InstanceState>) -> Self {
+        let owner = instance.table_locks.next_owner_id.fetch_add(1, Ordering::Relaxed);
         Self { instance, owner, held: SmallVec::new() }
     }
-    /// For the same session, which does not wait for itself.
-    pub fn beside(&self) -> Self {
+    /// Creates an empty set with the same owner, so that the session never blocks on its own locks.
+    pub fn new_with_same_owner(&self) -> Self {
         Self { instance: self.instance.clone(), owner: self.owner, held: SmallVec::new() }
     }
-    fn has(&self, place: Place, wanted: Use) -> bool {
-        self.held.iter().any(|(held, used)| *held == place && used.covers(wanted))
+    fn holds_lock(&self, key: LockKey, requested: MetadataLockMode) -> bool {
+        self.held.iter().any(|(held, mode)| *held == key && mode.covers(requested))
     }
-    /// Takes it unless it is here already.
+    /// Acquires a lock unless this set already covers it.
     ///
     /// # Errors
     ///
-    /// 1205 after `lock_wait_timeout`, 1213 if it never would be free, 1317.
-    pub fn take(&mut self, place: Place, wanted: Use, context: &Context) -> SqlResult<()> {
-        if !self.has(place, wanted) {
-            self.instance.tables.take(self.owner, &[(place, wanted)], context)?;
-            self.held.push((place, wanted));
+    /// Error 1205 after `lock_wait_timeout`, 1213 on deadlock, 1317 if the statement is killed.
+    pub fn acquire(
+        &mut self,
+        key: LockKey,
+        requested: MetadataLockMode,
+        context: &SessionContext,
+    ) -> SqlResult<()> {
+        if !self.holds_lock(key, requested) {
+            self.instance.table_locks.acquire(self.owner, &[(key, requested)], context)?;
+            self.held.push((key, requested));
         }
         Ok(())
     }
-    /// Takes several in their order, or none.
-    pub fn take_all(&mut self, all: &[(Place, Use)], context: &Context) -> SqlResult<()> {
-        self.instance.tables.take(self.owner, all, context)?;
+    /// Acquires all the locks in order, or none of them.
+    pub fn acquire_all(
+        &mut self,
+        all: &[(LockKey, MetadataLockMode)],
+        context: &SessionContext,
+    ) -> SqlResult<()> {
+        self.instance.table_locks.acquire(self.owner, all, context)?;
         self.held.extend_from_slice(all);
         Ok(())
     }
-    /// Gives up one of them.
-    pub fn give_up_one(&mut self, place: Place) {
-        type Held = SmallVec<[(Place, Use); 4]>;
+    /// Releases this set's locks on one key.
+    pub fn release_one(&mut self, key: LockKey) {
+        type LockList = SmallVec<[(LockKey, MetadataLockMode); 4]>;
         let all = std::mem::take(&mut self.held);
-        let (gone, held): (Held, Held) = all.into_iter().partition(|(held, _)| *held == place);
+        let (released, held): (LockList, LockList) = all.into_iter().partition(|(held, _)| *held == key);
         self.held = held;
-        self.instance.tables.give_up(self.owner, &gone);
+        self.instance.table_locks.release(self.owner, &released);
     }
-    /// From now on only in another way, which needs no waiting.
-    pub fn relax(&mut self, from: Use, to: Use) {
+    /// Changes held locks to a weaker mode, without waiting.
+    pub fn downgrade(&mut self, from: MetadataLockMode, to: MetadataLockMode) {
         for held in self.held.iter_mut().filter(|held| held.1 == from) {
-            let mut state = self.instance.tables.state.lock();
+            let mut state = self.instance.table_locks.state.lock();
             let holders = state.held.get_mut(&held.0);
             let own = holders.and_then(|all| all.iter_mut().find(|holder| **holder == (self.owner, from)));
             if let Some(own) = own {
                 own.1 = to;
             }
             held.1 = to;
-            self.instance.tables.changed.notify_all();
+            self.instance.table_locks.changed.notify_all();
         }
     }
-    pub fn give_up(&mut self) {
-        self.instance.tables.give_up(self.owner, &self.held);
+    pub fn release_all(&mut self) {
+        self.instance.table_locks.release(self.owner, &self.held);
         self.held.clear();
     }
 }
 
-impl Drop for Holds {
+impl Drop for MetadataLockSet {
     fn drop(&mut self) {
-        self.give_up();
+        self.release_all();
     }
 }

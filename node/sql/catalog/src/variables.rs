@@ -1,4 +1,4 @@
-//! System variables: the values of the instance and of each session.
+//! Global and session system variables.
 
 mod definitions;
 mod effects;
@@ -10,20 +10,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use node_locks::RwLock;
-use node_sql_types::charset::{Charset, is_spoken};
-use node_sql_types::collation::{Collation, charset_named, collation_named};
+use node_sql_types::charset::{Charset, is_valid_client_charset};
+use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
-use node_sql_types::zone::Zone;
 
-use crate::plan::{IsolationLevel, Scope};
-use crate::store::{Freshness, TransactionLimit};
-use definitions::{Definition, Effect, Kind, Reach, check, definition, display, flags};
-pub use effects::{NO_EFFECT, needs_restart};
-use programs::Running;
+use crate::plan::{IsolationLevel, VariableScope};
+use crate::row_store::{Freshness, TransactionLimit};
+use definitions::{
+    AssignmentEffect, VariableDef, VariableScopes, VariableType, apply_flags, definition, display_value,
+    validate_value,
+};
+pub use effects::{NO_EFFECT_WARNING, needs_restart};
+use programs::ProgramScope;
 
-/// Variables that translations depend on, but for those that a plan is looked up by.
-const PLANNED_WITH: &[&str] = &[
+/// Variables that affect query plans but are not part of the plan cache key.
+const PLAN_AFFECTING_VARIABLES: &[&str] = &[
     "character_set_connection",
     "collation_connection",
     "collation_server",
@@ -36,15 +39,15 @@ const PLANNED_WITH: &[&str] = &[
     "time_zone",
 ];
 
-/// What an assignment gives.
+/// The value assigned to a system variable.
 #[derive(Clone, Debug, PartialEq)]
-pub enum SetTo {
+pub enum AssignedValue {
     Value(Value),
-    /// DEFAULT: the global value for a session's, MySQL's own for a global one.
+    /// DEFAULT: the global value for a session variable, or the built-in default for a global one.
     Default,
 }
 
-/// What an instance is called and how it starts.
+/// An instance's identity and startup settings.
 #[derive(Clone, Debug, Default)]
 pub struct InstanceInfo {
     /// `@@aurora_server_id`.
@@ -53,36 +56,36 @@ pub struct InstanceInfo {
     pub hostname: String,
     /// `@@port`.
     pub port: u16,
-    /// A number for `@@server_id`.
-    pub number: u32,
-    /// Multi-master mode: sessions read the present by default.
+    /// `@@server_id`.
+    pub numeric_server_id: u32,
+    /// In multi-master mode, reads are linearizable by default.
     pub multi_master: bool,
     /// `(auto_increment_increment, auto_increment_offset)`.
     pub auto_increment: (u64, u64),
-    /// Values given by the cluster's `parameters`.
+    /// Values from the cluster's `parameters`.
     pub parameters: Vec<(String, String)>,
 }
 
-type Values = HashMap<&'static str, Value>;
+type VariableMap = HashMap<&'static str, Value>;
 
-/// Variables of the instance.
+/// The instance's global system variables.
 pub struct GlobalVariables {
-    /// What new sessions begin with.
-    of_sessions: RwLock<Arc<Values>>,
-    /// What is the same for all.
-    of_instance: RwLock<Values>,
+    /// The initial values for new sessions.
+    session_defaults: RwLock<Arc<VariableMap>>,
+    /// Variables that have only global scope.
+    global_only: RwLock<VariableMap>,
     transaction_limit: TransactionLimit,
-    /// Looked at with each statement.
-    pub logging: Logging,
+    /// Cached because every statement reads it.
+    pub logging: QueryLogSettings,
     multi_master: bool,
     /// Defaults that differ between instances, such as `server_id`.
-    instance_defaults: Values,
+    instance_defaults: VariableMap,
     ineffective_parameters: RwLock<BTreeMap<String, String>>,
 }
 
-/// Which logs of queries are written, and where to.
+/// Which query logs are enabled, and where they are written.
 #[derive(Default)]
-pub struct Logging {
+pub struct QueryLogSettings {
     pub general: AtomicBool,
     pub slow: AtomicBool,
     pub to_tables: AtomicBool,
@@ -90,18 +93,18 @@ pub struct Logging {
 }
 
 impl GlobalVariables {
-    /// The variables of an instance.
+    /// Creates the global variables and applies the cluster's parameters.
     ///
     /// # Errors
     ///
-    /// 1193 and 1231 for parameters that are not known or wrong.
+    /// Error 1193 for an unknown parameter, 1231 for an invalid value.
     pub fn new(info: &InstanceInfo) -> SqlResult<Self> {
         let hostname = if info.hostname.is_empty() { &info.server_id } else { &info.hostname };
         let positive = |value: u64| Value::from(i64::try_from(value.max(1)).unwrap_or(1));
-        let mut instance_defaults = Values::from([
+        let mut instance_defaults = VariableMap::from([
             ("aurora_server_id", info.server_id.as_str().into()),
             ("hostname", hostname.as_str().into()),
-            ("server_id", i64::from(info.number).into()),
+            ("server_id", i64::from(info.numeric_server_id).into()),
             ("auto_increment_increment", positive(info.auto_increment.0)),
             ("auto_increment_offset", positive(info.auto_increment.1)),
         ]);
@@ -109,18 +112,20 @@ impl GlobalVariables {
             instance_defaults.insert("port", i64::from(info.port).into());
         }
         let all = Self {
-            of_sessions: RwLock::default(),
-            of_instance: RwLock::default(),
+            session_defaults: RwLock::default(),
+            global_only: RwLock::default(),
             transaction_limit: TransactionLimit::default(),
-            logging: Logging::default(),
+            logging: QueryLogSettings::default(),
             multi_master: info.multi_master,
             instance_defaults,
             ineffective_parameters: RwLock::default(),
         };
-        for known in definitions::all().iter().filter(|known| known.meant(|meant| meant.name == known.name)) {
-            all.put(known.name, all.default_of(known)?);
+        for known in
+            definitions::all().iter().filter(|known| known.with_target(|target| target.name == known.name))
+        {
+            all.put(known.name, all.default_value(known)?);
         }
-        // In the order of their names, so that a collation comes after its character set.
+        // Apply in name order, so that a collation is set after its character set.
         let mut parameters: Vec<_> = info.parameters.iter().collect();
         parameters.sort_by_key(|(name, _)| name.to_ascii_lowercase());
         for (name, value) in parameters {
@@ -128,39 +133,39 @@ impl GlobalVariables {
         }
         Ok(all)
     }
-    /// The cluster's parameters that have no effect, or only a part of it, each with a warning.
+    /// Returns the cluster parameters that have no effect or only partial effect, each with a warning.
     pub fn ineffective_parameters(&self) -> BTreeMap<String, String> {
         self.ineffective_parameters.read().clone()
     }
-    fn default_of(&self, variable: &Definition) -> SqlResult<Value> {
+    fn default_value(&self, variable: &VariableDef) -> SqlResult<Value> {
         let own = self.instance_defaults.get(variable.name).cloned();
-        own.map_or_else(|| check(variable, &variable.default.into()), Ok)
+        own.map_or_else(|| validate_value(variable, &variable.default.into()), Ok)
     }
-    fn put_with_partner(&self, name: &'static str, value: Value) {
-        let partner = partner(name, &value);
-        [(name, value)].into_iter().chain(partner).for_each(|(name, value)| self.put(name, value));
+    fn put_with_linked(&self, name: &'static str, value: Value) {
+        let linked = linked_assignment(name, &value);
+        [(name, value)].into_iter().chain(linked).for_each(|(name, value)| self.put(name, value));
     }
-    /// Whether the instance refuses writes: `@@innodb_read_only`, and `@@read_only` as in Aurora.
+    /// Sets `@@innodb_read_only` and, as in Aurora, `@@read_only`.
     pub fn set_read_only(&self, read_only: bool) {
         for name in ["innodb_read_only", "read_only"] {
             self.put(name, read_only.into());
         }
     }
-    /// A value by its name.
+    /// Returns the global value of a variable.
     ///
     /// # Errors
     ///
-    /// 1193, and 1238 for a variable of sessions only.
+    /// Error 1193 for an unknown variable, 1238 for a session-only one.
     pub fn get(&self, name: &str) -> SqlResult<Value> {
-        let found = definition(name)?;
-        if found.reach == Reach::Session {
-            return Err(SqlError::new(1238, format!("Variable '{}' is a SESSION variable", found.name)));
+        let variable = definition(name)?;
+        if variable.scopes == VariableScopes::Session {
+            return Err(SqlError::new(1238, format!("Variable '{}' is a SESSION variable", variable.name)));
         }
-        Ok(self.value(found.name))
+        Ok(self.value(variable.name))
     }
     fn value(&self, name: &str) -> Value {
-        let of_sessions = || self.of_sessions.read().get(name).cloned();
-        self.of_instance.read().get(name).cloned().or_else(of_sessions).unwrap_or(Value::Null)
+        let session_defaults = || self.session_defaults.read().get(name).cloned();
+        self.global_only.read().get(name).cloned().or_else(session_defaults).unwrap_or(Value::Null)
     }
     fn put(&self, name: &'static str, value: Value) {
         if name == "borealis_max_transaction_bytes"
@@ -172,141 +177,149 @@ impl GlobalVariables {
             "general_log" => self.logging.general.store(value == Value::Int(1), Ordering::Relaxed),
             "slow_query_log" => self.logging.slow.store(value == Value::Int(1), Ordering::Relaxed),
             "log_output" => {
-                let to = |place| value.text().split(',').any(|one| one == place) && value.text() != "NONE";
+                let to = |destination| {
+                    value.text().split(',').any(|one| one == destination) && value.text() != "NONE"
+                };
                 self.logging.to_tables.store(to("TABLE"), Ordering::Relaxed);
                 self.logging.to_files.store(to("FILE"), Ordering::Relaxed);
             }
             _ => {}
         }
-        if definition(name).is_ok_and(|found| found.reach == Reach::Global) {
-            self.of_instance.write().insert(name, value);
+        if definition(name).is_ok_and(|variable| variable.scopes == VariableScopes::Global) {
+            self.global_only.write().insert(name, value);
         } else {
-            Arc::make_mut(&mut *self.of_sessions.write()).insert(name, value);
+            Arc::make_mut(&mut *self.session_defaults.write()).insert(name, value);
         }
     }
-    /// Every global variable with its value as SHOW VARIABLES prints it.
+    /// Returns every global variable, formatted for SHOW VARIABLES.
     pub fn list(&self) -> Vec<(&'static str, String)> {
-        let shown = definitions::all().iter().filter(|d| d.reach != Reach::Session);
-        shown.map(|d| (d.name, d.meant(|meant| display(meant, &self.value(meant.name))))).collect()
+        let shown = definitions::all().iter().filter(|d| d.scopes != VariableScopes::Session);
+        shown
+            .map(|d| (d.name, d.with_target(|target| display_value(target, &self.value(target.name)))))
+            .collect()
     }
 }
 
-/// Variables of a session.
+/// A session's system variables.
 #[derive(Clone)]
-pub struct Variables {
+pub struct SessionVariables {
     globals: Arc<GlobalVariables>,
-    /// What was global when the session began: what is now says nothing of it.
-    begun_with: Arc<Values>,
-    own: Values,
-    /// Of the `sql_mode`: clients are told with every result, and every expression asks whether wrong values are refused.
+    /// The global values when the session started. Later SET GLOBAL statements do not affect the session.
+    initial_globals: Arc<VariableMap>,
+    overrides: VariableMap,
+    /// Cached `sql_mode` flags, which every result and expression needs.
     no_backslash_escapes: bool,
-    strict: bool,
+    is_strict: bool,
     /// `@@timestamp`, in microseconds, if it was set.
     fixed_time: Option<i64>,
-    /// `@@time_zone` and `@@transaction_read_only`: every statement asks for them.
-    zone: Zone,
+    /// Cached `@@time_zone`, which every statement reads.
+    zone: SqlTimeZone,
     read_only: bool,
-    /// `@@profiling`.
-    profiles: bool,
-    /// `@@max_execution_time`.
-    time_limit: Option<Duration>,
-    /// `@@max_allowed_packet`: functions ask for it with every long result.
-    packet_bytes: usize,
+    profiling: bool,
+    max_execution_time: Option<Duration>,
+    /// Cached because functions check every long result against it.
+    max_allowed_packet: usize,
     /// `@@net_read_timeout` and `@@net_write_timeout`.
     net_timeouts: (Duration, Duration),
     /// `@@auto_increment_increment` and `@@auto_increment_offset`.
     auto_increment: (u64, u64),
     charsets: Charsets,
-    /// `@@collation_connection`.
-    connection: Collation,
-    /// The number of the collation that results say their texts have, and the bytes of a character.
-    results: (u16, u32),
-    /// How often one of `PLANNED_WITH` has been set.
-    planned_with: u64,
-    /// Those that run, each called by the one before it.
-    programs: Vec<Running>,
+    collation_connection: Collation,
+    /// The collation ID reported for string results, and its maximum bytes per character.
+    results_encoding: (u16, u32),
+    /// Incremented whenever one of `PLAN_AFFECTING_VARIABLES` is set.
+    plan_generation: u64,
+    /// The stack of running stored programs, outermost first.
+    program_scopes: Vec<ProgramScope>,
 }
 
-/// What the client's statements are written in and its results are to be in, where that is not UTF-8.
+/// The character sets of client statements and of results; `None` means UTF-8.
 type Charsets = (Option<Charset>, Option<Charset>);
 
-impl Variables {
+impl SessionVariables {
     pub fn new(globals: &Arc<GlobalVariables>) -> Self {
         let mut all = Self {
             globals: globals.clone(),
-            begun_with: globals.of_sessions.read().clone(),
-            own: Values::new(),
+            initial_globals: globals.session_defaults.read().clone(),
+            overrides: VariableMap::new(),
             no_backslash_escapes: false,
-            strict: false,
+            is_strict: false,
             fixed_time: None,
-            zone: Zone::UTC,
+            zone: SqlTimeZone::UTC,
             read_only: false,
-            profiles: false,
-            time_limit: None,
-            packet_bytes: 0,
+            profiling: false,
+            max_execution_time: None,
+            max_allowed_packet: 0,
             net_timeouts: (Duration::ZERO, Duration::ZERO),
             auto_increment: (1, 1),
             charsets: (None, None),
-            connection: Collation::default(),
-            results: (0, 0),
-            planned_with: 0,
-            programs: Vec::new(),
+            collation_connection: Collation::default(),
+            results_encoding: (0, 0),
+            plan_generation: 0,
+            program_scopes: Vec::new(),
         };
-        all.take_note();
+        all.refresh_cached_values();
         all
     }
-    fn take_note(&mut self) {
+    fn refresh_cached_values(&mut self) {
         self.no_backslash_escapes = self.sql_mode().contains("NO_BACKSLASH_ESCAPES");
-        self.strict = self.sql_mode().contains("STRICT_");
-        self.zone = Zone::by_name(&self.text("time_zone")).unwrap_or_default();
-        self.read_only = self.is_on("transaction_read_only");
-        self.profiles = self.is_on("profiling");
-        let limit = u64::try_from(self.number("max_execution_time")).unwrap_or(0);
-        let charset = |name| Charset::by_name(&self.text(name));
+        self.is_strict = self.sql_mode().contains("STRICT_");
+        self.zone = SqlTimeZone::by_name(&self.get_string("time_zone")).unwrap_or_default();
+        self.read_only = self.is_enabled("transaction_read_only");
+        self.profiling = self.is_enabled("profiling");
+        let limit = u64::try_from(self.get_int("max_execution_time")).unwrap_or(0);
+        let charset = |name| Charset::by_name(&self.get_string(name));
         self.charsets = (charset("character_set_client"), charset("character_set_results"));
-        self.connection = Collation::by_name(&self.text("collation_connection")).unwrap_or_default();
-        let results = self.text("character_set_results");
-        let same = self.connection.info().charset == results;
-        let results = if same { self.connection } else { charset_named(&results).unwrap_or_default() };
-        self.results = (results.info().id, results.character_bytes());
-        self.time_limit = (limit > 0).then(|| Duration::from_millis(limit));
-        self.packet_bytes = usize::try_from(self.number("max_allowed_packet")).unwrap_or(usize::MAX);
-        let positive = |name| self.number(name).max(1).unsigned_abs();
+        self.collation_connection =
+            Collation::by_name(&self.get_string("collation_connection")).unwrap_or_default();
+        let results = self.get_string("character_set_results");
+        let same = self.collation_connection.info().charset == results;
+        let results = if same {
+            self.collation_connection
+        } else {
+            charset_default_collation(&results).unwrap_or_default()
+        };
+        self.results_encoding = (results.info().id, results.max_char_bytes());
+        self.max_execution_time = (limit > 0).then(|| Duration::from_millis(limit));
+        self.max_allowed_packet = usize::try_from(self.get_int("max_allowed_packet")).unwrap_or(usize::MAX);
+        let positive = |name| self.get_int(name).max(1).unsigned_abs();
         let seconds = |name| Duration::from_secs(positive(name));
         (self.net_timeouts, self.auto_increment) = (
             (seconds("net_read_timeout"), seconds("net_write_timeout")),
             (positive("auto_increment_increment"), positive("auto_increment_offset")),
         );
-        self.fixed_time = match self.own.get("timestamp") {
+        self.fixed_time = match self.overrides.get("timestamp") {
             Some(Value::Double(seconds)) if *seconds > 0.0 => Some((seconds * 1e6).round() as i64),
             _ => None,
         };
     }
-    /// What plans hold for besides the catalog, the database and the `sql_mode`: another number, other plans.
-    pub fn planned_with(&self) -> u64 {
-        self.planned_with
+    /// Returns a counter that changes when a variable that affects plans is set, which invalidates cached
+    /// plans.
+    pub fn plan_generation(&self) -> u64 {
+        self.plan_generation
     }
-    /// What the session has said itself.
-    pub fn own(&self) -> impl Iterator<Item = (&'static str, &Value)> {
-        self.own.iter().map(|(name, value)| (*name, value))
+    /// Returns the variables that this session has set.
+    pub fn overrides(&self) -> impl Iterator<Item = (&'static str, &Value)> {
+        self.overrides.iter().map(|(name, value)| (*name, value))
     }
-    /// Takes over what another session has said; false if it is the same as here. A variable that is not known here is left
-    /// out: the other session is that of a newer build.
-    pub fn adopt(&mut self, own: impl Iterator<Item = (String, Value)>) -> bool {
-        let known = |(name, value): (String, Value)| definition(&name).ok().map(|found| (found.name, value));
+    /// Replaces this session's settings with another session's. Returns false if they were already equal.
+    /// Unknown variables, which come from a newer build, are ignored.
+    pub fn replace_overrides(&mut self, own: impl Iterator<Item = (String, Value)>) -> bool {
+        let known =
+            |(name, value): (String, Value)| definition(&name).ok().map(|variable| (variable.name, value));
         let own: HashMap<_, _> = own.filter_map(known).collect();
-        if own == self.own {
+        if own == self.overrides {
             return false;
         }
-        self.own = own;
-        self.take_note();
+        self.overrides = own;
+        self.refresh_cached_values();
         true
     }
-    /// Whether a replica passes writes on to the writer.
-    pub fn forwards(&self) -> bool {
+    /// Returns whether this session forwards writes from a replica to the writer.
+    pub fn is_write_forwarding_enabled(&self) -> bool {
         !self.globals.multi_master && !self.value("aurora_replica_read_consistency").text().is_empty()
     }
-    /// The present, where SET has said what it is.
+    /// Returns the time set with `SET timestamp`, in microseconds.
     pub fn fixed_time(&self) -> Option<i64> {
         self.fixed_time
     }
@@ -314,174 +327,186 @@ impl Variables {
         self.no_backslash_escapes
     }
     fn value(&self, name: &'static str) -> Value {
-        let own = self.own.get(name).or_else(|| self.begun_with.get(name));
+        let own = self.overrides.get(name).or_else(|| self.initial_globals.get(name));
         own.cloned().unwrap_or_else(|| self.globals.value(name))
     }
-    /// The session's value, or the global one of a variable that has no other.
+    /// Returns a variable's session value, or its global value if it has no session scope.
     ///
     /// # Errors
     ///
-    /// 1193.
+    /// Error 1193 for an unknown variable.
     pub fn get(&self, name: &str) -> SqlResult<Value> {
         Ok(self.value(definition(name)?.name))
     }
-    /// As [`Self::get`]; 1238 for a variable that sessions do not have.
-    pub fn get_own(&self, name: &str) -> SqlResult<Value> {
+    /// Like [`Self::get`], but fails with error 1238 for a global-only variable.
+    pub fn get_session(&self, name: &str) -> SqlResult<Value> {
         match definition(name)? {
-            Definition { name, reach: Reach::Global, .. } => {
+            VariableDef { name, scopes: VariableScopes::Global, .. } => {
                 Err(SqlError::new(1238, format!("Variable '{name}' is a GLOBAL variable")))
             }
-            found => Ok(self.value(found.name)),
+            variable => Ok(self.value(variable.name)),
         }
     }
-    /// Whether clients take its number for one with a sign.
-    pub fn has_sign(&self, name: &str) -> SqlResult<bool> {
-        Ok(!matches!(definition(name)?.kind, Kind::Int(..)))
+    /// Returns whether the variable is reported to clients as signed.
+    pub fn is_signed(&self, name: &str) -> SqlResult<bool> {
+        Ok(!matches!(definition(name)?.kind, VariableType::Int(..)))
     }
     /// See [`GlobalVariables::get`].
     pub fn get_global(&self, name: &str) -> SqlResult<Value> {
         self.globals.get(name)
     }
-    /// Assigns a value; returns the warning about a number outside the variable's bounds, or about a value without effect.
+    /// Assigns a variable. Returns a warning if the value was clamped or has no effect.
     ///
     /// # Errors
     ///
-    /// 1193, 1231, 1238.
-    pub fn set(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<Option<SqlError>> {
-        let found = definition(name)?;
-        if matches!(found.effect, Effect::Fixed | Effect::Startup) {
-            return Err(SqlError::read_only_variable(found.name));
+    /// Error 1193 for an unknown variable, 1231 for an invalid value, 1238 for a read-only variable.
+    pub fn set(
+        &mut self,
+        scope: VariableScope,
+        name: &str,
+        to: AssignedValue,
+    ) -> SqlResult<Option<SqlError>> {
+        let variable = definition(name)?;
+        if matches!(variable.effect, AssignmentEffect::ReadOnly | AssignmentEffect::AtStartup) {
+            return Err(SqlError::read_only_variable(variable.name));
         }
-        let refused = match (scope, found.reach) {
-            (Scope::Session, Reach::Global) => {
+        let refused = match (scope, variable.scopes) {
+            (VariableScope::Session, VariableScopes::Global) => {
                 Some((1229, "a GLOBAL variable and should be set with SET GLOBAL"))
             }
-            (Scope::Global, Reach::Session) => {
+            (VariableScope::Global, VariableScopes::Session) => {
                 Some((1228, "a SESSION variable and can't be used with SET GLOBAL"))
             }
             _ => None,
         };
-        if let Some((code, why)) = refused {
-            return Err(SqlError::new(code, format!("Variable '{}' is {why}", found.name)));
+        if let Some((code, reason)) = refused {
+            return Err(SqlError::new(code, format!("Variable '{}' is {reason}", variable.name)));
         }
         let mut warning = None;
         let mut value = match (to, scope) {
-            (SetTo::Value(given), scope) if matches!(found.kind, Kind::Flags) => {
-                let global = scope == Scope::Global;
-                let before = if global { self.globals.value(found.name) } else { self.value(found.name) };
-                flags(found, &before.text(), &given.text())?
+            (AssignedValue::Value(given), scope) if matches!(variable.kind, VariableType::Flags) => {
+                let global = scope == VariableScope::Global;
+                let before =
+                    if global { self.globals.value(variable.name) } else { self.value(variable.name) };
+                apply_flags(variable, &before.text(), &given.text())?
             }
-            (SetTo::Value(given), _) => {
-                let value = check(found, &given)?;
-                warning = self.out_of_bounds(found, &given)?;
+            (AssignedValue::Value(given), _) => {
+                let value = validate_value(variable, &given)?;
+                warning = self.check_bounds(variable, &given)?;
                 value
             }
-            (SetTo::Default, Scope::Global) => self.globals.default_of(found)?,
-            (SetTo::Default, Scope::Session) => {
-                self.planned_with += u64::from(PLANNED_WITH.contains(&found.name));
-                self.lend(found.name);
-                self.own.remove(found.name);
-                // That is what new sessions begin with now.
-                let default = self.globals.value(found.name);
-                if self.value(found.name) != default {
-                    self.own.insert(found.name, default);
+            (AssignedValue::Default, VariableScope::Global) => self.globals.default_value(variable)?,
+            (AssignedValue::Default, VariableScope::Session) => {
+                self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
+                self.save_if_scoped(variable.name);
+                self.overrides.remove(variable.name);
+                // DEFAULT means the current global value, not the one at session start.
+                let default = self.globals.value(variable.name);
+                if self.value(variable.name) != default {
+                    self.overrides.insert(variable.name, default);
                 }
-                self.take_note();
+                self.refresh_cached_values();
                 return Ok(None);
             }
         };
-        if let Some(ineffective) = self.globals.ineffective(found, &value)? {
+        if let Some(ineffective) = self.globals.check_effect(variable, &value)? {
             if let Some(refusal) = ineffective.refusal {
                 return Err(refusal);
             }
-            warning = Some(SqlError::new(NO_EFFECT, ineffective.message));
+            warning = Some(SqlError::new(NO_EFFECT_WARNING, ineffective.message));
             value = ineffective.stored;
         }
-        self.planned_with += u64::from(PLANNED_WITH.contains(&found.name));
-        if scope == Scope::Global {
-            self.globals.put_with_partner(found.name, value);
+        self.plan_generation += u64::from(PLAN_AFFECTING_VARIABLES.contains(&variable.name));
+        if scope == VariableScope::Global {
+            self.globals.put_with_linked(variable.name, value);
         } else {
-            let partner = partner(found.name, &value);
-            for (name, value) in [(found.name, value)].into_iter().chain(partner) {
-                self.lend(name);
-                self.own.insert(name, value);
+            let linked = linked_assignment(variable.name, &value);
+            for (name, value) in [(variable.name, value)].into_iter().chain(linked) {
+                self.save_if_scoped(name);
+                self.overrides.insert(name, value);
             }
         }
-        self.take_note();
+        self.refresh_cached_values();
         Ok(warning)
     }
-    /// 1292 for a number that was brought to the nearest bound; with STRICT_ALL_TABLES that is an error, 1231.
-    fn out_of_bounds(&self, found: &Definition, given: &Value) -> SqlResult<Option<SqlError>> {
-        let (Kind::Int(low, high) | Kind::Signed(low, high)) = &found.kind else { return Ok(None) };
+    /// Returns warning 1292 if a number was clamped to the variable's range, or fails with error 1231 under
+    /// STRICT_ALL_TABLES.
+    fn check_bounds(&self, variable: &VariableDef, given: &Value) -> SqlResult<Option<SqlError>> {
+        let (VariableType::Int(low, high) | VariableType::Signed(low, high)) = &variable.kind else {
+            return Ok(None);
+        };
         let shown = given.display().unwrap_or_default();
         let number: i128 = shown.parse().unwrap_or(*low);
         if (*low..=*high).contains(&number) {
             return Ok(None);
         }
         if self.sql_mode().contains("STRICT_ALL_TABLES") {
-            return Err(SqlError::wrong_variable_value(found.name, &shown));
+            return Err(SqlError::wrong_variable_value(variable.name, &shown));
         }
-        Ok(Some(SqlError::new(1292, format!("Truncated incorrect {} value: '{shown}'", found.name))))
+        Ok(Some(SqlError::new(1292, format!("Truncated incorrect {} value: '{shown}'", variable.name))))
     }
-    /// SET NAMES; `None`: the server's own character set. Without `literals` those get the character set of the database.
+    /// Executes SET NAMES; a `charset` of `None` selects the server default. If `literals` is false, string
+    /// literals use the database's character set.
     ///
     /// # Errors
     ///
-    /// 1115, 1273, 1253.
+    /// Errors 1115, 1273 and 1253 for an unknown or mismatched character set or collation.
     pub fn set_names(&mut self, charset: Option<&str>, name: Option<&str>, literals: bool) -> SqlResult<()> {
         let charset = charset.unwrap_or("utf8mb4").to_ascii_lowercase();
-        let default = charset_named(&charset)?;
-        let chosen = name.map_or(Ok(default), collation_named)?;
+        let default = charset_default_collation(&charset)?;
+        let chosen = name.map_or(Ok(default), collation_by_name)?;
         if chosen.info().charset != default.info().charset {
             return Err(SqlError::wrong_collation(name.unwrap_or_default(), &charset));
         }
-        if !is_spoken(&charset) {
+        if !is_valid_client_charset(&charset) {
             return Err(SqlError::wrong_variable_value("character_set_client", &charset));
         }
         for name in ["character_set_client", "character_set_connection", "collation_connection"] {
-            self.lend(name);
+            self.save_if_scoped(name);
         }
         for name in ["character_set_client", "character_set_results"] {
-            self.own.insert(name, chosen.info().charset.into());
+            self.overrides.insert(name, chosen.info().charset.into());
         }
-        let connection = if literals { chosen } else { collation_named(&self.text("collation_database"))? };
-        self.own.insert("character_set_connection", connection.info().charset.into());
-        self.own.insert("collation_connection", connection.name().into());
-        self.planned_with += 1;
-        self.take_note();
+        let connection =
+            if literals { chosen } else { collation_by_name(&self.get_string("collation_database"))? };
+        self.overrides.insert("character_set_connection", connection.info().charset.into());
+        self.overrides.insert("collation_connection", connection.name().into());
+        self.plan_generation += 1;
+        self.refresh_cached_values();
         Ok(())
     }
-    /// The default database is another one, with this collation.
-    pub fn set_database(&mut self, collation: Collation) {
-        self.own.insert("collation_database", collation.name().into());
-        self.own.insert("character_set_database", collation.info().charset.into());
+    /// Updates the database character set and collation after the default database changes.
+    pub fn set_database_collation(&mut self, collation: Collation) {
+        self.overrides.insert("collation_database", collation.name().into());
+        self.overrides.insert("character_set_database", collation.info().charset.into());
     }
-    /// What new databases have, if nobody says otherwise.
+    /// Returns the default collation for new databases.
     pub fn server_collation(&self) -> Collation {
-        Collation::by_name(&self.text("collation_server")).unwrap_or_default()
+        Collation::by_name(&self.get_string("collation_server")).unwrap_or_default()
     }
-    /// That of literals.
+    /// Returns the collation of string literals (`collation_connection`).
     pub fn connection_collation(&self) -> Collation {
-        self.connection
+        self.collation_connection
     }
     pub fn results_collation(&self) -> (u16, u32) {
-        self.results
+        self.results_encoding
     }
     pub fn charsets(&self) -> Charsets {
         self.charsets
     }
-    /// Every variable with the session's value as SHOW VARIABLES prints it.
+    /// Returns every variable's session value, formatted for SHOW VARIABLES.
     pub fn list(&self) -> Vec<(&'static str, String)> {
-        let shown = |d: &'static Definition| d.meant(|meant| display(meant, &self.value(meant.name)));
+        let shown =
+            |d: &'static VariableDef| d.with_target(|target| display_value(target, &self.value(target.name)));
         definitions::all().iter().map(|d| (d.name, shown(d))).collect()
     }
-    pub fn is_on(&self, name: &'static str) -> bool {
+    pub fn is_enabled(&self, name: &'static str) -> bool {
         self.value(name) == Value::Int(1)
     }
-    fn text(&self, name: &'static str) -> String {
+    fn get_string(&self, name: &'static str) -> String {
         self.value(name).display().unwrap_or_default()
     }
-    pub fn number(&self, name: &'static str) -> i64 {
+    pub fn get_int(&self, name: &'static str) -> i64 {
         match self.value(name) {
             Value::Int(value) => value,
             Value::UInt(value) => i64::try_from(value).unwrap_or(i64::MAX),
@@ -489,10 +514,10 @@ impl Variables {
         }
     }
     pub fn autocommit(&self) -> bool {
-        self.is_on("autocommit")
+        self.is_enabled("autocommit")
     }
     pub fn isolation(&self) -> IsolationLevel {
-        match self.text("transaction_isolation").as_str() {
+        match self.get_string("transaction_isolation").as_str() {
             "READ-UNCOMMITTED" => IsolationLevel::ReadUncommitted,
             "READ-COMMITTED" => IsolationLevel::ReadCommitted,
             "SERIALIZABLE" => IsolationLevel::Serializable,
@@ -500,17 +525,17 @@ impl Variables {
         }
     }
     /// Changes `@@transaction_isolation`, as SET TRANSACTION does.
-    pub fn set_isolation(&mut self, scope: Scope, level: IsolationLevel) -> SqlResult<()> {
-        // Its number is its place in `ISOLATION`.
-        self.set(scope, "transaction_isolation", SetTo::Value(Value::Int(level as i64))).map(|_| ())
+    pub fn set_isolation(&mut self, scope: VariableScope, level: IsolationLevel) -> SqlResult<()> {
+        // The enum's discriminants follow the order of the variable's allowed values.
+        self.set(scope, "transaction_isolation", AssignedValue::Value(Value::Int(level as i64))).map(|_| ())
     }
-    /// How long a SELECT may take.
-    pub fn time_limit(&self) -> Option<Duration> {
-        self.time_limit
+    /// Returns the time limit for SELECT statements.
+    pub fn max_execution_time(&self) -> Option<Duration> {
+        self.max_execution_time
     }
-    /// The size of the largest string that a function may build.
-    pub fn packet_bytes(&self) -> usize {
-        self.packet_bytes
+    /// Returns the maximum size in bytes of a string that a function may build.
+    pub fn max_allowed_packet(&self) -> usize {
+        self.max_allowed_packet
     }
     /// How long the client may pause while it sends a file, and while it receives a result.
     pub fn net_timeouts(&self) -> (Duration, Duration) {
@@ -520,7 +545,7 @@ impl Variables {
     pub fn auto_increment(&self) -> (u64, u64) {
         self.auto_increment
     }
-    /// A statement that takes longer is slow.
+    /// Returns the threshold for the slow query log.
     pub fn long_query_time(&self) -> Duration {
         let seconds = match self.value("long_query_time") {
             Value::Double(seconds) => seconds,
@@ -528,19 +553,20 @@ impl Variables {
         };
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
-    pub fn profiles(&self) -> bool {
-        self.profiles
+    pub fn profiling(&self) -> bool {
+        self.profiling
     }
     pub fn read_only(&self) -> bool {
         self.read_only
     }
     pub fn lock_wait_timeout(&self) -> Duration {
-        Duration::from_secs(self.number("innodb_lock_wait_timeout").max(1).unsigned_abs())
+        Duration::from_secs(self.get_int("innodb_lock_wait_timeout").max(1).unsigned_abs())
     }
-    /// Which commits a read must see; `wrote`: the session has written through the writer, and not read since.
+    /// Returns which commits a read must see. `wrote` means that the session has forwarded a write and has
+    /// not read since.
     pub fn consistency(&self, wrote: bool) -> Freshness {
         let global = if self.globals.multi_master {
-            self.text("aurora_mm_session_consistency_level") != "INSTANCE_RAW"
+            self.get_string("aurora_mm_session_consistency_level") != "INSTANCE_RAW"
         } else {
             match &*self.value("aurora_replica_read_consistency").text() {
                 "GLOBAL" => true,
@@ -551,35 +577,36 @@ impl Variables {
         if global { Freshness::Global } else { Freshness::Local }
     }
     pub fn snapshot_isolation(&self) -> bool {
-        self.is_on("innodb_snapshot_isolation")
+        self.is_enabled("innodb_snapshot_isolation")
     }
     pub fn autocommit_retries(&self) -> u32 {
-        u32::try_from(self.number("borealis_autocommit_retries")).unwrap_or(0)
+        u32::try_from(self.get_int("borealis_autocommit_retries")).unwrap_or(0)
     }
-    /// `@@borealis_max_transaction_bytes`, as it is at any time.
+    /// Returns a live handle to `@@borealis_max_transaction_bytes`.
     pub fn transaction_limit(&self) -> TransactionLimit {
         self.globals.transaction_limit.clone()
     }
     pub fn recursion_depth(&self) -> i64 {
-        self.number("cte_max_recursion_depth")
+        self.get_int("cte_max_recursion_depth")
     }
     pub fn sql_mode(&self) -> &str {
-        match self.own.get("sql_mode").or_else(|| self.begun_with.get("sql_mode")) {
+        match self.overrides.get("sql_mode").or_else(|| self.initial_globals.get("sql_mode")) {
             Some(Value::Text(modes)) => modes,
             _ => "",
         }
     }
-    /// True if the `sql_mode` refuses wrong values.
-    pub fn strict(&self) -> bool {
-        self.strict
+    /// Returns whether `sql_mode` is strict.
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
     }
-    pub fn zone(&self) -> Zone {
+    pub fn zone(&self) -> SqlTimeZone {
         self.zone
     }
 }
 
-/// A character set and a collation go together, and so do a limit and whether it counts: what else changes with one of them.
-fn partner(name: &str, value: &Value) -> Option<(&'static str, Value)> {
+/// Returns the assignment implied by setting a variable. Character sets and collations are linked, as are
+/// `max_join_size` and `sql_big_selects`.
+fn linked_assignment(name: &str, value: &Value) -> Option<(&'static str, Value)> {
     const PAIRS: [[&str; 2]; 3] = [
         ["character_set_connection", "collation_connection"],
         ["character_set_database", "collation_database"],
@@ -590,7 +617,7 @@ fn partner(name: &str, value: &Value) -> Option<(&'static str, Value)> {
     }
     let [charset, other] = *PAIRS.iter().find(|pair| pair.contains(&name))?;
     if name == charset {
-        Some((other, Collation::of_charset(&value.text())?.name().into()))
+        Some((other, Collation::default_for_charset(&value.text())?.name().into()))
     } else {
         Some((charset, Collation::by_name(&value.text())?.info().charset.into()))
     }

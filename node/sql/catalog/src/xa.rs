@@ -1,114 +1,118 @@
-//! XA: a transaction is the branch of one that a manager outside commits in two steps.
+//! XA transactions: branches of a global transaction that an external manager commits with two-phase commit.
 
 use node_sql_types::error::SqlError;
 
-/// The longest part of a name, in bytes.
-pub const PART_BYTES_MAX: usize = 64;
+/// Maximum length of `gtrid` and of `bqual`.
+pub const MAX_XID_PART_BYTES: usize = 64;
 
-/// The name of a branch.
+/// The identifier of an XA transaction branch.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Xid {
-    /// What its manager counts it among.
-    pub format: u32,
-    /// The whole transaction.
-    pub global: Vec<u8>,
-    /// This part of it.
-    pub branch: Vec<u8>,
+    /// Identifies the transaction manager's XID format.
+    pub format_id: u32,
+    /// The global transaction identifier.
+    pub gtrid: Vec<u8>,
+    /// The branch qualifier.
+    pub bqual: Vec<u8>,
 }
 
 impl Xid {
-    /// As the store has it.
+    /// Encodes the XID as the name of a prepared transaction in the row store.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = self.format.to_be_bytes().to_vec();
-        // At most `PART_BYTES_MAX`.
-        bytes.push(self.global.len() as u8);
-        bytes.extend_from_slice(&self.global);
-        bytes.extend_from_slice(&self.branch);
+        let mut bytes = self.format_id.to_be_bytes().to_vec();
+        // The length is at most `MAX_XID_PART_BYTES`, so it fits in a byte.
+        bytes.push(self.gtrid.len() as u8);
+        bytes.extend_from_slice(&self.gtrid);
+        bytes.extend_from_slice(&self.bqual);
         bytes
     }
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (format, rest) = bytes.split_first_chunk()?;
         let (length, rest) = rest.split_first()?;
         let (global, branch) = rest.split_at_checked(usize::from(*length))?;
-        Some(Self { format: u32::from_be_bytes(*format), global: global.to_vec(), branch: branch.to_vec() })
+        Some(Self { format_id: u32::from_be_bytes(*format), gtrid: global.to_vec(), bqual: branch.to_vec() })
     }
 }
 
-/// A statement of XA.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Xa {
+pub enum XaStatement {
     /// XA START, XA BEGIN.
-    Start(Xid, Joining),
-    /// XA END; `suspend`: with SUSPEND.
-    End { xid: Xid, suspend: bool },
-    /// XA PREPARE.
+    Start(Xid, XaStartMode),
+    /// XA END, optionally with SUSPEND.
+    End {
+        xid: Xid,
+        suspend: bool,
+    },
     Prepare(Xid),
-    /// XA COMMIT.
-    Commit { xid: Xid, one_phase: bool },
-    /// XA ROLLBACK.
+    Commit {
+        xid: Xid,
+        one_phase: bool,
+    },
     Rollback(Xid),
-    /// XA RECOVER; `hex`: with CONVERT XID.
-    Recover { hex: bool },
+    /// XA RECOVER; `hex` is set by CONVERT XID.
+    Recover {
+        hex: bool,
+    },
 }
 
-/// What XA START does with a branch that is there.
+/// The JOIN or RESUME option of XA START.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Joining {
+pub enum XaStartMode {
     New,
     Join,
     Resume,
 }
 
-/// Where a session's branch is.
+/// The state of a session's XA branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum XaState {
     Active,
     /// After XA END.
     Idle,
     RollbackOnly,
 }
 
-/// The branch that a session works on.
-pub struct Branch {
+/// The XA branch attached to a session.
+pub struct XaBranch {
     pub xid: Xid,
-    pub state: State,
-    /// The error that has rolled it back.
-    pub lost: Option<u16>,
+    pub state: XaState,
+    /// The code of the error that rolled the branch back.
+    pub rollback_cause: Option<u16>,
 }
 
-impl Branch {
-    /// 1399: the branch is not where this may be done.
-    pub fn refuses(&self) -> SqlError {
-        wrong_state(match self.state {
-            State::Active => "ACTIVE",
-            State::Idle => "IDLE",
-            State::RollbackOnly => "ROLLBACK ONLY",
+impl XaBranch {
+    /// Returns error 1399: the operation is not allowed in the branch's current state.
+    pub fn state_error(&self) -> SqlError {
+        wrong_state_error(match self.state {
+            XaState::Active => "ACTIVE",
+            XaState::Idle => "IDLE",
+            XaState::RollbackOnly => "ROLLBACK ONLY",
         })
     }
-    /// The error of whoever goes on with a branch that was rolled back.
-    pub fn rolled_back(&mut self) -> Option<SqlError> {
-        let lost = self.lost?;
-        self.state = State::RollbackOnly;
-        Some(match lost {
+    /// If the branch was rolled back, marks it rollback-only and returns the error to report.
+    pub fn check_rolled_back(&mut self) -> Option<SqlError> {
+        let rollback_cause = self.rollback_cause?;
+        self.state = XaState::RollbackOnly;
+        Some(match rollback_cause {
             1213 => SqlError::new(
                 1614,
                 "XA_RBDEADLOCK: Transaction branch was rolled back because deadlock was detected",
             ),
-            _ => rolled_back(),
+            _ => rolled_back_error(),
         })
     }
 }
 
-pub fn wrong_state(state: &str) -> SqlError {
+pub fn wrong_state_error(state: &str) -> SqlError {
     let text = "XAER_RMFAIL: The command cannot be executed when global transaction is in the";
     SqlError::new(1399, format!("{text}  {state} state"))
 }
 
-pub fn unknown_xid() -> SqlError {
+pub fn unknown_xid_error() -> SqlError {
     SqlError::new(1397, "XAER_NOTA: Unknown XID")
 }
 
-pub fn rolled_back() -> SqlError {
+pub fn rolled_back_error() -> SqlError {
     SqlError::new(1402, "XA_RBROLLBACK: Transaction branch was rolled back")
 }
 
@@ -117,8 +121,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_survives_its_bytes_and_a_part_of_them_is_none() {
-        let xid = Xid { format: 7, global: b"global".to_vec(), branch: b"\0b".to_vec() };
+    fn xid_round_trips_and_truncated_bytes_are_rejected() {
+        let xid = Xid { format_id: 7, gtrid: b"global".to_vec(), bqual: b"\0b".to_vec() };
         let bytes = xid.to_bytes();
         assert_eq!(Xid::from_bytes(&bytes), Some(xid));
         assert!((0..11).all(|length| Xid::from_bytes(&bytes[..length]).is_none()));

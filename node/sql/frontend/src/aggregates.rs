@@ -1,28 +1,31 @@
-//! Aggregates and window functions.
+//! Binding of aggregate functions and window functions.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value};
 
-use super::ast::{Call, Expr, ExprKind};
+use super::ast::{Expr, ExprKind, FunctionCall};
 use super::binder::Binder;
-use super::expression::quotient_digits;
-use super::functions::wrong_count;
-use super::scope::{AliasUse, Scope};
+use super::expression::quotient_scale;
+use super::functions::argument_count_error;
+use super::scope::{AliasLookup, Scope};
 use super::sql::{Sql, quote_text, sql};
-use super::typed::{Digits, Node, Typed};
-use super::typing::{Class, class, decimal, fixed_digits, operand_digits, result_type, text_length};
-use super::windows::function_of_window;
+use super::type_rules::{
+    TypeClass, decimal, fixed_scale, max_char_length, operand_precision_and_scale, passthrough_type,
+    type_class,
+};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedNode};
+use super::windows::find_window_function;
 
-/// Functions of more than one row.
+/// The kind of a function that computes its result from several rows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Grouping {
+pub(crate) enum MultiRowFunction {
     Aggregate,
-    /// Of a window only.
+    /// A function that is valid only with an OVER clause.
     Window,
 }
 
-impl Grouping {
-    pub(crate) fn of(name: &str) -> Option<Self> {
+impl MultiRowFunction {
+    pub(crate) fn by_name(name: &str) -> Option<Self> {
         match name {
             "count" | "sum" | "avg" | "min" | "max" | "group_concat" | "bit_and" | "bit_or" | "bit_xor"
             | "std" | "stddev" | "stddev_pop" | "stddev_samp" | "variance" | "var_pop" | "var_samp"
@@ -34,22 +37,22 @@ impl Grouping {
     }
 }
 
-/// Whether an expression has an aggregate, but for its subqueries.
+/// Returns whether an expression calls an aggregate function, ignoring its subqueries.
 pub(crate) fn has_aggregate(expr: &Expr) -> bool {
-    expr.calls(|call| call.over.is_none() && is_of_rows(call))
+    expr.contains_call(|call| call.over.is_none() && is_aggregate_or_window(call))
 }
 
-/// The same, functions of windows too.
-pub(crate) fn looks_at_rows(expr: &Expr) -> bool {
-    expr.calls(is_of_rows)
+/// Returns whether an expression calls an aggregate or window function, ignoring its subqueries.
+pub(crate) fn has_aggregate_or_window(expr: &Expr) -> bool {
+    expr.contains_call(is_aggregate_or_window)
 }
 
-fn is_of_rows(call: &Call) -> bool {
-    Grouping::of(&call.name).is_some() && call.name != "any_value"
+fn is_aggregate_or_window(call: &FunctionCall) -> bool {
+    MultiRowFunction::by_name(&call.name).is_some() && call.name != "any_value"
 }
 
-/// What a window gives of an INT is a BIGINT, and of smaller ones an INT.
-fn of_window(ty: ColumnType) -> ColumnType {
+/// Returns the result type of a window function over `ty`: INT widens to BIGINT, and smaller integers to INT.
+fn window_result_type(ty: ColumnType) -> ColumnType {
     match ty {
         ColumnType::Int { kind, unsigned, .. } => {
             let kind = if kind < IntKind::Int { IntKind::Int } else { IntKind::Big };
@@ -59,150 +62,176 @@ fn of_window(ty: ColumnType) -> ColumnType {
     }
 }
 
-/// An aggregate as a subquery of its own.
-fn within(value: Typed, from: &'static str) -> Typed {
-    let sql = sql!("(SELECT {}{})", value.exact().sql(), Sql::text(from));
-    Typed { node: Node::Query { sql, reads: !from.is_empty() }, ..value }
+/// Wraps an aggregate in a scalar subquery with the given FROM clause.
+fn wrap_in_subquery(value: TypedExpr, from: &'static str) -> TypedExpr {
+    let sql = sql!("(SELECT {}{})", value.unrounded().sql(), Sql::text(from));
+    TypedExpr { node: TypedNode::Subquery { sql, reads_tables: !from.is_empty() }, ..value }
 }
 
-/// A value that is stored before a function looks at it: with the digits that are shown if that is one of a window, and as a
-/// text if it was chosen.
-fn stored_first(value: Typed, over: bool) -> Typed {
-    let digits = if over { Digits::Typed } else { value.digits };
-    let sql = if over { value.sql() } else { value.exact().sql() };
+/// Returns an argument as MySQL reads it back from a temporary table: rounded to its display scale for a
+/// window function (`over`), and as a plain string if it is the result of a conditional expression.
+fn as_materialized(value: TypedExpr, over: bool) -> TypedExpr {
+    let digits = if over { DecimalScale::Declared } else { value.digits };
+    let sql = if over { value.sql() } else { value.unrounded().sql() };
     let sql = match &value.node {
         _ if value.constant => return value,
-        Node::Choice(_) | Node::Numbered(..) | Node::Moment { .. } => {
-            let as_text = value.has_own_number() && class(&value.ty) == Class::Text;
+        TypedNode::Conditional(_) | TypedNode::StringWithNumber(..) | TypedNode::TemporalString { .. } => {
+            let as_text = value.has_separate_number() && type_class(&value.ty) == TypeClass::Text;
             if as_text { sql!("my_text({})", sql) } else { sql }
         }
         _ if digits == value.digits => return value,
         _ => sql,
     };
-    Typed { node: Node::Computed(sql), digits, ..value }
+    TypedExpr { node: TypedNode::Computed(sql), digits, ..value }
 }
 
 impl Binder<'_> {
-    /// An aggregate, or a function of a window.
-    pub(crate) fn aggregate(&mut self, call: &Call, grouping: Grouping) -> SqlResult<Typed> {
-        self.check_place(call, grouping)?;
+    /// Binds a call of an aggregate or window function.
+    pub(crate) fn bind_aggregate(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<TypedExpr> {
+        self.check_window_function_placement(call, function_kind)?;
         let here = self.scopes.len().saturating_sub(1);
-        let seen: Vec<usize> = self.scopes.iter().map(|scope| scope.seen.len()).collect();
-        let reached = std::mem::take(&mut self.reached);
+        let use_counts: Vec<usize> = self.scopes.iter().map(|scope| scope.column_uses.len()).collect();
+        let referenced_scopes = std::mem::take(&mut self.referenced_scopes);
         let outer = std::mem::replace(&mut self.in_aggregate, call.over.is_none());
-        // Names inside are columns, never aliases of the select list.
-        let alias_use = std::mem::replace(&mut self.scope_mut().alias_use, AliasUse::AfterColumns);
-        let mut value = self.aggregate_of_args(call, grouping, None)?;
-        // It is one of the innermost query whose columns it names.
-        let named = self.reached & (u64::MAX >> (63 - here.min(63)));
-        let of =
+        // Names in the arguments resolve to columns before select-list aliases.
+        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, AliasLookup::AfterColumns);
+        let mut value = self.bind_aggregate_call(call, function_kind, None)?;
+        // An aggregate belongs to the innermost query whose columns it references.
+        let named = self.referenced_scopes & (u64::MAX >> (63 - here.min(63)));
+        let owner_scope =
             if call.over.is_some() { here } else { named.checked_ilog2().map_or(here, |at| at as usize) };
-        // Or, where that may have none, of the next within that may.
-        let has_some =
-            |scope: &Scope| scope.changed.is_empty() && !matches!(scope.place, "where clause" | "on clause");
-        let may_have = |at: &usize| self.scopes.get(*at).is_none_or(has_some);
-        // Without columns it may be one of a query around it as well.
-        let around = if named == 0 { 0..of } else { 0..0 };
-        let at = (of..=here)
-            .find(may_have)
-            .or_else(|| around.rev().find(may_have))
+        // If that query does not allow aggregates here, it belongs to the next inner query that does.
+        let allows_aggregates =
+            |scope: &Scope| scope.targets.is_empty() && !matches!(scope.clause, "where clause" | "on clause");
+        let is_allowed_at = |at: &usize| self.scopes.get(*at).is_none_or(allows_aggregates);
+        // An aggregate that references no columns may also belong to an enclosing query.
+        let outer_scopes = if named == 0 { 0..owner_scope } else { 0..0 };
+        let at = (owner_scope..=here)
+            .find(is_allowed_at)
+            .or_else(|| outer_scopes.rev().find(is_allowed_at))
             .ok_or_else(SqlError::misused_aggregate)?;
-        if at == here && of < here {
-            value = self.aggregate_of_outer(call, grouping)?;
+        if at == here && owner_scope < here {
+            value = self.bind_aggregate_of_outer_columns(call, function_kind)?;
         }
-        if at < of {
-            // It names a column of that query, for SQLite to see whose it is.
+        if at < owner_scope {
+            // Reference a column of the enclosing query, so that SQLite assigns the aggregate to that query.
             let mut columns = self.scopes[at].tables.iter().flat_map(|table| &table.columns);
             let column = columns.next().map(|column| column.sql.clone());
             value = match (column, call.star) {
-                (Some(column), false) => self.aggregate_of_args(call, grouping, Some(&column))?,
-                (Some(column), true) => value.written_as(sql!("count(iif({} IS NULL,1,1))", column)),
+                (Some(column), false) => self.bind_aggregate_call(call, function_kind, Some(&column))?,
+                (Some(column), true) => value.with_sql(sql!("count(iif({} IS NULL,1,1))", column)),
                 (None, true) => return Err(SqlError::misused_aggregate()),
                 (None, false) => value,
             };
         }
-        self.scope_mut().alias_use = alias_use;
+        self.scope_mut().alias_lookup = alias_use;
         self.in_aggregate = outer;
-        self.reached |= reached;
+        self.referenced_scopes |= referenced_scopes;
         if outer && at < here {
-            // To the aggregate around it, it is a value of a query further in.
-            self.reached = reached | 1 << (at + 1).min(63);
+            // The enclosing aggregate sees this one as a value from a more deeply nested query.
+            self.referenced_scopes = referenced_scopes | 1 << (at + 1).min(63);
         }
         let Some(scope) = self.scopes.get_mut(at) else { return Ok(value) };
         if call.over.is_some() {
             return Ok(value);
         }
-        if at > of && at != here || outer && at == here {
+        if at > owner_scope && at != here || outer && at == here {
             return Err(SqlError::misused_aggregate());
         }
-        scope.seen.truncate(seen[at]);
-        scope.aggregates |= call.name != "any_value";
-        // Where SQLite would take none of this query, it takes one of a query around it.
-        Ok(if at < here { within(value, "") } else { value })
+        scope.column_uses.truncate(use_counts[at]);
+        scope.has_aggregates |= call.name != "any_value";
+        // Inside a subquery, SQLite accepts an outer query's aggregate even in clauses that allow no
+        // aggregates.
+        Ok(if at < here { wrap_in_subquery(value, "") } else { value })
     }
 
-    /// 3579 and 3593.
-    fn check_place(&self, call: &Call, grouping: Grouping) -> SqlResult<()> {
-        if grouping == Grouping::Window && call.over.is_none() {
+    /// Rejects a window function without OVER (error 3579) or in a clause that does not allow one (3593).
+    fn check_window_function_placement(
+        &self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<()> {
+        if function_kind == MultiRowFunction::Window && call.over.is_none() {
             return Err(SqlError::new(
                 3579,
                 format!("Window function '{}' cannot be used without a window", call.name),
             ));
         }
-        let may_be_here = !self.in_aggregate && matches!(self.scope().place, "field list" | "order clause");
-        let misplaced = (call.over.is_some() && !may_be_here).then(|| call.name.clone());
-        let misplaced = misplaced.or_else(|| call.args.iter().find_map(function_of_window));
+        let is_allowed_here =
+            !self.in_aggregate && matches!(self.scope().clause, "field list" | "order clause");
+        let misplaced = (call.over.is_some() && !is_allowed_here).then(|| call.name.clone());
+        let misplaced = misplaced.or_else(|| call.args.iter().find_map(find_window_function));
         match misplaced {
             Some(name) => Err(SqlError::window_invalid_window_func_use(&name)),
             None => Ok(()),
         }
     }
 
-    /// An aggregate of this query that names columns of others only: to SQLite it would be one of theirs.
-    fn aggregate_of_outer(&mut self, call: &Call, grouping: Grouping) -> SqlResult<Typed> {
-        let own = self
+    /// Binds an aggregate of the current query that references only outer columns. SQLite would otherwise
+    /// assign it to the outer query.
+    fn bind_aggregate_of_outer_columns(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+    ) -> SqlResult<TypedExpr> {
+        let anchor_column = self
             .scope()
             .tables
             .iter()
             .flat_map(|table| &table.columns)
             .next()
             .map(|column| column.sql.clone());
-        let none = own.is_none();
-        let value = self.aggregate_of_args(call, grouping, Some(&own.unwrap_or_else(|| sql!("one.c"))))?;
-        Ok(if none { within(value, " FROM (SELECT 1 AS c) AS one") } else { value })
+        let none = anchor_column.is_none();
+        let value = self.bind_aggregate_call(
+            call,
+            function_kind,
+            Some(&anchor_column.unwrap_or_else(|| sql!("one.c"))),
+        )?;
+        Ok(if none { wrap_in_subquery(value, " FROM (SELECT 1 AS c) AS one") } else { value })
     }
 
-    /// `own`: a column that its arguments are to name.
-    fn aggregate_of_args(&mut self, call: &Call, grouping: Grouping, own: Option<&Sql>) -> SqlResult<Typed> {
-        let over = call.over.as_ref().map(|w| self.over(w)).transpose()?;
+    /// Binds the arguments and builds the call. If `anchor_column` is given, an argument is made to reference
+    /// it, which ties the aggregate to that column's query.
+    fn bind_aggregate_call(
+        &mut self,
+        call: &FunctionCall,
+        function_kind: MultiRowFunction,
+        anchor_column: Option<&Sql>,
+    ) -> SqlResult<TypedExpr> {
+        let over = call.over.as_ref().map(|w| self.bind_over(w)).transpose()?;
         if call.star {
             if call.name != "count" {
                 return Err(SqlError::syntax(")", 1));
             }
             let over = over.unwrap_or_default();
-            return Ok(Typed::new(sql!("count(*){}", over), ColumnType::BIGINT).not_null());
+            return Ok(TypedExpr::new(sql!("count(*){}", over), ColumnType::BIGINT).not_null());
         }
-        let mut args = call.args.iter().map(|a| self.expr(a)).collect::<SqlResult<Vec<_>>>()?;
-        if let Some(own) = own {
-            let is_value = |arg: &Typed| arg.is_literal() || arg.is_parameter();
-            let place = args.iter().position(|arg| !is_value(arg)).unwrap_or(0);
-            if let Some(arg) = args.get_mut(place) {
-                let sql = sql!("iif({} IS NULL,{},{})", own, arg.sql(), arg.sql());
-                *arg = arg.clone().written_as(sql);
+        let mut args = call.args.iter().map(|a| self.bind_expr(a)).collect::<SqlResult<Vec<_>>>()?;
+        if let Some(anchor_column) = anchor_column {
+            let is_value = |arg: &TypedExpr| arg.is_literal() || arg.is_parameter();
+            let position = args.iter().position(|arg| !is_value(arg)).unwrap_or(0);
+            if let Some(arg) = args.get_mut(position) {
+                let sql = sql!("iif({} IS NULL,{},{})", anchor_column, arg.sql(), arg.sql());
+                *arg = arg.clone().with_sql(sql);
             }
         }
         if over.is_some() || call.distinct {
-            // Rows are stored first: with the digits that are shown, and what was chosen as a text.
-            args = args.into_iter().map(|arg| stored_first(arg, over.is_some())).collect();
+            // MySQL materializes the rows first, which rounds decimals to their display scale and turns
+            // conditional results into plain strings.
+            args = args.into_iter().map(|arg| as_materialized(arg, over.is_some())).collect();
         }
-        if grouping == Grouping::Window {
-            self.check_counted(call, &args)?;
-            return Ok(self.window_function(call, &args, &over.unwrap_or_default()));
+        if function_kind == MultiRowFunction::Window {
+            self.check_window_row_count(call, &args)?;
+            return Ok(self.bind_window_function(call, &args, &over.unwrap_or_default()));
         }
         if args.is_empty() {
-            return Err(wrong_count(&call.name));
+            return Err(argument_count_error(&call.name));
         }
-        // Whether the largest is there twice makes no difference.
+        // DISTINCT does not affect the result of MIN or MAX.
         let distinct = call.distinct && !(over.is_some() && matches!(call.name.as_str(), "min" | "max"));
         if over.is_some() && (distinct || matches!(call.name.as_str(), "group_concat" | "any_value")) {
             return Err(match distinct {
@@ -210,191 +239,207 @@ impl Binder<'_> {
                 false => SqlError::unsupported(format!("{} as window function", call.name)),
             });
         }
-        self.aggregate_function(call, &args, &over.unwrap_or_default())
+        self.bind_aggregate_function(call, &args, &over.unwrap_or_default())
     }
 
-    fn aggregate_function(&mut self, call: &Call, args: &[Typed], over: &Sql) -> SqlResult<Typed> {
+    fn bind_aggregate_function(
+        &mut self,
+        call: &FunctionCall,
+        args: &[TypedExpr],
+        over: &Sql,
+    ) -> SqlResult<TypedExpr> {
         let first = &args[0];
         let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
         Ok(match call.name.as_str() {
             "count" => {
                 let operand = self.count_operand(call, args);
-                Typed::new(sql!("count({}{}){}", distinct, operand, over), ColumnType::BIGINT).not_null()
+                TypedExpr::new(sql!("count({}{}){}", distinct, operand, over), ColumnType::BIGINT).not_null()
             }
-            "sum" | "avg" => self.sum_or_average(call, first, over),
-            // Not an aggregate: without groups it is what each row has.
+            "sum" | "avg" => self.bind_sum_or_avg(call, first, over),
+            // ANY_VALUE is not a real aggregate: without GROUP BY it returns each row's value.
             "any_value" => match first.ty {
-                ColumnType::Bit(_) => Typed::new(first.sql(), ColumnType::BIGINT_UNSIGNED),
+                ColumnType::Bit(_) => TypedExpr::new(first.sql(), ColumnType::BIGINT_UNSIGNED),
                 _ => first.clone(),
             },
-            "min" | "max" => self.extreme_of_rows(call, first, over)?,
-            "group_concat" => self.group_concat(call, args)?,
+            "min" | "max" => self.bind_min_max(call, first, over)?,
+            "group_concat" => self.bind_group_concat(call, args)?,
             "bit_and" | "bit_or" | "bit_xor"
-                if class(&first.ty) == Class::Blob && !first.is_literal() && over.is_empty() =>
+                if type_class(&first.ty) == TypeClass::Blob && !first.is_literal() && over.is_empty() =>
             {
-                let length = text_length(&first.ty);
+                let length = max_char_length(&first.ty);
                 let none = if call.name == "bit_and" { "FF" } else { "00" }.repeat(length.min(511) as usize);
                 let sql = sql!("ifnull(my_binary_{}({}),x'{}')", &call.name[4..], first.sql(), none);
-                Typed::new(sql, ColumnType::VarBinary(length)).not_null()
+                TypedExpr::new(sql, ColumnType::VarBinary(length)).not_null()
             }
             "bit_and" | "bit_or" | "bit_xor" => {
-                let sql = sql!("my_{}({}){}", call.name.as_str(), first.bits(), over);
-                Typed::new(sql, ColumnType::BIGINT_UNSIGNED).not_null()
+                let sql = sql!("my_{}({}){}", call.name.as_str(), first.as_bits(), over);
+                TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED).not_null()
             }
             "json_arrayagg" | "json_objectagg" => {
                 if args.len() != 1 + usize::from(call.name == "json_objectagg") {
-                    return Err(wrong_count(&call.name));
+                    return Err(argument_count_error(&call.name));
                 }
-                let ours =
+                let sql_function =
                     if call.name == "json_arrayagg" { "json_group_array" } else { "json_group_object" };
-                let list = self.json_list(args, &call.args);
-                Typed::new(sql!("{}({}){}", ours, list, over), ColumnType::Json)
+                let list = self.json_argument_list(args, &call.args);
+                TypedExpr::new(sql!("{}({}){}", sql_function, list, over), ColumnType::Json)
             }
             name => {
-                let ours = match name {
+                let sql_function = match name {
                     "std" | "stddev" | "stddev_pop" => "my_stddev_pop",
                     "stddev_samp" => "my_stddev_samp",
                     "var_samp" => "my_var_samp",
                     _ => "my_var_pop",
                 };
-                Typed::new(sql!("{}({}{}){}", ours, distinct, first.real(), over), ColumnType::DOUBLE)
+                TypedExpr::new(
+                    sql!("{}({}{}){}", sql_function, distinct, first.as_real(), over),
+                    ColumnType::DOUBLE,
+                )
             }
         })
     }
 
-    /// MIN and MAX.
-    fn extreme_of_rows(&mut self, call: &Call, value: &Typed, over: &Sql) -> SqlResult<Typed> {
+    /// Binds MIN or MAX.
+    fn bind_min_max(&mut self, call: &FunctionCall, value: &TypedExpr, over: &Sql) -> SqlResult<TypedExpr> {
         if value.ty == ColumnType::Json {
             let sql = sql!("json_{}({}){}", call.name.as_str(), value.sql(), over);
-            return Ok(Typed::new(sql, ColumnType::Json));
+            return Ok(TypedExpr::new(sql, ColumnType::Json));
         }
-        if class(&value.ty) == Class::Text {
-            self.agreed_collation(&[value, value], &call.name, true)?;
+        if type_class(&value.ty) == TypeClass::Text {
+            self.require_common_collation(&[value, value], &call.name, true)?;
         }
-        let exact = value.exact().sql();
+        let exact = value.unrounded().sql();
         let sql = sql!("{}({}{}){}", call.name.as_str(), &exact, collate_suffix(value), over);
-        let mut result =
-            Typed::of(Node::Picked(sql), result_type(&value.ty)).with_digits_of(std::slice::from_ref(value));
+        let mut result = TypedExpr::from_node(TypedNode::SelectedOperand(sql), passthrough_type(&value.ty))
+            .with_scale_of(std::slice::from_ref(value));
         if value.ty == ColumnType::Year {
             result.ty = ColumnType::INT;
         } else if !over.is_empty() {
             result.ty = match result.ty {
                 ColumnType::Bit(_) => ColumnType::BIGINT_UNSIGNED,
-                ty => of_window(ty),
+                ty => window_result_type(ty),
             };
         }
         if over.is_empty() && (result.ty != value.ty || matches!(value.ty, ColumnType::Char { .. })) {
-            // A column made of it is like the one that it is of.
-            (result.length, result.stored_type) = (Some(text_length(&value.ty)), Some(value.ty.clone()));
+            // A column created from the result gets the type of the argument.
+            (result.length, result.stored_type) = (Some(max_char_length(&value.ty)), Some(value.ty.clone()));
         }
-        Ok(result.with_coercibility_of(std::slice::from_ref(value)))
+        Ok(result.with_combined_coercibility(std::slice::from_ref(value)))
     }
 
-    fn count_operand(&self, call: &Call, args: &[Typed]) -> Sql {
+    fn count_operand(&self, call: &FunctionCall, args: &[TypedExpr]) -> Sql {
         if let [only] = args {
             let suffix = if call.distinct { collate_suffix(only) } else { Sql::default() };
             return sql!("{}{}", only.sql(), suffix);
         }
-        // Several: one key of all of them, NULL if one is.
-        let part = |arg: &Typed| sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation());
+        // Several arguments are combined into one key, which is NULL if any of them is.
+        let part = |arg: &TypedExpr| sql!("{},'{}'", arg.sql(), arg.ty.sqlite_collation());
         sql!("distinct_key({})", Sql::join(args.iter().map(part), ","))
     }
 
-    fn sum_or_average(&self, call: &Call, arg: &Typed, over: &Sql) -> Typed {
-        let number = arg.operand();
+    fn bind_sum_or_avg(&self, call: &FunctionCall, arg: &TypedExpr, over: &Sql) -> TypedExpr {
+        let number = arg.as_arithmetic_operand();
         let distinct = Sql::text(if call.distinct { "DISTINCT " } else { "" });
-        let (precision, scale) = operand_digits(&number);
-        let exact = matches!(class(&number.ty), Class::Int | Class::Decimal) && !number.is_parameter();
+        let (precision, scale) = operand_precision_and_scale(&number);
+        let exact =
+            matches!(type_class(&number.ty), TypeClass::Int | TypeClass::Decimal) && !number.is_parameter();
         let suffix = if call.distinct { collate_suffix(&number) } else { Sql::default() };
         let operand = sql!("{}{}{}", distinct, number.sql(), suffix);
-        let more = self.more_digits();
+        let more = self.div_precision_increment();
         if !exact {
             let sql = sql!("my_{}_real({}){}", call.name.as_str(), operand, over);
             let more = if call.name == "avg" { u32::from(more) } else { 0 };
-            let Some(digits) = fixed_digits(&number.ty).map(|digits| digits + more) else {
-                return Typed::new(sql, ColumnType::DOUBLE);
+            let Some(digits) = fixed_scale(&number.ty).map(|digits| digits + more) else {
+                return TypedExpr::new(sql, ColumnType::DOUBLE);
             };
             let ty = ColumnType::Double {
                 unsigned: false,
                 digits: Some((17 + digits as u8, digits as u8)),
                 zerofill: false,
             };
-            return Typed::new(sql!("num_round({},{})", sql, digits), ty);
+            return TypedExpr::new(sql!("num_round({},{})", sql, digits), ty);
         }
         if call.name == "sum" {
             let ty = decimal(u32::from(precision) + 22, u32::from(scale));
             let sql = sql!("my_sum({}){}", operand, over);
-            return Typed::new(sql, ty).with_digits_of(std::slice::from_ref(arg));
+            return TypedExpr::new(sql, ty).with_scale_of(std::slice::from_ref(arg));
         }
         let result = (u32::from(scale) + u32::from(more)).min(30);
         let ty = decimal(u32::from(precision) + u32::from(more), result);
-        // DISTINCT allows one argument only: what is around it is told of the digits.
-        let digits = quotient_digits(scale, 0, more);
-        Typed::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty).with_more_digits()
+        // SQLite allows only one argument with DISTINCT, so the scale is passed to the enclosing function.
+        let digits = quotient_scale(scale, 0, more);
+        TypedExpr::new(sql!("dec_average(my_average({}){},{})", operand, over, digits), ty)
+            .with_extended_scale()
     }
 
-    fn group_concat(&mut self, call: &Call, args: &[Typed]) -> SqlResult<Typed> {
+    fn bind_group_concat(&mut self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<TypedExpr> {
         let separator = quote_text(call.separator.as_deref().unwrap_or(","));
-        // What is sorted is a number, but its text is binary still.
+        // With DISTINCT or ORDER BY, a BIT value is written as a decimal number, but the result is still
+        // binary.
         let sorted = call.distinct || !call.order_by.is_empty();
-        let in_bytes = |arg: &Typed| match arg.ty {
+        let in_bytes = |arg: &TypedExpr| match arg.ty {
             ColumnType::Bit(_) if sorted => {
-                Typed::new(sql!("CAST({} AS TEXT)", arg.sql()), ColumnType::VarBinary(20))
+                TypedExpr::new(sql!("CAST({} AS TEXT)", arg.sql()), ColumnType::VarBinary(20))
             }
             _ => arg.bit_as_bytes(),
         };
-        let args: Vec<Typed> = args.iter().map(in_bytes).collect();
+        let args: Vec<TypedExpr> = args.iter().map(in_bytes).collect();
         let (value, collation) = match args.as_slice() {
-            // What differs from row to row is stored first, with the digits of its type.
-            [only] if !only.constant && only.own_digits().is_some() => {
+            // A non-constant value is materialized first, with the scale of its type.
+            [only] if !only.constant && only.branch_scale_sql().is_some() => {
                 (only.sql(), only.ty.sqlite_collation())
             }
-            [only] => (only.text(), only.ty.sqlite_collation()),
+            [only] => (only.as_string(), only.ty.sqlite_collation()),
             _ => {
-                let all = sql!("group_concat_row({})", Sql::join(args.iter().map(Typed::sql), ","));
+                let all = sql!("group_concat_row({})", Sql::join(args.iter().map(TypedExpr::sql), ","));
                 (all, self.common_collation(&args).sqlite_name())
             }
         };
-        // The collation in which values are the same, and in which they come if nothing else is said.
+        // For DISTINCT, pass the collation that detects duplicates. Without ORDER BY it also sorts the
+        // values.
         let distinct = match (call.distinct, call.order_by.is_empty()) {
             (false, _) => String::new(),
             (true, true) => collation.to_owned(),
             (true, false) => format!("={collation}"),
         };
         let mut terms = call.order_by.clone();
-        // A number means one of the arguments.
+        // An integer in ORDER BY is the position of an argument.
         for term in &mut terms {
-            if let ExprKind::Int(place) = term.expr.kind {
-                let arg = usize::try_from(place).ok().and_then(|place| call.args.get(place.wrapping_sub(1)));
-                let unknown = || SqlError::unknown_column(place.to_string(), "order clause");
+            if let ExprKind::Int(position) = term.expr.kind {
+                let arg = usize::try_from(position)
+                    .ok()
+                    .and_then(|position| call.args.get(position.wrapping_sub(1)));
+                let unknown = || SqlError::unknown_column(position.to_string(), "order clause");
                 term.expr = arg.ok_or_else(unknown)?.clone();
             }
         }
         let order = match terms.is_empty() {
             true => Sql::default(),
-            // Of equal ones the last comes first.
-            false => sql!(" ORDER BY {},next_number() DESC", self.order_terms(&terms)?),
+            // Rows with equal sort keys are output in reverse order.
+            false => sql!(" ORDER BY {},next_number() DESC", self.bind_order_terms(&terms)?),
         };
         let sql = sql!("my_group_concat({},{},'{}'{})", value, separator, distinct, order);
-        let most = self.ctx.session.variables.number("group_concat_max_len");
-        let length = u32::try_from(most).unwrap_or(u32::MAX);
+        let max_length = self.ctx.session.variables.get_int("group_concat_max_len");
+        let length = u32::try_from(max_length).unwrap_or(u32::MAX);
         let collation = self.common_collation(&args);
-        let kind = LobKind::of_bytes(u64::from(length) * u64::from(collation.character_bytes()));
-        let is_binary = |arg: &Typed| class(&arg.ty) == Class::Blob && !arg.is_of_nulls();
+        let kind = LobKind::for_length(u64::from(length) * u64::from(collation.max_char_bytes()));
+        let is_binary =
+            |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Blob && !arg.is_derived_from_null();
         if args.iter().any(is_binary) {
-            let kind = LobKind::of_bytes(length.into()).max(LobKind::Normal);
-            return Ok(Typed::new(sql!("CAST({} AS BLOB)", sql), ColumnType::Blob(kind)));
+            let kind = LobKind::for_length(length.into()).max(LobKind::Normal);
+            return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), ColumnType::Blob(kind)));
         }
-        let result = self.text_result(sql.clone(), length, &args);
+        let result = self.string_result(sql.clone(), length, &args);
         if result.collation().is_none() {
-            return Ok(Typed::new(sql, ColumnType::Blob(LobKind::Long)));
+            return Ok(TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)));
         }
         let ty = ColumnType::Text { kind: kind.max(LobKind::Normal), collation };
-        Ok(Typed { ty, length: Some(length), ..result })
+        Ok(TypedExpr { ty, length: Some(length), ..result })
     }
 
-    /// How many rows a window function is about is known before there are any.
-    fn check_counted(&self, call: &Call, args: &[Typed]) -> SqlResult<()> {
+    /// Checks that the row count or offset of NTILE, LAG, LEAD or NTH_VALUE is known before execution and is
+    /// in range.
+    fn check_window_row_count(&self, call: &FunctionCall, args: &[TypedExpr]) -> SqlResult<()> {
         let (counted, least) = match call.name.as_str() {
             "ntile" => (0, 1),
             "lag" | "lead" => (1, 0),
@@ -402,45 +447,45 @@ impl Binder<'_> {
             _ => return Ok(()),
         };
         let (Some(count), Some(written)) = (args.get(counted), call.args.get(counted)) else { return Ok(()) };
-        let known = match &written.kind {
+        let is_valid = match &written.kind {
             ExprKind::Param(_) => true,
             ExprKind::UserVar(name) => {
                 let value = self.ctx.session.user_variables.get(name);
                 matches!(value, Some(Value::Int(value)) if *value >= least)
             }
-            ExprKind::Column { qualifier, name } if self.local(qualifier, name).is_some() => true,
+            ExprKind::Column { qualifier, name } if self.find_local(qualifier, name).is_some() => true,
             ExprKind::Column { name, .. } if call.name != "nth_value" => {
-                return Err(SqlError::undeclared(name));
+                return Err(SqlError::undeclared_variable(name));
             }
-            _ => count.integer().is_some_and(|value| value >= least),
+            _ => count.integer_literal().is_some_and(|value| value >= least),
         };
-        if known { Ok(()) } else { Err(SqlError::wrong_arguments(&call.name)) }
+        if is_valid { Ok(()) } else { Err(SqlError::wrong_arguments(&call.name)) }
     }
 
-    fn window_function(&self, call: &Call, args: &[Typed], over: &Sql) -> Typed {
-        let list = Sql::join(args.iter().map(Typed::sql), ",");
+    fn bind_window_function(&self, call: &FunctionCall, args: &[TypedExpr], over: &Sql) -> TypedExpr {
+        let list = Sql::join(args.iter().map(TypedExpr::sql), ",");
         let ty = match call.name.as_str() {
             "row_number" | "rank" | "dense_rank" | "ntile" => ColumnType::BIGINT_UNSIGNED,
             "percent_rank" | "cume_dist" => ColumnType::DOUBLE,
             _ => match args.first().map(|arg| &arg.ty) {
                 Some(ColumnType::Bit(_)) => ColumnType::BIGINT_UNSIGNED,
-                ty => ty.map_or(ColumnType::Null, |ty| of_window(result_type(ty))),
+                ty => ty.map_or(ColumnType::Null, |ty| window_result_type(passthrough_type(ty))),
             },
         };
-        let mut result = Typed::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);
-        let own = ["row_number", "rank", "dense_rank", "ntile", "percent_rank", "cume_dist"];
-        result.nullable = !own.contains(&call.name.as_str());
-        result.with_coercibility_of(&args[..args.len().min(1)])
+        let mut result = TypedExpr::new(sql!("{}({}){}", call.name.as_str(), list, over), ty);
+        let never_null = ["row_number", "rank", "dense_rank", "ntile", "percent_rank", "cume_dist"];
+        result.nullable = !never_null.contains(&call.name.as_str());
+        result.with_combined_coercibility(&args[..args.len().min(1)])
     }
 }
 
-/// ` COLLATE x`, where SQLite would not compare the value so by itself.
-pub(crate) fn collate_suffix(value: &Typed) -> Sql {
-    let own = value.ty.sqlite_collation();
-    match own {
-        _ if value.implied_collation() == Some(own) => Sql::default(),
-        // One that is named within would count.
-        "BINARY" if !value.sql().collates() => Sql::default(),
-        own => Sql::collation(own),
+/// Returns ` COLLATE x`, or nothing if SQLite would already compare the value in the right collation.
+pub(crate) fn collate_suffix(value: &TypedExpr) -> Sql {
+    let collation = value.ty.sqlite_collation();
+    match collation {
+        _ if value.implied_collation() == Some(collation) => Sql::default(),
+        // Without an explicit BINARY, SQLite would use a COLLATE from inside the expression.
+        "BINARY" if !value.sql().has_collate() => Sql::default(),
+        collation => Sql::collation(collation),
     }
 }

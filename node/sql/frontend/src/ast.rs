@@ -1,17 +1,17 @@
-//! MySQL statements as they are written, before names are looked up.
+//! The syntax tree of MySQL statements, before name resolution.
 
 mod statements;
 
 use std::iter::once;
 
-use node_sql_catalog::fulltext::Mode;
-use node_sql_catalog::plan::Scope;
-use node_sql_functions::JsonRows;
+use node_sql_catalog::fulltext::SearchMode;
+use node_sql_catalog::plan::VariableScope;
+use node_sql_functions::JsonTableSpec;
 use node_sql_types::types::ColumnType;
 
 pub(crate) use statements::*;
 
-/// An expression and its place in the text (a result column is named by it).
+/// An expression and its byte range in the statement. The source text is the default name of a result column.
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
     pub(crate) kind: ExprKind,
@@ -20,7 +20,7 @@ pub(crate) struct Expr {
 }
 
 impl PartialEq for Expr {
-    /// Wherever they stand, and whatever the case of columns' names.
+    /// Compares expressions, ignoring source positions and the case of column names.
     fn eq(&self, other: &Self) -> bool {
         use ExprKind::Column;
         match (&self.kind, &other.kind) {
@@ -32,15 +32,14 @@ impl PartialEq for Expr {
     }
 }
 
-/// A quantity of time.
+/// The operand of `INTERVAL amount unit`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Interval {
     pub(crate) amount: Expr,
-    /// `DAY`, `MINUTE_SECOND`, … in upper case.
+    /// The unit in upper case, such as `DAY` or `MINUTE_SECOND`.
     pub(crate) unit: String,
 }
 
-/// The kinds of operators between two operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BinaryOp {
     Or,
@@ -68,8 +67,8 @@ pub(crate) enum BinaryOp {
 }
 
 impl BinaryOp {
-    /// How strongly it binds.
-    pub(crate) fn binding(self) -> u8 {
+    /// Returns the operator's precedence; higher values bind more tightly.
+    pub(crate) fn precedence(self) -> u8 {
         match self {
             Self::Or => 1,
             Self::Xor => 2,
@@ -86,14 +85,13 @@ impl BinaryOp {
         }
     }
     pub(crate) fn is_comparison(self) -> bool {
-        self.binding() == Self::Equal.binding()
+        self.precedence() == Self::Equal.precedence()
     }
     pub(crate) fn is_logical(self) -> bool {
         matches!(self, Self::And | Self::Or | Self::Xor)
     }
 }
 
-/// An expression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ExprKind {
     Null,
@@ -105,7 +103,7 @@ pub(crate) enum ExprKind {
     Bytes(Vec<u8>),
     /// `DATE '…'`, `TIME '…'`, `TIMESTAMP '…'`.
     Temporal(ColumnType, String),
-    /// A parameter, counted from 0.
+    /// A `?` placeholder, numbered from 0.
     Param(usize),
     /// `[[db.]table.]column`.
     Column {
@@ -114,7 +112,7 @@ pub(crate) enum ExprKind {
     },
     UserVar(String),
     Assign(String, Box<Expr>),
-    SysVar(Option<Scope>, String),
+    SysVar(Option<VariableScope>, String),
     Not(Box<Expr>),
     Negate(Box<Expr>),
     BitNot(Box<Expr>),
@@ -124,7 +122,7 @@ pub(crate) enum ExprKind {
     IsBool(Box<Expr>, Option<bool>, bool),
     In(Box<Expr>, Vec<Expr>, bool),
     InQuery(Box<Expr>, Box<Query>, bool),
-    /// `x > ALL (SELECT …)`; true: ALL.
+    /// `x > ALL (SELECT …)` or `x > ANY (SELECT …)`; the flag is true for ALL.
     Quantified(BinaryOp, Box<Expr>, bool, Box<Query>),
     Between(Box<Expr>, Box<Expr>, Box<Expr>, bool),
     Like {
@@ -140,21 +138,21 @@ pub(crate) enum ExprKind {
         otherwise: Option<Box<Expr>>,
     },
     Cast(Box<Expr>, ColumnType),
-    /// `CAST(… AS … ARRAY)`, which only an index may have.
+    /// `CAST(… AS … ARRAY)`, which is valid only in an index definition.
     CastArray(Box<Expr>, ColumnType),
     /// CONVERT(x USING charset), also `BINARY x`.
     Using(Box<Expr>, String),
-    /// `_charset'x'`: what the bytes of a literal are.
+    /// A literal with a character set introducer: `_charset'x'`.
     Introduced(Box<Expr>, String),
     Collate(Box<Expr>, String),
-    Function(Box<Call>),
-    /// `x + INTERVAL …`, DATE_ADD; true: subtract.
+    Function(Box<FunctionCall>),
+    /// `x + INTERVAL …` or DATE_ADD; the flag is true for subtraction.
     DateAdd(Box<Expr>, Box<Interval>, bool),
     Exists(Box<Query>),
     Subquery(Box<Query>),
     Row(Vec<Expr>),
     /// MATCH (columns) AGAINST (text …).
-    Match(Vec<Expr>, Box<Expr>, Mode),
+    Match(Vec<Expr>, Box<Expr>, SearchMode),
     /// VALUES(column).
     Values(String),
     /// DEFAULT, DEFAULT(column).
@@ -162,57 +160,57 @@ pub(crate) enum ExprKind {
 }
 
 impl Expr {
-    /// One that nobody has written.
-    pub(crate) fn of(kind: ExprKind) -> Self {
+    /// Creates an expression that has no source text.
+    pub(crate) fn synthetic(kind: ExprKind) -> Self {
         Self { kind, start: 0, end: 0 }
     }
-    /// A column without a table's name.
+    /// Creates an unqualified column reference.
     pub(crate) fn column(name: &str) -> Self {
-        Self::of(ExprKind::Column { qualifier: Vec::new(), name: name.to_owned() })
+        Self::synthetic(ExprKind::Column { qualifier: Vec::new(), name: name.to_owned() })
     }
-    /// Its own subquery.
-    pub(crate) fn query(&self) -> Option<&Query> {
+    /// Returns the subquery that is a direct operand of this expression, if any.
+    pub(crate) fn subquery(&self) -> Option<&Query> {
         use ExprKind::{Exists, InQuery, Quantified, Subquery};
         match &self.kind {
             Exists(query) | Subquery(query) | InQuery(_, query, _) | Quantified(.., query) => Some(query),
             _ => None,
         }
     }
-    /// What an operator joins, from left to right: `a AND b AND c` has three parts.
-    pub(crate) fn parts(&self, joined_by: BinaryOp) -> Vec<&Self> {
-        let (mut found, mut left) = (Vec::new(), vec![self]);
-        while let Some(next) = left.pop() {
+    /// Splits a chain of one operator into its operands, left to right: `a AND b AND c` has three.
+    pub(crate) fn split_operands(&self, joined_by: BinaryOp) -> Vec<&Self> {
+        let (mut found, mut pending) = (Vec::new(), vec![self]);
+        while let Some(next) = pending.pop() {
             match &next.kind {
-                ExprKind::Binary(op, a, b) if *op == joined_by => left.extend([&**b, &**a]),
+                ExprKind::Binary(op, a, b) if *op == joined_by => pending.extend([&**b, &**a]),
                 _ => found.push(next),
             }
         }
         found
     }
-    /// Whether it, or a part of it, is that.
-    pub(crate) fn has(&self, is: impl Fn(&Self) -> bool) -> bool {
+    /// Returns whether this expression or any subexpression satisfies the predicate.
+    pub(crate) fn contains(&self, predicate: impl Fn(&Self) -> bool) -> bool {
         let mut found = false;
-        self.each(&mut |part| found |= is(part));
+        self.walk(&mut |part| found |= predicate(part));
         found
     }
-    /// The column's name, if it is a column.
+    /// Returns the column name if this expression is a column reference.
     pub(crate) fn column_name(&self) -> Option<String> {
         if let ExprKind::Column { name, .. } = &self.kind { Some(name.clone()) } else { None }
     }
-    /// Whether it has such a call.
-    pub(crate) fn calls(&self, is: impl Fn(&Call) -> bool) -> bool {
-        self.has(|part| matches!(&part.kind, ExprKind::Function(call) if is(call)))
+    /// Returns whether this expression contains a function call that satisfies the predicate.
+    pub(crate) fn contains_call(&self, predicate: impl Fn(&FunctionCall) -> bool) -> bool {
+        self.contains(|part| matches!(&part.kind, ExprKind::Function(call) if predicate(call)))
     }
-    /// What [`Self::each`] sees, in its order.
-    pub(crate) fn flattened(&self) -> Vec<&Self> {
+    /// Returns this expression and all its subexpressions, in the order of [`Self::walk`].
+    pub(crate) fn subexpressions(&self) -> Vec<&Self> {
         let mut all = Vec::new();
-        self.each(&mut |part| all.push(part));
+        self.walk(&mut |part| all.push(part));
         all
     }
-    /// Itself and all that is in it, but for its subqueries.
-    pub(crate) fn each<'e>(&'e self, see: &mut dyn FnMut(&'e Expr)) {
-        see(self);
-        let mut all = |many: &[&'e Expr]| many.iter().for_each(|one| one.each(see));
+    /// Visits this expression and all its subexpressions in pre-order, without entering subqueries.
+    pub(crate) fn walk<'e>(&'e self, visit: &mut dyn FnMut(&'e Expr)) {
+        visit(self);
+        let mut all = |many: &[&'e Expr]| many.iter().for_each(|one| one.walk(visit));
         match &self.kind {
             ExprKind::Assign(_, inner)
             | ExprKind::Not(inner)
@@ -231,13 +229,15 @@ impl Expr {
             ExprKind::Between(value, low, high, _) => all(&[value, low, high]),
             ExprKind::Like { value, pattern, .. } => all(&[value, pattern]),
             ExprKind::DateAdd(base, interval, _) => all(&[base, &interval.amount]),
-            ExprKind::In(value, items, _) => once(&**value).chain(items).for_each(|one| one.each(see)),
-            ExprKind::Row(items) => items.iter().for_each(|item| item.each(see)),
-            ExprKind::Match(columns, text, _) => columns.iter().chain([&**text]).for_each(|it| it.each(see)),
-            ExprKind::Function(call) => call.args.iter().for_each(|arg| arg.each(see)),
+            ExprKind::In(value, items, _) => once(&**value).chain(items).for_each(|one| one.walk(visit)),
+            ExprKind::Row(items) => items.iter().for_each(|item| item.walk(visit)),
+            ExprKind::Match(columns, text, _) => {
+                columns.iter().chain([&**text]).for_each(|it| it.walk(visit))
+            }
+            ExprKind::Function(call) => call.args.iter().for_each(|arg| arg.walk(visit)),
             ExprKind::Case { operand, whens, otherwise } => {
-                operand.iter().chain(otherwise).for_each(|one| one.each(see));
-                whens.iter().for_each(|(when, then)| [when, then].into_iter().for_each(|it| it.each(see)));
+                operand.iter().chain(otherwise).for_each(|one| one.walk(visit));
+                whens.iter().for_each(|(when, then)| [when, then].into_iter().for_each(|it| it.walk(visit)));
             }
             _ => {}
         }
@@ -245,8 +245,8 @@ impl Expr {
 }
 
 impl ExprKind {
-    /// Whether NOT stands in it, where it may.
-    pub(crate) fn negation(&mut self) -> Option<&mut bool> {
+    /// Returns the NOT flag of a predicate that has one, such as `IS NOT NULL` or `NOT IN`.
+    pub(crate) fn negation_flag_mut(&mut self) -> Option<&mut bool> {
         match self {
             Self::IsNull(_, not) | Self::IsBool(.., not) | Self::In(.., not) | Self::Between(.., not) => {
                 Some(not)
@@ -257,12 +257,11 @@ impl ExprKind {
     }
 }
 
-/// A call of a function.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Call {
-    /// Of a stored function only: its database, empty for the default one.
+pub(crate) struct FunctionCall {
+    /// Set only for a stored function: its database, or an empty string for the default database.
     pub(crate) database: Option<String>,
-    /// In lower case.
+    /// The function name in lower case.
     pub(crate) name: String,
     pub(crate) args: Vec<Expr>,
     pub(crate) distinct: bool,
@@ -275,42 +274,41 @@ pub(crate) struct Call {
     pub(crate) keyword: Option<String>,
 }
 
-/// A window.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(crate) struct Window {
-    /// The one that it goes on from.
-    pub(crate) name: Option<String>,
-    /// OVER name: it is just that one.
-    pub(crate) is_named: bool,
+    /// The named window that this window inherits from.
+    pub(crate) base_name: Option<String>,
+    /// True for `OVER name`, which uses the named window unchanged.
+    pub(crate) is_reference: bool,
     pub(crate) partition_by: Vec<OrderItem>,
     pub(crate) order_by: Vec<OrderItem>,
-    pub(crate) frame: Option<Frame>,
+    pub(crate) frame: Option<WindowFrame>,
 }
 
-/// The rows around one that a function of a window looks at.
+/// The range of rows around the current row over which a window function is computed.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Frame {
-    /// ROWS, otherwise RANGE.
+pub(crate) struct WindowFrame {
+    /// True for ROWS, false for RANGE.
     pub(crate) by_rows: bool,
-    pub(crate) start: Edge,
-    pub(crate) end: Edge,
+    pub(crate) start: FrameBound,
+    pub(crate) end: FrameBound,
 }
 
-impl Frame {
-    /// Whether it ends at some distance.
+impl WindowFrame {
+    /// Returns whether either bound is `N PRECEDING` or `N FOLLOWING`.
     pub(crate) fn has_offset(&self) -> bool {
-        [&self.start, &self.end].iter().any(|edge| matches!(edge, Edge::Offset { .. }))
+        [&self.start, &self.end].iter().any(|edge| matches!(edge, FrameBound::Offset { .. }))
     }
 }
 
-/// Where a frame begins or ends.
+/// The start or end of a window frame.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Edge {
-    Current,
+pub(crate) enum FrameBound {
+    CurrentRow,
     Unbounded {
         following: bool,
     },
-    /// So many rows, or so much more or less, away; `unit`: of time.
+    /// `amount PRECEDING` or `amount FOLLOWING`. `unit` is set if the amount is an INTERVAL.
     Offset {
         amount: Expr,
         unit: Option<String>,
@@ -318,76 +316,72 @@ pub(crate) enum Edge {
     },
 }
 
-/// A term of ORDER BY.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct OrderItem {
     pub(crate) expr: Expr,
     pub(crate) descending: bool,
 }
 
-/// A query with all that may be around it.
+/// A query body with its WITH, ORDER BY, LIMIT, locking and INTO clauses.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Query {
-    pub(crate) with: With,
-    pub(crate) body: Body,
+    pub(crate) with: WithClause,
+    pub(crate) body: QueryBody,
     pub(crate) order_by: Vec<OrderItem>,
     pub(crate) limit: Option<Limit>,
-    pub(crate) locking: Option<Locking>,
-    /// INTO @a, b.
-    pub(crate) into: Vec<Into>,
+    pub(crate) locking: Option<LockingClause>,
+    /// The targets of `INTO @a, b`.
+    pub(crate) into: Vec<IntoTarget>,
 }
 
 impl Query {
-    /// Nothing but the body.
-    pub(crate) fn of(body: Body) -> Self {
-        let (with, order_by, into) = (With::default(), Vec::new(), Vec::new());
+    /// Creates a query that has no clauses other than its body.
+    pub(crate) fn from_body(body: QueryBody) -> Self {
+        let (with, order_by, into) = (WithClause::default(), Vec::new(), Vec::new());
         Self { with, body, order_by, limit: None, locking: None, into }
     }
-    /// Whether it has neither ORDER BY nor LIMIT.
-    pub(crate) fn is_bare(&self) -> bool {
+    pub(crate) fn has_no_order_or_limit(&self) -> bool {
         self.order_by.is_empty() && self.limit.is_none()
     }
 }
 
-/// What SELECT … INTO gives a value, or where it writes to.
+/// A target of SELECT … INTO: a variable or a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Into {
+pub(crate) enum IntoTarget {
     User(String),
     /// A variable of a stored program.
     Local(Vec<String>, String),
-    /// A file of the server.
+    /// A file on the server (OUTFILE or DUMPFILE).
     File,
 }
 
-/// LIMIT.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Limit {
     pub(crate) count: Expr,
     pub(crate) offset: Option<Expr>,
 }
 
-/// FOR UPDATE / SHARE.
+/// FOR UPDATE or FOR SHARE.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Locking {
+pub(crate) struct LockingClause {
     pub(crate) share: bool,
-    /// OF these tables; empty: all.
-    pub(crate) of: Vec<String>,
-    pub(crate) taken: Taken,
+    /// The tables listed after OF; empty means all tables.
+    pub(crate) tables: Vec<String>,
+    pub(crate) wait_policy: LockWaitPolicy,
 }
 
-/// What becomes of a row that somebody else has locked.
+/// What a locking read does with a row that another transaction has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taken {
-    IsAwaited,
+pub(crate) enum LockWaitPolicy {
+    Wait,
     /// NOWAIT.
-    Fails,
+    NoWait,
     /// SKIP LOCKED.
-    IsSkipped,
+    SkipLocked,
 }
 
-/// WITH.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct With {
+pub(crate) struct WithClause {
     pub(crate) recursive: bool,
     pub(crate) queries: Vec<Cte>,
 }
@@ -400,7 +394,7 @@ pub(crate) struct Cte {
     pub(crate) query: Query,
 }
 
-/// UNION and its like.
+/// A set operator that combines two queries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SetOp {
     Union,
@@ -408,28 +402,26 @@ pub(crate) enum SetOp {
     Except,
 }
 
-/// What gives the rows.
+/// The part of a query that produces rows: a SELECT, a set operation, a parenthesized query or VALUES.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Body {
+pub(crate) enum QueryBody {
     Select(Box<Select>),
-    Set { op: SetOp, all: bool, left: Box<Body>, right: Box<Body> },
+    Set { op: SetOp, all: bool, left: Box<QueryBody>, right: Box<QueryBody> },
     Nested(Box<Query>),
     Values(Vec<Vec<Expr>>),
 }
 
-/// SELECT.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub(crate) struct Select {
     pub(crate) distinct: bool,
-    /// SQL_CALC_FOUND_ROWS.
-    pub(crate) counts_all: bool,
-    /// An option that only a statement as a whole may have.
-    pub(crate) of_statement: Option<&'static str>,
-    /// The time limit that its optimizer hints set.
+    pub(crate) calc_found_rows: bool,
+    /// A SELECT option that is valid only in the outermost query, such as HIGH_PRIORITY.
+    pub(crate) top_level_option: Option<&'static str>,
+    /// The execution time limit set by an optimizer hint.
     pub(crate) time_limit: Option<std::time::Duration>,
-    /// Items assign variables.
-    pub(crate) assigns: bool,
-    pub(crate) items: Vec<Item>,
+    /// Whether the select list assigns user variables.
+    pub(crate) assigns_variables: bool,
+    pub(crate) items: Vec<SelectListItem>,
     pub(crate) from: Option<TableRef>,
     pub(crate) filter: Option<Expr>,
     pub(crate) group_by: Vec<OrderItem>,
@@ -439,22 +431,21 @@ pub(crate) struct Select {
 }
 
 impl Select {
-    /// Its items, WHERE and HAVING.
+    /// Returns the expressions of the select list, WHERE and HAVING.
     pub(crate) fn exprs(&self) -> impl Iterator<Item = &Expr> {
-        self.items.iter().filter_map(Item::expr).chain(&self.filter).chain(&self.having)
+        self.items.iter().filter_map(SelectListItem::expr).chain(&self.filter).chain(&self.having)
     }
 }
 
-/// A select item.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Item {
+pub(crate) enum SelectListItem {
     /// `*`, `t.*`, `db.t.*`.
     Star(Vec<String>),
     /// An expression with its alias.
     Expr(Expr, Option<String>),
 }
 
-impl Item {
+impl SelectListItem {
     pub(crate) fn expr(&self) -> Option<&Expr> {
         if let Self::Expr(expr, _) = self { Some(expr) } else { None }
     }
@@ -463,7 +454,6 @@ impl Item {
     }
 }
 
-/// Kinds of joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JoinKind {
     Inner,
@@ -471,7 +461,7 @@ pub(crate) enum JoinKind {
     Right,
 }
 
-/// ON, USING, NATURAL.
+/// The ON, USING or NATURAL condition of a join.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum JoinCondition {
     None,
@@ -480,20 +470,20 @@ pub(crate) enum JoinCondition {
     Natural,
 }
 
-/// USE, FORCE or IGNORE INDEX, which the planner does without.
+/// USE, FORCE or IGNORE INDEX. The planner ignores index hints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct IndexHint {
-    /// `FORCE INDEX FOR JOIN`.
-    pub(crate) words: String,
+    /// The hint's keywords, such as `FORCE INDEX FOR JOIN`.
+    pub(crate) keywords: String,
     pub(crate) indexes: Vec<String>,
 }
 
-/// What a FROM is made of.
+/// An element of a FROM clause.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum TableRef {
-    /// Of some of its partitions, or none are named.
+    /// A named table or view. `partitions` is empty if there is no PARTITION clause.
     Table {
-        name: Name,
+        name: QualifiedName,
         alias: Option<String>,
         partitions: Vec<String>,
         hints: Vec<IndexHint>,
@@ -502,12 +492,12 @@ pub(crate) enum TableRef {
         query: Box<Query>,
         alias: String,
         columns: Vec<String>,
-        /// LATERAL: it sees the tables before it.
+        /// LATERAL: the subquery may reference the tables that precede it.
         lateral: bool,
     },
     JsonTable {
         document: Box<Expr>,
-        rows: JsonRows,
+        rows: JsonTableSpec,
         alias: String,
     },
     Join {
@@ -519,22 +509,23 @@ pub(crate) enum TableRef {
 }
 
 impl TableRef {
-    /// A table with nothing said of it.
-    pub(crate) fn of(name: Name) -> Self {
+    /// Creates a table reference without alias, partitions or hints.
+    pub(crate) fn from_name(name: QualifiedName) -> Self {
         Self::Table { name, alias: None, partitions: Vec::new(), hints: Vec::new() }
     }
 }
 
 /// `[db.]table`.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub(crate) struct Name {
+pub(crate) struct QualifiedName {
     pub(crate) database: Option<String>,
     pub(crate) name: String,
 }
 
-impl Name {
-    /// As a plan has it: the database is empty until [`super::binder::Binder::ready`] knows the session's.
-    pub(crate) fn apart(self) -> (String, String) {
+impl QualifiedName {
+    /// Returns `(database, name)` as a plan stores them. An omitted database is empty until
+    /// [`super::binder::Binder::finish_preplanned`] fills in the session's default.
+    pub(crate) fn into_parts(self) -> (String, String) {
         (self.database.unwrap_or_default(), self.name)
     }
 }

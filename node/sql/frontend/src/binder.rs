@@ -1,153 +1,154 @@
-//! The translator's state: parameters, tables, scopes; and columns by their names.
+//! The binder's state (tables, scopes, parameters), and resolution of table and column names.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{Privileges, Who};
+use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::{DatabaseDef, TableDef};
 use node_sql_catalog::plan::{
-    Access, Bind, LockedTable, PARAMETERS_MAX, Query, ShownTable, TableName, TableUse,
+    BindSource, ExplainTable, LockedTable, MAX_SQLITE_PARAMETERS, Query, TableAccess, TableName,
+    TableReference,
 };
-use node_sql_catalog::program::Local;
-use node_sql_functions::Operand;
+use node_sql_catalog::stored_program::LocalVariable;
+use node_sql_functions::OperandInfo;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::ZeroDates;
+use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::TranslateContext;
 use super::aggregates::has_aggregate;
-use super::ast::{Expr, ExprKind, Into, Name};
-use super::deep::Chain;
-use super::grouping::{first_of_group, has_full_groups};
-use super::privileges::Accesses;
-use super::scope::{AliasUse, Scope, full_name};
-use super::select::Depends;
-use super::sql::{Sql, quote, sql};
-use super::typed::{Node, Typed};
-use super::typing::{Class, class};
-use super::user_variables::Assignments;
-use super::windows::function_of_window;
+use super::ast::{Expr, ExprKind, IntoTarget, QualifiedName};
+use super::grouping::{first_value_in_group, has_only_full_group_by};
+use super::privileges::AccessSet;
+use super::scope::{AliasLookup, Scope, qualified_name};
+use super::select::ColumnDependencies;
+use super::sql::{Sql, quote_identifier, sql};
+use super::stack_guard::OperatorChain;
+use super::type_rules::{TypeClass, type_class};
+use super::typed_expr::{TypedExpr, TypedNode};
+use super::user_variables::VariableAssignments;
+use super::windows::find_window_function;
 
-/// A common table expression that can be named.
+/// A common table expression that is in scope.
 #[derive(Clone, Debug)]
-pub(crate) struct NamedQuery {
+pub(crate) struct BoundCte {
     pub(crate) name: String,
     pub(crate) sql: String,
     pub(crate) columns: Vec<ColumnMeta>,
-    pub(crate) depends: Depends,
-    /// How often it has been read.
-    pub(crate) read: usize,
+    pub(crate) dependencies: ColumnDependencies,
+    /// The number of references to this CTE bound so far.
+    pub(crate) reference_count: usize,
 }
 
-/// What is changed through a view.
+/// The mapping from an updatable view to its base tables.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Exposed {
-    /// Stored tables: their keys are the columns `b0`, `b1`, … of the view's query.
+pub(crate) struct ViewBaseMapping {
+    /// The base tables. Their row keys are the columns `b0`, `b1`, … of the view's query.
     pub(crate) bases: Vec<Arc<TableDef>>,
-    /// For each column of the view, which base has it, and its ordinal there.
+    /// For each view column, the index of its base table and its ordinal in that table.
     pub(crate) columns: Vec<Option<(usize, usize)>>,
-    /// Views below it with a CHECK OPTION.
-    pub(crate) checked: Vec<Arc<TableDef>>,
+    /// The underlying views that have a CHECK OPTION.
+    pub(crate) check_option_views: Vec<Arc<TableDef>>,
 }
 
-/// The terms of GROUP BY in one of the SELECTs that ROLLUP makes.
+/// The GROUP BY terms of one level of a ROLLUP. Each level is a separate SELECT.
 #[derive(Clone)]
-pub(crate) struct Rolled {
-    /// Those that are NULL, with their SQL.
-    pub(crate) gone: Vec<(Expr, Sql)>,
-    pub(crate) kept: Vec<Expr>,
+pub(crate) struct RollupLevel {
+    /// The terms that are NULL at this level, with their SQL.
+    pub(crate) rolled_up: Vec<(Expr, Sql)>,
+    pub(crate) grouped: Vec<Expr>,
 }
 
-/// ON DUPLICATE KEY UPDATE: what columns and VALUES() stand for.
+/// Resolves column names and VALUES() in ON DUPLICATE KEY UPDATE.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DuplicateRow {
+pub(crate) struct DuplicateKeyContext {
     pub table: Arc<TableDef>,
     pub(crate) alias: Option<String>,
     pub(crate) alias_columns: Vec<String>,
-    /// The columns of the statement, in order, for `alias_columns`.
+    /// The ordinals of the inserted columns, in the order of `alias_columns`.
     pub(crate) insert_columns: Vec<usize>,
-    /// SQL of columns assigned further left.
-    pub(crate) assigned: Vec<(usize, Typed)>,
-    /// Columns of the SELECT that rows come from: they follow those of the new row.
+    /// The new values of the columns that earlier assignments have set.
+    pub(crate) assigned: Vec<(usize, TypedExpr)>,
+    /// The referenced columns of the source SELECT. They are bound after the columns of the new row.
     pub(crate) selected: Vec<(Expr, ColumnType)>,
 }
 
-/// Translates one statement. After an error it is not used any more.
+/// Resolves the names and types of one statement and generates its SQL. A binder must not be reused after an
+/// error.
 pub(crate) struct Binder<'a> {
     pub(crate) ctx: &'a TranslateContext<'a>,
-    /// What names of result columns are taken from.
+    /// The source text, from which result column names are taken.
     pub(crate) text: Cow<'a, str>,
-    /// In a view: the default database that it was made with.
+    /// Inside a view: the default database at the time the view was created.
     pub(crate) database: Option<Option<String>>,
-    /// Variables of the stored program that the statement is in.
-    pub(crate) locals: Arc<Vec<Local>>,
-    /// In a view or program: whose rights count.
-    pub(crate) definer: Option<Who>,
-    /// In a trigger: the table that it is on.
+    /// The local variables of the enclosing stored program.
+    pub(crate) locals: Arc<Vec<LocalVariable>>,
+    /// Inside a view or stored program: the account whose privileges apply.
+    pub(crate) definer: Option<AccountName>,
+    /// Inside a trigger: the trigger's table.
     pub(crate) trigger_table: Option<TableName>,
-    /// What the statement uses, for [`Binder::authorize_accesses`].
-    pub(crate) accesses: Accesses,
-    /// Expressions that an index is on, each with the alias of its table and the name of its column.
-    pub(crate) indexed: Vec<(Expr, String, String)>,
-    /// It calls stored functions.
-    pub(crate) calls: bool,
-    /// Views within views.
+    /// The tables, columns and functions that the statement uses, checked by [`Binder::authorize_accesses`].
+    pub(crate) accesses: AccessSet,
+    /// The expressions of functional indexes, each with its table alias and hidden column name.
+    pub(crate) indexed_expressions: Vec<(Expr, String, String)>,
+    /// Whether the statement calls stored functions.
+    pub(crate) calls_functions: bool,
+    /// The current nesting depth of views.
     pub(crate) view_depth: usize,
-    /// What of a view's own rows a LOCAL CHECK OPTION looks at: views below it have no conditions then.
+    /// Set while binding a LOCAL CHECK OPTION, which ignores the WHERE clauses of underlying views.
     pub(crate) local_check: bool,
-    pub(crate) chain: Chain,
-    pub(crate) assignments: Assignments,
-    pub tables: Vec<TableUse>,
+    pub(crate) chain: OperatorChain,
+    pub(crate) assignments: VariableAssignments,
+    pub tables: Vec<TableReference>,
     pub(crate) scopes: Vec<Scope>,
-    /// What is around an expression that stands in no query.
-    pub(crate) outside: Scope,
-    pub(crate) named: Vec<NamedQuery>,
-    /// How tables of FROM are read now.
-    pub(crate) access: Access,
+    /// The scope of expressions that are not inside any query.
+    pub(crate) root_scope: Scope,
+    pub(crate) ctes: Vec<BoundCte>,
+    /// The access mode for the tables of the current FROM clause.
+    pub(crate) access: TableAccess,
     pub(crate) locking: bool,
     pub(crate) cacheable: bool,
-    /// See [`Translated::typed_by_parameters`].
+    /// See [`StatementPlan::typed_by_parameters`].
     ///
-    /// [`Translated::typed_by_parameters`]: node_sql_catalog::plan::Translated::typed_by_parameters
+    /// [`StatementPlan::typed_by_parameters`]: node_sql_catalog::plan::Translated::typed_by_parameters
     pub(crate) typed_by_parameters: bool,
     pub(crate) in_aggregate: bool,
-    /// The scopes whose columns were named since this was last cleared, a bit for each.
-    pub(crate) reached: u64,
-    /// ONLY_FULL_GROUP_BY.
-    pub(crate) full_groups: bool,
-    /// In a SELECT of GROUP BY … WITH ROLLUP.
-    pub(crate) rolled: Option<Rolled>,
-    pub(crate) duplicate: Option<DuplicateRow>,
-    /// The first text that had to be a number and is none.
-    pub(crate) no_number: Option<String>,
-    /// In EXPLAIN: the tables so far.
-    pub(crate) explains: Option<Vec<ShownTable>>,
-    /// In LOAD DATA: the names that the fields of a row have.
-    pub(crate) fields: Vec<Into>,
-    pub(crate) changed: Vec<ChangedTable>,
-    /// The outermost view that is being read, and its alias.
-    pub(crate) view_read: Option<(String, Arc<TableDef>)>,
-    /// Collation of literals.
+    /// A bit set of the scopes whose columns were referenced since it was last cleared.
+    pub(crate) referenced_scopes: u64,
+    pub(crate) only_full_group_by: bool,
+    /// The level being bound in a query with GROUP BY … WITH ROLLUP.
+    pub(crate) rollup: Option<RollupLevel>,
+    pub(crate) duplicate: Option<DuplicateKeyContext>,
+    /// The first string literal that was used as a number but is not a valid one.
+    pub(crate) invalid_number: Option<String>,
+    /// For EXPLAIN: the tables bound so far.
+    pub(crate) explain_tables: Option<Vec<ExplainTable>>,
+    /// For LOAD DATA: the column or variable that receives each input field.
+    pub(crate) load_data_fields: Vec<IntoTarget>,
+    pub(crate) target_tables: Vec<TargetTable>,
+    /// The alias and definition of the outermost view being expanded.
+    pub(crate) outermost_view: Option<(String, Arc<TableDef>)>,
+    /// The collation of string literals (`collation_connection`).
     pub(crate) collation: Collation,
-    /// Which of the session's locked tables the statement has used: each may be once.
+    /// The LOCK TABLES entries that the statement has used. Each entry may be used only once.
     locks_used: Vec<usize>,
-    /// It looks at tables to know what they are, whatever is locked.
-    pub(crate) looks: bool,
+    /// Whether tables are opened only for their definitions, so that LOCK TABLES does not apply.
+    pub(crate) metadata_only: bool,
     next_alias: usize,
-    /// Calls of RAND(n) with a constant.
+    /// The number of RAND(n) calls with a constant seed so far.
     pub(crate) random_calls: i64,
-    /// Those of the expression that is being translated.
-    pub(crate) operands: Vec<Operand>,
+    /// The operands of the expression being bound.
+    pub(crate) operands: Vec<OperandInfo>,
 }
 
-/// A table that the statement changes: what its subqueries must not read.
+/// A table that the statement modifies, and that its subqueries therefore must not read.
 #[derive(Clone)]
-pub(crate) struct ChangedTable {
+pub(crate) struct TargetTable {
     pub(crate) id: u32,
     pub(crate) alias: String,
-    /// The view that it is changed through.
+    /// The view through which the table is modified.
     pub(crate) view: Option<Arc<TableDef>>,
     pub(crate) statement: &'static str,
 }
@@ -161,178 +162,191 @@ impl<'a> Binder<'a> {
             locals: Arc::default(),
             definer: None,
             trigger_table: None,
-            accesses: Accesses::default(),
-            indexed: Vec::new(),
-            calls: false,
+            accesses: AccessSet::default(),
+            indexed_expressions: Vec::new(),
+            calls_functions: false,
             view_depth: 0,
             local_check: false,
             tables: Vec::new(),
             scopes: Vec::new(),
-            outside: Scope::new(),
-            named: Vec::new(),
-            access: Access::Snapshot,
+            root_scope: Scope::new(),
+            ctes: Vec::new(),
+            access: TableAccess::Snapshot,
             locking: false,
             cacheable: true,
             typed_by_parameters: false,
-            no_number: None,
-            explains: None,
-            fields: Vec::new(),
-            changed: Vec::new(),
-            view_read: None,
+            invalid_number: None,
+            explain_tables: None,
+            load_data_fields: Vec::new(),
+            target_tables: Vec::new(),
+            outermost_view: None,
             in_aggregate: false,
-            reached: 0,
-            full_groups: has_full_groups(ctx.session.variables.sql_mode()),
-            rolled: None,
+            referenced_scopes: 0,
+            only_full_group_by: has_only_full_group_by(ctx.session.variables.sql_mode()),
+            rollup: None,
             duplicate: None,
             collation: ctx.session.variables.connection_collation(),
             locks_used: Vec::new(),
-            looks: false,
-            chain: Chain::default(),
-            assignments: Assignments::default(),
+            metadata_only: false,
+            chain: OperatorChain::default(),
+            assignments: VariableAssignments::default(),
             next_alias: 0,
             random_calls: 0,
             operands: Vec::new(),
         }
     }
 
-    /// The innermost query.
+    /// Returns the scope of the innermost query.
     pub(crate) fn scope(&self) -> &Scope {
-        self.scopes.last().unwrap_or(&self.outside)
+        self.scopes.last().unwrap_or(&self.root_scope)
     }
     pub(crate) fn scope_mut(&mut self) -> &mut Scope {
-        self.scopes.last_mut().unwrap_or(&mut self.outside)
+        self.scopes.last_mut().unwrap_or(&mut self.root_scope)
     }
 
-    /// Which dates that are none of the calendar the session has.
-    pub(crate) fn zero_dates(&self) -> ZeroDates {
-        ZeroDates::of(self.ctx.session.variables.sql_mode())
+    /// Returns which zero dates the session's `sql_mode` allows.
+    pub(crate) fn zero_dates(&self) -> AllowedZeroDates {
+        AllowedZeroDates::from_sql_mode(self.ctx.session.variables.sql_mode())
     }
 
-    /// A new alias for SQLite.
+    /// Generates a unique alias for use in the SQLite query.
     pub(crate) fn new_alias(&mut self, prefix: &str) -> String {
         self.next_alias += 1;
         format!("{prefix}{}", self.next_alias - 1)
     }
 
-    /// A text that is made of literals is as good as one: MySQL reads it before there are rows.
-    pub(crate) fn known(&self, value: &Typed) -> Typed {
-        if !value.constant || value.is_literal() || class(&value.ty) != Class::Text {
+    /// Folds a constant string expression into a literal, because MySQL evaluates it before execution.
+    pub(crate) fn fold_string_constant(&self, value: &TypedExpr) -> TypedExpr {
+        if !value.constant || value.is_literal() || type_class(&value.ty) != TypeClass::Text {
             return value.clone();
         }
-        let written = sql!("SELECT {}", value.sql()).write(usize::MAX);
+        let rendered = sql!("SELECT {}", value.sql()).render(usize::MAX);
         let constant = |bind| match bind {
-            Bind::Constant(value) => value,
+            BindSource::Constant(value) => value,
             _ => Value::Null,
         };
-        let binds: Vec<Value> = written.binds.into_iter().map(constant).collect();
-        let Some(known @ (Value::Text(_) | Value::Null)) = (self.ctx.constant)(&written.text, &binds) else {
+        let binds: Vec<Value> = rendered.binds.into_iter().map(constant).collect();
+        let Some(folded @ (Value::Text(_) | Value::Null)) = (self.ctx.eval_constant)(&rendered.text, &binds)
+        else {
             return value.clone();
         };
         let mut literal =
-            Typed::literal(known.clone(), value.ty.clone()).with_coercibility(value.coercibility);
-        // Functions of dates and times still read what they would have.
-        if value.has_moment() {
-            let (text, date, time) = (literal.sql(), value.moment(), value.time());
-            literal.node = Node::Moment { text, date, time, known: Some(known) };
+            TypedExpr::literal(folded.clone(), value.ty.clone()).with_coercibility(value.coercibility);
+        // Keep the date and time forms, so that folding does not change what temporal functions read.
+        if value.has_separate_temporal() {
+            let (text, date, time) = (literal.sql(), value.as_datetime(), value.as_time());
+            literal.node = TypedNode::TemporalString { text, date, time, folded: Some(folded) };
         }
         literal
     }
 
-    /// Finishes a query made by this binder.
-    pub(crate) fn finish(&mut self, sql: &Sql, columns: Vec<ColumnMeta>) -> Query {
-        let written = sql.write(PARAMETERS_MAX);
-        if let Some(text) = written.no_number {
-            self.no_number.get_or_insert_with(|| text.to_string());
+    /// Renders the SQL and builds the query plan, which takes over the tables recorded so far.
+    pub(crate) fn finish_query(&mut self, sql: &Sql, columns: Vec<ColumnMeta>) -> Query {
+        let rendered = sql.render(MAX_SQLITE_PARAMETERS);
+        if let Some(text) = rendered.invalid_number {
+            self.invalid_number.get_or_insert_with(|| text.to_string());
         }
         let (tables, locking) = (std::mem::take(&mut self.tables), self.locking);
         Query {
-            sql: written.text,
-            binds: written.binds,
+            sql: rendered.text,
+            binds: rendered.binds,
             columns,
             tables,
             locking,
             page: None,
-            calls: self.calls,
+            calls_stored_functions: self.calls_functions,
             time_limit: None,
-            keyed: Vec::new(),
-            examined_max: None,
-            beside: Vec::new(),
+            require_index_tables: Vec::new(),
+            max_examined_rows: None,
+            overflow_queries: Vec::new(),
         }
     }
 
-    /// The database of a name: its own or the session's.
+    /// Returns the given database, or else the default database.
     ///
     /// # Errors
     ///
-    /// 1046 if there is none.
-    pub(crate) fn database_of(&self, said: Option<&str>) -> SqlResult<String> {
+    /// 1046 if no database is selected.
+    pub(crate) fn resolve_database(&self, explicit: Option<&str>) -> SqlResult<String> {
         let default = self.database.as_ref().unwrap_or(&self.ctx.session.database);
-        match (said, default) {
+        match (explicit, default) {
             (Some(database), _) => Ok(canonical_database(database)),
             (None, Some(database)) => Ok(database.clone()),
             (None, None) => Err(SqlError::no_database_selected()),
         }
     }
 
-    /// What there is of a database.
+    /// Returns the definition of a database.
     ///
     /// # Errors
     ///
-    /// 1049.
-    pub(crate) fn known_database(&self, name: &str) -> SqlResult<DatabaseDef> {
+    /// 1049 if the database does not exist.
+    pub(crate) fn require_database(&self, name: &str) -> SqlResult<DatabaseDef> {
         self.ctx.catalog.database(name)?.ok_or_else(|| SqlError::unknown_database(name))
     }
 
-    /// After LOCK TABLES a statement may use what is locked, by the name that was said there.
+    /// Checks that, under LOCK TABLES, the table is locked under this alias, and marks the lock as used.
     ///
     /// # Errors
     ///
-    /// 1100 and 1099.
-    pub(crate) fn use_lock(&mut self, name: &Name, alias: &str, write: bool) -> SqlResult<()> {
+    /// 1100 if the table is not locked, and 1099 for a write to a table that is locked for reading.
+    pub(crate) fn check_table_lock(
+        &mut self,
+        name: &QualifiedName,
+        alias: &str,
+        write: bool,
+    ) -> SqlResult<()> {
         let session = self.ctx.session;
-        let Some(locked) = session.locked.as_ref().filter(|_| !self.ctx.nested && !self.looks) else {
+        let Some(locked) = session.locked_tables.as_ref().filter(|_| !self.ctx.nested && !self.metadata_only)
+        else {
             return Ok(());
         };
-        let name = self.table_name(name)?;
+        let name = self.resolve_table_name(name)?;
         if matches!(&*name.database, "information_schema" | "performance_schema")
-            || session.temporary.contains_key(&(name.database.clone(), name.table.clone()))
+            || session.temporary_tables.contains_key(&(name.database.clone(), name.table.clone()))
         {
             return Ok(());
         }
-        // What is behind a view is locked with it.
+        // Locking a view also locks its underlying tables.
         let behind_view = self.view_depth > 0;
-        let free = |(place, it): &(usize, &LockedTable)| {
+        let free = |(position, it): &(usize, &LockedTable)| {
             it.table == name
-                && (behind_view || it.alias.eq_ignore_ascii_case(alias) && !self.locks_used.contains(place))
+                && (behind_view
+                    || it.alias.eq_ignore_ascii_case(alias) && !self.locks_used.contains(position))
         };
         let found = locked.iter().enumerate().filter(free).max_by_key(|(_, it)| behind_view && it.write);
         match found {
             None => Err(SqlError::not_locked(alias)),
             Some((_, it)) if write && !it.write => Err(SqlError::locked_for_reading(alias)),
-            Some((place, _)) => {
-                self.locks_used.push(place);
+            Some((position, _)) => {
+                self.locks_used.push(position);
                 Ok(())
             }
         }
     }
 
-    /// A table whose rows the statement uses. `command` is what an account without any privilege on it is denied.
-    pub(crate) fn table_for(&self, command: &str, name: &Name) -> SqlResult<Arc<TableDef>> {
-        self.refuse_hidden_table(command, &self.database_of(name.database.as_deref())?, &name.name)?;
-        self.table(name)
+    /// Resolves a table whose rows the statement uses. If the account has no privilege on it, the error names
+    /// `command`.
+    pub(crate) fn resolve_visible_table(
+        &self,
+        command: &str,
+        name: &QualifiedName,
+    ) -> SqlResult<Arc<TableDef>> {
+        self.check_table_visible(command, &self.resolve_database(name.database.as_deref())?, &name.name)?;
+        self.resolve_table(name)
     }
 
-    /// A table that must be there.
-    pub(crate) fn table(&self, name: &Name) -> SqlResult<Arc<TableDef>> {
-        let database = self.database_of(name.database.as_deref())?;
+    /// Looks up a table or view, and fails if it does not exist.
+    pub(crate) fn resolve_table(&self, name: &QualifiedName) -> SqlResult<Arc<TableDef>> {
+        let database = self.resolve_database(name.database.as_deref())?;
         let found = match self.view_depth {
             0 => self.ctx.catalog.table(&database, &name.name)?,
-            _ => self.ctx.catalog.lasting_table(&database, &name.name)?,
+            _ => self.ctx.catalog.permanent_table(&database, &name.name)?,
         };
         if let Some(table) = found {
             return Ok(table);
         }
-        self.known_database(&database)?;
+        self.require_database(&database)?;
         if database == "information_schema" {
             return Err(SqlError::new(
                 1109,
@@ -342,156 +356,166 @@ impl<'a> Binder<'a> {
         Err(SqlError::no_such_table(&database, &name.name))
     }
 
-    /// `"db.t" AS t0`, with the module noted.
-    pub(crate) fn use_table(&mut self, table: &Arc<TableDef>, access: Access, alias: &str) -> Sql {
-        let access = if table.id == 0 { Access::Snapshot } else { access };
-        let table_use = TableUse { table: table.clone(), access };
+    /// Records the table's virtual table module for the query, and returns `"db.t" AS t0`.
+    pub(crate) fn use_table(&mut self, table: &Arc<TableDef>, access: TableAccess, alias: &str) -> Sql {
+        let access = if table.id == 0 { TableAccess::Snapshot } else { access };
+        let table_use = TableReference { table: table.clone(), access };
         let module = table_use.module();
         if !self.tables.iter().any(|t| t.access == access && t.module() == module) {
             self.tables.push(table_use);
         }
-        sql!("{} AS {}", quote(&module), alias)
+        sql!("{} AS {}", quote_identifier(&module), alias)
     }
 
-    /// A column by its name, innermost scope first.
-    pub(crate) fn resolve(&mut self, qualifier: &[String], name: &str) -> SqlResult<Typed> {
-        // A variable of a program comes before a column of its name.
-        if let Some(local) = self.local(qualifier, name) {
+    /// Resolves a column name, searching from the innermost scope outwards.
+    pub(crate) fn resolve_column(&mut self, qualifier: &[String], name: &str) -> SqlResult<TypedExpr> {
+        // A stored program's variable takes precedence over a column with the same name.
+        if let Some(local) = self.find_local(qualifier, name) {
             self.record_trigger_column(&local.name, Privileges::SELECT);
-            let value = Typed::new(Sql::bound(Bind::Local(local.place)), local.column.ty.clone());
+            let value =
+                TypedExpr::new(Sql::from_bind(BindSource::Local(local.slot)), local.column.ty.clone());
             return Ok(value.with_coercibility(Coercibility::Implicit));
         }
-        if let Some(value) = self.duplicate_column(qualifier, name)? {
+        if let Some(value) = self.resolve_duplicate_key_column(qualifier, name)? {
             return Ok(value);
         }
         for at in (0..self.scopes.len()).rev() {
             let scope = &self.scopes[at];
             let alias_use = match qualifier {
-                // A subquery in the list may name what stands to its left.
-                [] if at + 1 < self.scopes.len() && scope.place == "field list" => AliasUse::AfterColumns,
-                [] => scope.alias_use,
-                _ => AliasUse::No,
+                // A subquery in the select list may reference the aliases of earlier items.
+                [] if at + 1 < self.scopes.len() && scope.clause == "field list" => AliasLookup::AfterColumns,
+                [] => scope.alias_lookup,
+                _ => AliasLookup::No,
             };
-            if alias_use == AliasUse::BeforeColumns
+            if alias_use == AliasLookup::BeforeColumns
                 && let Some(value) = self.resolve_alias(at, name)?
             {
                 return Ok(value);
             }
             let scope = &self.scopes[at];
-            if let Some(place @ (table, column)) = scope.find_column(qualifier, name)? {
+            if let Some(column_ref @ (table, column)) = scope.find_column(qualifier, name)? {
                 let table = &scope.tables[table];
-                self.accesses.column(table.source.as_ref(), &table.columns[column].name);
+                self.accesses.record_column_read(table.source.as_ref(), &table.columns[column].name);
                 let mut value = table.column(column);
-                let is_first = !self.in_aggregate && scope.arbitrary.contains(&place);
-                if let (Node::Stored(_, meta), false) = (&mut value.node, table.defined_names) {
+                let is_first = !self.in_aggregate && scope.nondeterministic_columns.contains(&column_ref);
+                if let (TypedNode::TableColumn(_, meta), false) = (&mut value.node, table.uses_declared_names)
+                {
                     meta.name = name.to_owned();
                 }
-                self.reached |= 1 << at.min(63);
-                let within = at + 1 < self.scopes.len();
-                self.scopes[at].see(place, within);
-                return Ok(if is_first { first_of_group(value) } else { value });
+                self.referenced_scopes |= 1 << at.min(63);
+                let in_subquery = at + 1 < self.scopes.len();
+                self.scopes[at].record_column_use(column_ref, in_subquery);
+                return Ok(if is_first { first_value_in_group(value) } else { value });
             }
-            if alias_use == AliasUse::AfterColumns
+            if alias_use == AliasLookup::AfterColumns
                 && let Some(value) = self.resolve_alias(at, name)?
             {
                 return Ok(value);
             }
         }
-        let place = self.scope().window_clause.unwrap_or(self.scope().place);
-        let around = self.scopes.iter().rev().skip(1).filter(|scope| scope.place == "field list");
+        let column_ref = self.scope().window_clause.unwrap_or(self.scope().clause);
+        let outer_scopes = self.scopes.iter().rev().skip(1).filter(|scope| scope.clause == "field list");
         if qualifier.is_empty()
-            && around.flat_map(|scope| &scope.ahead).any(|alias| alias.eq_ignore_ascii_case(name))
+            && outer_scopes.flat_map(|scope| &scope.all_aliases).any(|alias| alias.eq_ignore_ascii_case(name))
         {
             let text = format!("Reference '{name}' not supported (forward reference in item list)");
             return Err(SqlError::new(1247, text));
         }
-        Err(SqlError::unknown_column(full_name(qualifier, name), place))
+        Err(SqlError::unknown_column(qualified_name(qualifier, name), column_ref))
     }
 
-    /// A variable of the stored program: `name`, or `NEW.name` and `OLD.name` in a trigger.
-    pub(crate) fn local(&self, qualifier: &[String], name: &str) -> Option<Local> {
-        let is = |local: &&Local| match qualifier {
+    /// Finds a variable of the stored program: `name`, or `NEW.name` or `OLD.name` in a trigger.
+    pub(crate) fn find_local(&self, qualifier: &[String], name: &str) -> Option<LocalVariable> {
+        let matches_name = |local: &&LocalVariable| match qualifier {
             [] => local.name.eq_ignore_ascii_case(name),
-            [row] => local.name.split_once('.').is_some_and(|(of, column)| {
-                of.eq_ignore_ascii_case(row) && column.eq_ignore_ascii_case(name)
+            [row] => local.name.split_once('.').is_some_and(|(row_name, column)| {
+                row_name.eq_ignore_ascii_case(row) && column.eq_ignore_ascii_case(name)
             }),
             _ => false,
         };
-        self.locals.iter().rev().find(is).cloned()
+        self.locals.iter().rev().find(matches_name).cloned()
     }
 
-    fn resolve_alias(&mut self, at: usize, name: &str) -> SqlResult<Option<Typed>> {
+    fn resolve_alias(&mut self, at: usize, name: &str) -> SqlResult<Option<TypedExpr>> {
         let found = self.scopes[at].aliases.iter().find(|a| a.0.eq_ignore_ascii_case(name));
         let Some(expr) = found.map(|a| a.1.clone()) else { return Ok(None) };
         let scope = &self.scopes[at];
         let other = |(alias, other): &(String, Expr)| alias.eq_ignore_ascii_case(name) && *other != expr;
-        if matches!(scope.place, "having clause" | "order clause") && scope.aliases.iter().any(other) {
-            return Err(SqlError::ambiguous_column(name, scope.place));
+        if matches!(scope.clause, "having clause" | "order clause") && scope.aliases.iter().any(other) {
+            return Err(SqlError::ambiguous_column(name, scope.clause));
         }
-        if at + 1 < self.scopes.len() && self.scopes[at].place == "field list" && has_aggregate(&expr) {
+        if at + 1 < self.scopes.len() && self.scopes[at].clause == "field list" && has_aggregate(&expr) {
             let text = format!("Reference '{name}' not supported (reference to group function)");
             return Err(SqlError::new(1247, text));
         }
-        if self.scopes[at].place == "having clause" && function_of_window(&expr).is_some() {
-            let why = "of an expression containing a window function in this context.'";
-            return Err(SqlError::window_invalid_window_func_alias_use(name, why));
+        if self.scopes[at].clause == "having clause" && find_window_function(&expr).is_some() {
+            let reason = "of an expression containing a window function in this context.'";
+            return Err(SqlError::window_invalid_window_func_alias_use(name, reason));
         }
-        // It means what it meant in the list.
+        // Bind the aliased expression in the scope of its own select list.
         let inner = self.scopes.split_off(at + 1);
-        let alias_use = std::mem::replace(&mut self.scopes[at].alias_use, AliasUse::No);
-        let seen = self.scopes[at].seen.len();
-        let value = self.expr(&expr)?;
-        self.scopes[at].seen.truncate(seen);
-        self.scopes[at].alias_use = alias_use;
+        let alias_use = std::mem::replace(&mut self.scopes[at].alias_lookup, AliasLookup::No);
+        let use_count = self.scopes[at].column_uses.len();
+        let value = self.bind_expr(&expr)?;
+        self.scopes[at].column_uses.truncate(use_count);
+        self.scopes[at].alias_lookup = alias_use;
         self.scopes.extend(inner);
         Ok(Some(value))
     }
 
-    /// In ON DUPLICATE KEY UPDATE: a column of the row that is there, or of the new row by its alias.
-    fn duplicate_column(&mut self, qualifier: &[String], name: &str) -> SqlResult<Option<Typed>> {
+    /// Resolves a name in ON DUPLICATE KEY UPDATE to a column of the existing row or, through its alias, of
+    /// the new row.
+    fn resolve_duplicate_key_column(
+        &mut self,
+        qualifier: &[String],
+        name: &str,
+    ) -> SqlResult<Option<TypedExpr>> {
         let Some(row) = &self.duplicate else { return Ok(None) };
         if !self.scope().tables.is_empty() {
             return Ok(None);
         }
-        let named = Expr::of(ExprKind::Column { qualifier: qualifier.to_vec(), name: name.to_owned() });
-        if let Some(place) = row.selected.iter().position(|(column, _)| *column == named) {
-            let (ty, place) = (row.selected[place].1.clone(), row.table.columns.len() + place);
-            let value = Typed::new(Sql::bound(Bind::New(place)), ty);
+        let named =
+            Expr::synthetic(ExprKind::Column { qualifier: qualifier.to_vec(), name: name.to_owned() });
+        if let Some(position) = row.selected.iter().position(|(column, _)| *column == named) {
+            let (ty, position) = (row.selected[position].1.clone(), row.table.columns.len() + position);
+            let value = TypedExpr::new(Sql::from_bind(BindSource::New(position)), ty);
             return Ok(Some(value.with_coercibility(Coercibility::Implicit)));
         }
-        let of_new = matches!((qualifier, &row.alias), ([q], Some(alias)) if q.eq_ignore_ascii_case(alias));
-        if of_new || qualifier.is_empty() {
+        let is_new_row =
+            matches!((qualifier, &row.alias), ([q], Some(alias)) if q.eq_ignore_ascii_case(alias));
+        if is_new_row || qualifier.is_empty() {
             let renamed = row.alias_columns.iter().position(|c| c.eq_ignore_ascii_case(name));
-            if let Some(place) = renamed.and_then(|n| row.insert_columns.get(n).copied()) {
-                return Ok(Some(self.duplicate_value(place, true)));
+            if let Some(position) = renamed.and_then(|n| row.insert_columns.get(n).copied()) {
+                return Ok(Some(self.duplicate_key_row_value(position, true)));
             }
         }
         let Some(ordinal) = row.table.column(name) else { return Ok(None) };
-        if of_new {
-            // It has no others than the statement names.
+        if is_new_row {
+            // The row alias exposes only the columns that the INSERT lists.
             let given = row.insert_columns.contains(&ordinal);
-            return Ok(given.then(|| self.duplicate_value(ordinal, true)));
+            return Ok(given.then(|| self.duplicate_key_row_value(ordinal, true)));
         }
         if qualifier.last().is_some_and(|q| *q != row.table.name) {
             return Ok(None);
         }
-        Ok(Some(self.duplicate_value(ordinal, false)))
+        Ok(Some(self.duplicate_key_row_value(ordinal, false)))
     }
 
-    /// A column of the old or of the new row.
-    pub(crate) fn duplicate_value(&mut self, ordinal: usize, new: bool) -> Typed {
-        let Some(row) = &self.duplicate else { return Typed::null(ColumnType::Null) };
-        self.accesses.column(self.accesses.inserted().as_ref(), &row.table.columns[ordinal].name);
+    /// Returns a column of the existing row or of the new row in ON DUPLICATE KEY UPDATE.
+    pub(crate) fn duplicate_key_row_value(&mut self, ordinal: usize, new: bool) -> TypedExpr {
+        let Some(row) = &self.duplicate else { return TypedExpr::null(ColumnType::Null) };
+        self.accesses
+            .record_column_read(self.accesses.insert_target().as_ref(), &row.table.columns[ordinal].name);
         if !new && let Some((_, value)) = row.assigned.iter().rev().find(|a| a.0 == ordinal) {
             return value.clone();
         }
-        let bind = if new { Bind::New(ordinal) } else { Bind::Old(ordinal) };
-        Typed::new(Sql::bound(bind), row.table.columns[ordinal].ty.clone())
+        let bind = if new { BindSource::New(ordinal) } else { BindSource::Old(ordinal) };
+        TypedExpr::new(Sql::from_bind(bind), row.table.columns[ordinal].ty.clone())
             .with_coercibility(Coercibility::Implicit)
     }
 
-    /// The text of an expression as the client wrote it.
-    pub(crate) fn written(&self, expr: &Expr) -> String {
+    /// Returns the text of an expression as the client wrote it.
+    pub(crate) fn source_text(&self, expr: &Expr) -> String {
         if let ExprKind::Function(call) = &expr.kind
             && call.name == "name_const"
             && let Some(Expr { kind: ExprKind::Str(name), .. }) = call.args.first()
@@ -502,11 +526,12 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// `information_schema` in any case of letters.
+/// Converts `information_schema` and `performance_schema` to lower case. Other database names are
+/// case-sensitive.
 pub(crate) fn canonical_database(name: &str) -> String {
-    for known in ["information_schema", "performance_schema"] {
-        if name.eq_ignore_ascii_case(known) {
-            return known.to_owned();
+    for system_database in ["information_schema", "performance_schema"] {
+        if name.eq_ignore_ascii_case(system_database) {
+            return system_database.to_owned();
         }
     }
     name.to_owned()

@@ -1,95 +1,103 @@
-//! CREATE EVENT, ALTER EVENT and DROP EVENT.
+//! Parsing and binding of CREATE EVENT and ALTER EVENT.
 
-use node_sql_catalog::accounts::Who;
-use node_sql_catalog::plan::{self, EventChange, EventSpec, Timing};
-use node_sql_catalog::schedule::Status;
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::event_schedule::EventStatus;
+use node_sql_catalog::plan::{self, EventChange, EventSpec, ScheduleSpec};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::ast::{Expr, Statement};
 use super::binder::Binder;
 use super::parser::Parser;
 
-/// When an event is to run.
+/// The ON SCHEDULE clause of an event.
 #[derive(Clone, Debug)]
-pub(crate) enum When {
+pub(crate) enum EventSchedule {
     At(Expr),
     Every { amount: Expr, unit: String, starts: Option<Expr>, ends: Option<Expr> },
 }
 
 impl Parser<'_> {
-    /// What follows CREATE EVENT, or ALTER EVENT.
-    pub(super) fn event(&mut self, create: bool, definer: Option<Who>) -> SqlResult<Statement> {
+    /// Parses the rest of CREATE EVENT or ALTER EVENT.
+    pub(super) fn parse_event(&mut self, create: bool, definer: Option<AccountName>) -> SqlResult<Statement> {
         let if_not_exists = create && self.skip_word("IF NOT EXISTS");
-        let mut event = Box::new(EventSpec { name: self.table_name()?, ..EventSpec::default() });
-        let (mut when, begin) = (None, self.start());
+        let mut event = Box::new(EventSpec { name: self.parse_table_name()?, ..EventSpec::default() });
+        let (mut schedule, begin) = (None, self.start());
         if create || self.is_word_at(1, "SCHEDULE") {
-            when = Some(self.following("ON SCHEDULE", Self::schedule)?);
+            schedule = Some(self.parse_after_keyword("ON SCHEDULE", Self::parse_schedule)?);
         }
         if self.skip_word("ON COMPLETION") {
             event.preserve = Some(!self.skip_word("NOT"));
             self.expect_word("PRESERVE")?;
         }
         if !create && self.skip_word("RENAME TO") {
-            event.rename = Some(self.table_name()?);
+            event.rename = Some(self.parse_table_name()?);
         }
-        event.status = self.one_of(&[
-            ("ENABLE", Status::Enabled),
-            ("DISABLE ON SLAVE", Status::Elsewhere),
-            ("DISABLE ON REPLICA", Status::Elsewhere),
-            ("DISABLE", Status::Disabled),
+        event.status = self.skip_one_of(&[
+            ("ENABLE", EventStatus::Enabled),
+            ("DISABLE ON SLAVE", EventStatus::DisabledOnReplica),
+            ("DISABLE ON REPLICA", EventStatus::DisabledOnReplica),
+            ("DISABLE", EventStatus::Disabled),
         ]);
-        event.comment = self.after("COMMENT", Self::comment)?;
+        event.comment = self.parse_if_keyword("COMMENT", Self::parse_comment)?;
         if create || self.is_word("DO") {
             self.expect_word("DO")?;
-            event.body = Some(self.rest_of_text()).filter(|body| !body.is_empty());
-            self.refuse_if(event.body.is_none())?;
+            event.body = Some(self.take_remaining_text()).filter(|body| !body.is_empty());
+            self.reject_if(event.body.is_none())?;
         }
-        self.refuse_if(self.start() == begin)?;
-        Ok(Statement::Event { event, create: create.then_some(if_not_exists), when, definer })
+        self.reject_if(self.start() == begin)?;
+        Ok(Statement::Event { event, create: create.then_some(if_not_exists), schedule, definer })
     }
 
-    fn schedule(&mut self) -> SqlResult<When> {
+    fn parse_schedule(&mut self) -> SqlResult<EventSchedule> {
         if self.skip_word("AT") {
-            return Ok(When::At(self.expr()?));
+            return Ok(EventSchedule::At(self.parse_expr()?));
         }
-        let (amount, unit) = (self.following("EVERY", Self::expr)?, self.unit()?);
+        let (amount, unit) =
+            (self.parse_after_keyword("EVERY", Self::parse_expr)?, self.parse_interval_unit()?);
         if unit.contains("MICROSECOND") {
             return Err(SqlError::unsupported("MICROSECOND"));
         }
-        let starts = self.after("STARTS", Self::expr)?;
-        Ok(When::Every { amount, unit, starts, ends: self.after("ENDS", Self::expr)? })
+        let starts = self.parse_if_keyword("STARTS", Self::parse_expr)?;
+        Ok(EventSchedule::Every {
+            amount,
+            unit,
+            starts,
+            ends: self.parse_if_keyword("ENDS", Self::parse_expr)?,
+        })
     }
 }
 
 impl Binder<'_> {
-    pub(super) fn event(
+    pub(super) fn bind_event(
         &mut self,
         mut event: EventSpec,
         create: Option<bool>,
-        when: Option<When>,
-        definer: Option<Who>,
+        schedule: Option<EventSchedule>,
+        definer: Option<AccountName>,
     ) -> SqlResult<plan::Statement> {
         for name in [&mut event.name].into_iter().chain(&mut event.rename) {
-            self.settle(&mut name.database)?;
-            self.known_database(&name.database)?;
+            self.fill_default_database(&mut name.database)?;
+            self.require_database(&name.database)?;
         }
         let sql_mode = self.ctx.session.variables.sql_mode();
         if let Some(body) = &event.body {
             super::parse_program(body, sql_mode, None, &[], super::ProgramKind::Procedure)?;
         }
-        let timing = match when {
+        let timing = match schedule {
             None => None,
-            Some(When::At(at)) => Some(Timing::At(self.value_query(&at)?)),
-            Some(When::Every { amount, unit, starts, ends }) => Some(Timing::Every {
-                amount: self.value_query(&amount)?,
+            Some(EventSchedule::At(at)) => Some(ScheduleSpec::At(self.plan_value_query(&at)?)),
+            Some(EventSchedule::Every { amount, unit, starts, ends }) => Some(ScheduleSpec::Every {
+                amount: self.plan_value_query(&amount)?,
                 unit,
-                starts: starts.map(|it| self.value_query(&it)).transpose()?,
-                ends: ends.map(|it| self.value_query(&it)).transpose()?,
+                starts: starts.map(|it| self.plan_value_query(&it)).transpose()?,
+                ends: ends.map(|it| self.plan_value_query(&it)).transpose()?,
             }),
         };
         self.cacheable = false;
-        let (made_with, definer) = (self.made_with(&event.name.database)?, self.definer_of(definer)?);
-        let event = EventSpec { made_with, definer, sql_mode: sql_mode.to_owned(), ..event };
+        let (made_with, definer) =
+            (self.creation_charsets(&event.name.database)?, self.resolve_definer(definer)?);
+        let event =
+            EventSpec { creation_context: made_with, definer, sql_mode: sql_mode.to_owned(), ..event };
         Ok(plan::Statement::Event(Box::new(EventChange { create, timing, event })))
     }
 }

@@ -1,27 +1,27 @@
-//! Expressions: from MySQL's to typed ones.
+//! Binds syntax tree expressions to typed expressions.
 
 mod casts;
 mod operators;
 
-use node_sql_catalog::catalog::{ColumnDef, Default};
-use node_sql_catalog::plan::Scope as VariableScope;
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault};
+use node_sql_catalog::plan::VariableScope;
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::{self, ZeroDates};
+use node_sql_types::temporal::{self, AllowedZeroDates};
 use node_sql_types::types::{ColumnType, IntKind, LobKind, Value, flags};
 
-use super::ast::{BinaryOp, Body, Expr, ExprKind, Limit, Query};
+use super::ast::{BinaryOp, Expr, ExprKind, Limit, Query, QueryBody};
 use super::binder::Binder;
-use super::forms::integer_literal;
-use super::results;
-use super::select::Wanted;
+use super::coerce::integer_literal;
+use super::result_types;
+use super::select::SelectOptions;
 use super::sql::{Sql, quote_text, sql};
-use super::typed::{Digits, Node, Typed, coercibility_of};
-use super::typing::{Class, class, decimal, double_with, fsp, varchar};
-pub(crate) use operators::quotient_digits;
+use super::type_rules::{TypeClass, decimal, double_with_scale, fsp, type_class, varchar};
+use super::typed_expr::{DecimalScale, TypedExpr, TypedNode, column_coercibility};
+pub(crate) use operators::quotient_scale;
 
-/// Longest expression in SQLite's SQL.
+/// The maximum length of the SQLite SQL generated for one expression.
 const SQL_BYTES_MAX: usize = 16 << 20;
 
 const ARRAY_OUTSIDE_OF_INDEX: &str = "Use of CAST( .. AS .. ARRAY) outside of functional index in CREATE(non-SELECT)/ALTER TABLE or in general expressions";
@@ -36,140 +36,151 @@ fn type_of_number(value: &Value) -> Option<ColumnType> {
 }
 
 impl Binder<'_> {
-    /// An expression of one column.
-    pub(crate) fn expr(&mut self, expr: &Expr) -> SqlResult<Typed> {
-        if let Some(column) = self.indexed_column(expr) {
+    /// Binds a scalar expression.
+    pub(crate) fn bind_expr(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+        if let Some(column) = self.functional_index_column(expr) {
             return Ok(column);
         }
-        // What rows are still grouped by is what it was, with all that stands in it.
-        let whole = self.rolled.as_ref().is_some_and(|rolled| rolled.kept.contains(expr));
-        let rolled = if whole { self.rolled.take() } else { None };
+        // A term that this ROLLUP level still groups by keeps its value, even if it contains rolled-up
+        // columns.
+        let is_grouping_term = self.rollup.as_ref().is_some_and(|rolled| rolled.grouped.contains(expr));
+        let rolled = if is_grouping_term { self.rollup.take() } else { None };
         let operands = std::mem::take(&mut self.operands);
-        let value = self.in_steps(expr, |binder| binder.expression(expr));
-        let own = std::mem::replace(&mut self.operands, operands);
-        if whole {
-            self.rolled = rolled;
+        let value = self.bind_in_segments(expr, |binder| binder.bind_expr_kind(expr));
+        let own_operands = std::mem::replace(&mut self.operands, operands);
+        if is_grouping_term {
+            self.rollup = rolled;
         }
         let mut value = value?;
-        results::settle(expr, &mut value, &own, self.ctx.session.variables.strict());
-        value.constant = results::is_constant(expr, &own);
-        self.operands.push(value.operand_facts());
-        // Some operands are needed twice, and so are those within them.
-        if value.sql().bytes() > SQL_BYTES_MAX {
+        result_types::infer_result_properties(
+            expr,
+            &mut value,
+            &own_operands,
+            self.ctx.session.variables.is_strict(),
+        );
+        value.constant = result_types::is_constant(expr, &own_operands);
+        self.operands.push(value.operand_properties());
+        // Some operands are emitted twice, so nesting can make the SQL grow exponentially.
+        if value.sql().estimated_len() > SQL_BYTES_MAX {
             return Err(SqlError::nested_too_deeply());
         }
-        if self.in_aggregate || !self.is_rolled(expr, &value) {
+        if self.in_aggregate || !self.is_rolled_up(expr, &value) {
             return Ok(value);
         }
-        Ok(Typed { nullable: true, ..value.written_as(Sql::null()) })
+        Ok(TypedExpr { nullable: true, ..value.with_sql(Sql::null()) })
     }
 
-    /// The column of an index on just this expression. Of results it would tell the client a name that nobody knows.
-    fn indexed_column(&mut self, expr: &Expr) -> Option<Typed> {
-        if self.indexed.is_empty() || self.scope().place == "field list" {
+    /// Returns the hidden column of a functional index on exactly this expression. Not used in the select
+    /// list, where the client would see the hidden column's name.
+    fn functional_index_column(&mut self, expr: &Expr) -> Option<TypedExpr> {
+        if self.indexed_expressions.is_empty() || self.scope().clause == "field list" {
             return None;
         }
-        let found = self.indexed.iter().find(|(indexed, ..)| indexed == expr);
+        let found = self.indexed_expressions.iter().find(|(indexed, ..)| indexed == expr);
         let (alias, name) = found.map(|(_, alias, name)| (alias.clone(), name.clone()))?;
-        // Its table may be out of reach here.
-        self.resolve(&[alias], &name).ok()
+        // The index's table may not be in scope here.
+        self.resolve_column(&[alias], &name).ok()
     }
 
-    /// Whether a ROLLUP has put rows with different values of this together.
-    pub(crate) fn is_rolled(&self, expr: &Expr, value: &Typed) -> bool {
-        let same = |(term, sql): &(Expr, Sql)| term == expr || (value.is_stored() && *sql == value.sql());
-        self.rolled.as_ref().is_some_and(|rolled| rolled.gone.iter().any(same))
+    /// Returns whether the expression is a GROUP BY term that is NULL at the current ROLLUP level.
+    pub(crate) fn is_rolled_up(&self, expr: &Expr, value: &TypedExpr) -> bool {
+        let same =
+            |(term, sql): &(Expr, Sql)| term == expr || (value.is_table_column() && *sql == value.sql());
+        self.rollup.as_ref().is_some_and(|rolled| rolled.rolled_up.iter().any(same))
     }
 
-    fn parameter(&self, number: usize) -> Typed {
-        Typed::of(Node::Parameter(number), varchar(255, self.collation))
+    fn untyped_parameter(&self, number: usize) -> TypedExpr {
+        TypedExpr::from_node(TypedNode::Parameter(number), varchar(255, self.collation))
     }
 
-    /// A parameter that nothing beside it says a type for: it has that of its value.
-    fn free_parameter(&mut self, number: usize) -> Typed {
+    /// Binds a parameter whose type cannot be inferred from its context, using the type of its current value.
+    fn parameter_typed_by_value(&mut self, number: usize) -> TypedExpr {
         self.typed_by_parameters = true;
         let ty = match self.ctx.parameters.get(number) {
             Some(Value::Null) => Some(ColumnType::Null),
-            given => given.and_then(type_of_number),
+            value_given => value_given.and_then(type_of_number),
         };
         match ty {
-            Some(ty) => Typed::of(Node::Parameter(number), ty),
-            None => self.parameter(number),
+            Some(ty) => TypedExpr::from_node(TypedNode::Parameter(number), ty),
+            None => self.untyped_parameter(number),
         }
     }
 
-    /// An operand of something that reads a parameter as what stands beside it.
-    pub(crate) fn operand(&mut self, expr: &Expr) -> SqlResult<Typed> {
+    /// Binds an operand. A parameter stays untyped, so that it can take the type of the other operand.
+    pub(crate) fn bind_operand(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
         match expr.kind {
-            ExprKind::Param(number) => Ok(self.parameter(number)),
-            _ => self.expr(expr),
+            ExprKind::Param(number) => Ok(self.untyped_parameter(number)),
+            _ => self.bind_expr(expr),
         }
     }
 
-    /// The same, where a parameter may stand beside others only.
-    pub(crate) fn operand_beside(&mut self, expr: &Expr, others: &[&Expr]) -> SqlResult<Typed> {
+    /// Binds an operand of a comparison. If all other operands are parameters, a parameter takes the type of
+    /// its value.
+    pub(crate) fn bind_comparison_operand(&mut self, expr: &Expr, others: &[&Expr]) -> SqlResult<TypedExpr> {
         match others.iter().all(|other| matches!(other.kind, ExprKind::Param(_))) {
-            true => self.expr(expr),
-            false => self.operand(expr),
+            true => self.bind_expr(expr),
+            false => self.bind_operand(expr),
         }
     }
 
-    fn expression(&mut self, expr: &Expr) -> SqlResult<Typed> {
-        let truth = |sql: Sql| Typed::new(sql, ColumnType::BIGINT).not_null();
+    fn bind_expr_kind(&mut self, expr: &Expr) -> SqlResult<TypedExpr> {
+        let boolean = |sql: Sql| TypedExpr::new(sql, ColumnType::BIGINT).not_null();
         match &expr.kind {
-            ExprKind::Null => Ok(Typed::literal(Value::Null, ColumnType::Null)),
+            ExprKind::Null => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
             ExprKind::Bool(value) => Ok(integer_literal(u64::from(*value))),
             ExprKind::Int(value) => Ok(integer_literal(*value)),
             ExprKind::Decimal(digits) => Ok(decimal_literal(digits)),
-            ExprKind::Double(value) => Ok(Typed::literal(Value::Double(*value), ColumnType::DOUBLE)),
+            ExprKind::Double(value) => Ok(TypedExpr::literal(Value::Double(*value), ColumnType::DOUBLE)),
             ExprKind::Str(text) => {
                 let ty = varchar(text.chars().count() as u32, self.collation);
-                Ok(Typed::literal(Value::Text(text.clone()), ty))
+                Ok(TypedExpr::literal(Value::Text(text.clone()), ty))
             }
             ExprKind::Bytes(bytes) => {
                 let ty = ColumnType::VarBinary(bytes.len() as u32);
-                Ok(Typed::literal(Value::Bytes(bytes.clone()), ty))
+                Ok(TypedExpr::literal(Value::Bytes(bytes.clone()), ty))
             }
             ExprKind::Temporal(ty, text) => {
-                let local = self.local_text(text);
+                let local = self.shift_to_session_time_zone(text);
                 temporal_literal(ty, &local, self.zero_dates())
             }
-            ExprKind::Param(number) => Ok(self.free_parameter(*number)),
-            kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.fields.is_empty() => {
-                match (self.field(kind), kind) {
-                    (Some(field), _) => Ok(self.parameter(field)),
+            ExprKind::Param(number) => Ok(self.parameter_typed_by_value(*number)),
+            kind @ (ExprKind::UserVar(_) | ExprKind::Column { .. }) if !self.load_data_fields.is_empty() => {
+                match (self.load_data_field_index(kind), kind) {
+                    (Some(field), _) => Ok(self.untyped_parameter(field)),
                     (None, ExprKind::Column { name, .. }) => {
                         Err(SqlError::unknown_column(name, "field list"))
                     }
-                    (None, ExprKind::UserVar(name)) => Ok(self.user_variable(name)),
-                    _ => Err(SqlError::internal("no name")),
+                    (None, ExprKind::UserVar(name)) => Ok(self.bind_user_variable(name)),
+                    _ => Err(SqlError::internal(
+                        "a LOAD DATA field reference is neither a column nor a user variable",
+                    )),
                 }
             }
-            ExprKind::Column { qualifier, name } => self.resolve(qualifier, name),
-            ExprKind::UserVar(name) => Ok(self.user_variable(name)),
+            ExprKind::Column { qualifier, name } => self.resolve_column(qualifier, name),
+            ExprKind::UserVar(name) => Ok(self.bind_user_variable(name)),
             ExprKind::Assign(name, value) => {
-                let value = self.expr(value)?;
+                let value = self.bind_expr(value)?;
                 self.cacheable = false;
-                let decimal = u8::from(class(&value.ty) == Class::Decimal);
+                let decimal = u8::from(type_class(&value.ty) == TypeClass::Decimal);
                 let sql = sql!(
                     "set_user_variable({},{},{}{})",
                     quote_text(name),
                     value.sql(),
                     decimal,
-                    self.use_variable(name)
+                    self.record_variable_use(name)
                 );
-                Ok(Typed::new(sql, value.ty))
+                Ok(TypedExpr::new(sql, value.ty))
             }
-            ExprKind::SysVar(scope, name) => self.system_variable(*scope, name),
+            ExprKind::SysVar(scope, name) => self.bind_system_variable(*scope, name),
             ExprKind::Not(inner) => {
-                Ok(Typed::new(sql!("(NOT {})", self.condition(inner)?), ColumnType::BIGINT))
+                Ok(TypedExpr::new(sql!("(NOT {})", self.bind_condition(inner)?), ColumnType::BIGINT))
             }
-            ExprKind::Negate(inner) => self.negate(inner),
-            ExprKind::BitNot(inner) => self.bit_not(inner),
-            ExprKind::Binary(op, left, right) => self.binary(*op, left, right),
+            ExprKind::Negate(inner) => self.bind_negate(inner),
+            ExprKind::BitNot(inner) => self.bind_bit_not(inner),
+            ExprKind::Binary(op, left, right) => self.bind_binary_op(*op, left, right),
             ExprKind::IsNull(inner, not) => {
                 let test = if *not { "IS NOT NULL" } else { "IS NULL" };
-                Ok(truth(sql!("({} {})", self.expr(inner)?.sql(), test)))
+                Ok(boolean(sql!("({} {})", self.bind_expr(inner)?.sql(), test)))
             }
             ExprKind::IsBool(inner, value, not) => {
                 let test = match value {
@@ -178,60 +189,62 @@ impl Binder<'_> {
                     None => "NULL",
                 };
                 let not = if *not { "NOT " } else { "" };
-                Ok(truth(sql!("({} IS {}{})", self.condition(inner)?, not, test)))
+                Ok(boolean(sql!("({} IS {}{})", self.bind_condition(inner)?, not, test)))
             }
-            ExprKind::In(value, items, not) => self.in_list(value, items, *not),
-            ExprKind::InQuery(value, query, not) => self.in_query(value, query, *not),
-            ExprKind::Quantified(op, value, all, query) => self.quantified(*op, value, *all, query),
-            ExprKind::Between(value, low, high, not) => self.between(value, low, high, *not),
+            ExprKind::In(value, items, not) => self.bind_in_list(value, items, *not),
+            ExprKind::InQuery(value, query, not) => self.bind_in_subquery(value, query, *not),
+            ExprKind::Quantified(op, value, all, query) => self.bind_quantified(*op, value, *all, query),
+            ExprKind::Between(value, low, high, not) => self.bind_between(value, low, high, *not),
             ExprKind::Like { value, pattern, escape, not } => {
-                self.like(value, pattern, escape.as_deref(), *not)
+                self.bind_like(value, pattern, escape.as_deref(), *not)
             }
-            ExprKind::Regexp(value, pattern, not) => self.regexp(value, pattern, *not),
+            ExprKind::Regexp(value, pattern, not) => self.bind_regexp(value, pattern, *not),
             ExprKind::Case { operand, whens, otherwise } => {
                 let whens = whens.iter().map(|(when, then)| (when, then));
-                self.case(operand.as_deref(), whens, otherwise.as_deref())
+                self.bind_case(operand.as_deref(), whens, otherwise.as_deref())
             }
-            ExprKind::Cast(inner, ty) => self.cast_to(inner, ty),
+            ExprKind::Cast(inner, ty) => self.bind_cast(inner, ty),
             ExprKind::CastArray(..) => Err(SqlError::unsupported(ARRAY_OUTSIDE_OF_INDEX)),
-            ExprKind::Using(inner, charset) => self.using(inner, charset),
-            ExprKind::Introduced(inner, charset) => self.introduced(inner, charset),
-            ExprKind::Collate(inner, name) => self.collate(inner, name),
-            ExprKind::Function(call) => self.call(call),
-            ExprKind::DateAdd(base, interval, minus) => self.date_add(base, interval, *minus),
-            ExprKind::Exists(query) => Ok(truth(sql!("(EXISTS ({}))", self.subquery(query)?.sql))),
-            ExprKind::Subquery(query) => self.value_of_query(query),
+            ExprKind::Using(inner, charset) => self.bind_convert_using(inner, charset),
+            ExprKind::Introduced(inner, charset) => self.bind_introducer(inner, charset),
+            ExprKind::Collate(inner, name) => self.bind_collate(inner, name),
+            ExprKind::Function(call) => self.bind_call(call),
+            ExprKind::DateAdd(base, interval, minus) => self.bind_date_add(base, interval, *minus),
+            ExprKind::Exists(query) => Ok(boolean(sql!("(EXISTS ({}))", self.bind_subquery(query)?.sql))),
+            ExprKind::Subquery(query) => self.bind_scalar_subquery(query),
             ExprKind::Row(_) => Err(SqlError::operand_columns(1)),
-            ExprKind::Match(columns, against, mode) => self.match_rank(columns, against, *mode),
+            ExprKind::Match(columns, against, mode) => self.bind_match_relevance(columns, against, *mode),
             ExprKind::Values(name) => {
                 let ordinal = self.duplicate.as_ref().and_then(|d| d.table.column(name));
                 match ordinal {
-                    Some(ordinal) => Ok(self.duplicate_value(ordinal, true)),
+                    Some(ordinal) => Ok(self.duplicate_key_row_value(ordinal, true)),
                     None if self.duplicate.is_some() => Err(SqlError::unknown_column(name, "field list")),
-                    None => Ok(Typed::literal(Value::Null, ColumnType::Null)),
+                    None => Ok(TypedExpr::literal(Value::Null, ColumnType::Null)),
                 }
             }
-            ExprKind::Default(Some(name)) => self.default_of(name),
+            ExprKind::Default(Some(name)) => self.bind_default_function(name),
             ExprKind::Default(None) => Err(SqlError::misplaced_default()),
         }
     }
 
-    /// A subquery that stands for a value.
-    fn value_of_query(&mut self, query: &Query) -> SqlResult<Typed> {
-        let plain = query.with.queries.is_empty() && matches!(query.body, Body::Select(_));
-        let selected =
-            self.subquery_for(query, Wanted { all_digits: plain, scalar: true, ..Wanted::default() })?;
+    fn bind_scalar_subquery(&mut self, query: &Query) -> SqlResult<TypedExpr> {
+        let plain = query.with.queries.is_empty() && matches!(query.body, QueryBody::Select(_));
+        let selected = self.bind_subquery_with_options(
+            query,
+            SelectOptions { unrounded: plain, scalar: true, ..SelectOptions::default() },
+        )?;
         let [column] = selected.columns.as_slice() else { return Err(SqlError::operand_columns(1)) };
-        let sql = match gives_one_row(query, selected.one_row) {
+        let sql = match returns_at_most_one_row(query, selected.single_row) {
             true => sql!("({})", selected.sql),
-            // SQLite would take the first.
+            // SQLite would silently use the first row, whereas MySQL raises an error.
             false => sql!("(SELECT only_row(c0) FROM ({}))", selected.sql),
         };
-        // Without a table it is as good as what stands in it.
-        let bare = matches!(&query.body, Body::Select(select) if select.from.is_none());
-        let mut value = Typed::of(Node::Query { sql, reads: !bare }, column.ty.clone());
-        if selected.all_digits {
-            value = value.with_more_digits();
+        // A subquery without FROM behaves like its select item.
+        let bare = matches!(&query.body, QueryBody::Select(select) if select.from.is_none());
+        let mut value =
+            TypedExpr::from_node(TypedNode::Subquery { sql, reads_tables: !bare }, column.ty.clone());
+        if selected.unrounded {
+            value = value.with_extended_scale();
         }
         value.nullable = !bare || column.flags & flags::NOT_NULL == 0;
         value.stored_type = match column.ty {
@@ -242,19 +255,20 @@ impl Binder<'_> {
             }
             _ => column.stored_type.clone(),
         };
-        Ok(value.with_coercibility(coercibility_of(column)))
+        Ok(value.with_coercibility(column_coercibility(column)))
     }
 
-    /// A condition on rows, or one of several that all have to hold.
-    pub(crate) fn filter(&mut self, expr: &Expr) -> SqlResult<Sql> {
+    /// Binds a WHERE or ON condition, or one of its conjuncts.
+    pub(crate) fn bind_filter(&mut self, expr: &Expr) -> SqlResult<Sql> {
         match &expr.kind {
             ExprKind::Binary(BinaryOp::And, left, right) => {
-                Ok(sql!("({} AND {})", self.filter(left)?, self.filter(right)?))
+                Ok(sql!("({} AND {})", self.bind_filter(left)?, self.bind_filter(right)?))
             }
-            // `0000-00-00` is found as NULL where there is no NULL.
+            // In a NOT NULL date column, IS NULL matches `0000-00-00`.
             ExprKind::IsNull(inner, false) => {
-                let value = self.expr(inner)?;
-                let never_null = value.stored().is_some_and(|column| column.flags & flags::NOT_NULL != 0);
+                let value = self.bind_expr(inner)?;
+                let never_null =
+                    value.table_column().is_some_and(|column| column.flags & flags::NOT_NULL != 0);
                 Ok(match value.ty {
                     ColumnType::Date | ColumnType::DateTime(_) if never_null => {
                         sql!("({} IS NULL OR {} < '0000-00-01')", value.sql(), value.sql())
@@ -262,146 +276,152 @@ impl Binder<'_> {
                     _ => sql!("({} IS NULL)", value.sql()),
                 })
             }
-            _ => self.condition(expr),
+            _ => self.bind_condition(expr),
         }
     }
 
-    /// An expression used as a truth value.
-    pub(crate) fn condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        match self.match_condition(expr)? {
+    /// Binds an expression that is used as a boolean.
+    pub(crate) fn bind_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
+        match self.bind_match_condition(expr)? {
             Some(found) => Ok(found),
-            None => Ok(self.expr(expr)?.truth()),
+            None => Ok(self.bind_expr(expr)?.as_boolean()),
         }
     }
 
-    /// The same in IF and CASE, where a document is what it is as a number.
-    pub(crate) fn test(&mut self, expr: &Expr) -> SqlResult<Sql> {
-        if let Some(found) = self.match_condition(expr)? {
+    /// Binds the condition of IF or CASE, where JSON is converted to a number first.
+    pub(crate) fn bind_branch_condition(&mut self, expr: &Expr) -> SqlResult<Sql> {
+        if let Some(found) = self.bind_match_condition(expr)? {
             return Ok(found);
         }
-        let value = self.expr(expr)?;
-        Ok(if value.ty == ColumnType::Json { value.number().truth() } else { value.truth() })
+        let value = self.bind_expr(expr)?;
+        Ok(if value.ty == ColumnType::Json { value.as_number().as_boolean() } else { value.as_boolean() })
     }
 
-    fn user_variable(&mut self, name: &str) -> Typed {
-        // Its type is that of its present value, so the translation holds for this time only.
+    fn bind_user_variable(&mut self, name: &str) -> TypedExpr {
+        // A user variable has the type of its current value, so the plan cannot be cached.
         self.cacheable = false;
-        let sql = sql!("user_variable({}{})", quote_text(name), self.use_variable(name));
+        let sql = sql!("user_variable({}{})", quote_text(name), self.record_variable_use(name));
         if self.ctx.session.decimal_variables.contains(name) {
-            // With as many digits as there may be, of which it shows those that it has.
-            return Typed { digits: Digits::Own, ..Typed::new(sql, decimal(65, 30)) };
+            // The type is the widest DECIMAL, but the value is displayed with its own scale.
+            return TypedExpr { digits: DecimalScale::Dynamic, ..TypedExpr::new(sql, decimal(65, 30)) };
         }
         let value = self.ctx.session.user_variables.get(name);
         let ty = value.and_then(type_of_number).unwrap_or(match value {
             Some(Value::Bytes(_)) => ColumnType::Blob(LobKind::Long),
             _ => ColumnType::Text { kind: LobKind::Long, collation: self.collation },
         });
-        Typed::new(sql, ty).with_coercibility(Coercibility::Implicit)
+        TypedExpr::new(sql, ty).with_coercibility(Coercibility::Implicit)
     }
 
-    fn system_variable(&mut self, scope: Option<VariableScope>, name: &str) -> SqlResult<Typed> {
+    fn bind_system_variable(&mut self, scope: Option<VariableScope>, name: &str) -> SqlResult<TypedExpr> {
         let variables = &self.ctx.session.variables;
         let value = match scope {
             Some(VariableScope::Global) => variables.get_global(name)?,
-            Some(VariableScope::Session) => variables.get_own(name)?,
+            Some(VariableScope::Session) => variables.get_session(name)?,
             None => variables.get(name)?,
         };
         let ty = match value {
-            Value::Int(_) if variables.has_sign(name)? => ColumnType::BIGINT,
+            Value::Int(_) if variables.is_signed(name)? => ColumnType::BIGINT,
             Value::Int(_) | Value::UInt(_) => ColumnType::BIGINT_UNSIGNED,
-            Value::Double(_) => double_with(Some(6)),
-            _ => varchar(512, Collation::of_system()),
+            Value::Double(_) => double_with_scale(Some(6)),
+            _ => varchar(512, Collation::system()),
         };
         let scope = if scope == Some(VariableScope::Global) { "global" } else { "session" };
         let sql = sql!("system_variable('{}',{})", scope, quote_text(name));
-        Ok(Typed::new(sql, ty).with_coercibility(Coercibility::Sysconst))
+        Ok(TypedExpr::new(sql, ty).with_coercibility(Coercibility::Sysconst))
     }
 
-    fn default_of(&mut self, name: &str) -> SqlResult<Typed> {
-        let value = self.resolve(&[], name)?;
+    fn bind_default_function(&mut self, name: &str) -> SqlResult<TypedExpr> {
+        let value = self.resolve_column(&[], name)?;
         let tables = self.scopes.iter().rev().flat_map(|s| &s.tables).filter_map(|t| t.table.as_ref());
         let mut tables = tables.chain(self.duplicate.as_ref().map(|row| &row.table));
         let Some(column) = tables.find_map(|t| Some(t.columns[t.column(name)?].clone())) else {
             return Err(SqlError::no_default(name));
         };
-        if matches!(column.default, Some(Default::Expression(_))) {
+        if matches!(column.default, Some(ColumnDefault::Expression(_))) {
             return Err(SqlError::default_as_val_generated());
         }
-        self.default_value(&column, &value.ty)
+        self.bind_column_default(&column, &value.ty)
     }
 
-    /// The default of a column as an expression.
-    pub(crate) fn default_value(&mut self, column: &ColumnDef, ty: &ColumnType) -> SqlResult<Typed> {
+    /// Binds a column's default value as an expression.
+    pub(crate) fn bind_column_default(
+        &mut self,
+        column: &ColumnDef,
+        ty: &ColumnType,
+    ) -> SqlResult<TypedExpr> {
         match &column.default {
             None => Err(SqlError::no_default(&column.name)),
-            Some(Default::Null) => Ok(Typed::literal(Value::Null, ty.clone())),
-            Some(Default::Literal(text)) => {
-                let literal = Typed::literal(Value::Text(text.clone()), varchar(16_383, self.collation));
+            Some(ColumnDefault::Null) => Ok(TypedExpr::literal(Value::Null, ty.clone())),
+            Some(ColumnDefault::Literal(text)) => {
+                let literal = TypedExpr::literal(Value::Text(text.clone()), varchar(16_383, self.collation));
                 let target = match ty {
                     ColumnType::Int { .. } | ColumnType::Bit(_) => &ColumnType::BIGINT,
                     other => other,
                 };
-                Ok(if class(ty) == Class::Text { literal } else { literal.cast(target) })
+                Ok(if type_class(ty) == TypeClass::Text { literal } else { literal.cast(target) })
             }
-            Some(Default::CurrentTimestamp) => {
-                Ok(Typed::new(sql!("my_now({})", fsp(ty)), ColumnType::DateTime(fsp(ty))))
+            Some(ColumnDefault::CurrentTimestamp) => {
+                Ok(TypedExpr::new(sql!("my_now({})", fsp(ty)), ColumnType::DateTime(fsp(ty))))
             }
-            Some(Default::Expression(text)) => {
+            Some(ColumnDefault::Expression(text)) => {
                 let expr = super::parse_expression_text(text)?;
-                self.expr(&expr)
+                self.bind_expr(&expr)
             }
         }
     }
 }
 
-/// Whether a query cannot give several rows. `select`: what its SELECT says of itself.
-fn gives_one_row(query: &Query, select: bool) -> bool {
+/// Returns whether a query cannot return several rows. `select` is whether its SELECT is known to return one
+/// row.
+fn returns_at_most_one_row(query: &Query, select: bool) -> bool {
     let limited = |limit: &Limit| matches!(limit.count.kind, ExprKind::Int(0 | 1));
     if query.limit.as_ref().is_some_and(limited) {
         return true;
     }
     match &query.body {
-        Body::Select(_) => select,
-        Body::Nested(query) => gives_one_row(query, select),
-        Body::Values(rows) => rows.len() == 1,
-        Body::Set { .. } => false,
+        QueryBody::Select(_) => select,
+        QueryBody::Nested(query) => returns_at_most_one_row(query, select),
+        QueryBody::Values(rows) => rows.len() == 1,
+        QueryBody::Set { .. } => false,
     }
 }
 
-fn decimal_literal(digits: &str) -> Typed {
-    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let whole = whole.trim_start_matches('0');
+fn decimal_literal(digits: &str) -> TypedExpr {
+    let (integer_part, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let integer_part = integer_part.trim_start_matches('0');
     let scale = fraction.len().min(30);
-    let shown = if whole.is_empty() { "0" } else { whole };
+    let shown = if integer_part.is_empty() { "0" } else { integer_part };
     let text = if scale == 0 { shown.to_owned() } else { format!("{shown}.{}", &fraction[..scale]) };
-    let ty = decimal((whole.len() + scale).max(1) as u32, scale as u32);
-    Typed::literal(Value::Text(text), ty)
+    let ty = decimal((integer_part.len() + scale).max(1) as u32, scale as u32);
+    TypedExpr::literal(Value::Text(text), ty)
 }
 
-pub(super) fn temporal_literal(ty: &ColumnType, text: &str, zeros: ZeroDates) -> SqlResult<Typed> {
-    let wrong = |kind: &str| SqlError::new(1525, format!("Incorrect {kind} value: '{text}'"));
+pub(super) fn temporal_literal(ty: &ColumnType, text: &str, zeros: AllowedZeroDates) -> SqlResult<TypedExpr> {
+    let invalid = |kind: &str| SqlError::new(1525, format!("Incorrect {kind} value: '{text}'"));
     let date = |kind: &str| {
         let parsed = temporal::parse_datetime(text).or_else(|| temporal::parse_zero_date(text, zeros));
-        parsed.ok_or_else(|| wrong(kind))
+        parsed.ok_or_else(|| invalid(kind))
     };
-    // `2024-01-01 10:00:00` is no DATE and no TIME, and `2024-01-01` no TIMESTAMP.
+    // `2024-01-01 10:00:00` is not a valid DATE or TIME literal, and `2024-01-01` is not a valid TIMESTAMP
+    // literal.
     let numbers = text.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty());
-    let timed = match numbers.clone().count() {
+    let has_time = match numbers.clone().count() {
         1 => numbers.map(str::len).sum::<usize>() > 8,
         count => count > 3,
     };
     let canonical = match ty {
-        ColumnType::Date if timed => return Err(wrong("DATE")),
-        ColumnType::Date => date("DATE")?.date_text(),
-        ColumnType::Time(_) if timed && text.trim().get(1..).is_some_and(|rest| rest.contains('-')) => {
-            return Err(wrong("TIME"));
+        ColumnType::Date if has_time => return Err(invalid("DATE")),
+        ColumnType::Date => date("DATE")?.format_date(),
+        ColumnType::Time(_) if has_time && text.trim().get(1..).is_some_and(|rest| rest.contains('-')) => {
+            return Err(invalid("TIME"));
         }
         ColumnType::Time(digits) => {
             let time = temporal::parse_time(text).filter(|time| time.abs() <= temporal::MAX_TIME_MICROS);
-            temporal::time_text(time.ok_or_else(|| wrong("TIME"))?, *digits)
+            temporal::format_time(time.ok_or_else(|| invalid("TIME"))?, *digits)
         }
-        _ if !timed => return Err(wrong("DATETIME")),
-        other => date("DATETIME")?.text(fsp(other)),
+        _ if !has_time => return Err(invalid("DATETIME")),
+        other => date("DATETIME")?.format(fsp(other)),
     };
-    Ok(Typed::literal(Value::Text(canonical), ty.clone()))
+    Ok(TypedExpr::literal(Value::Text(canonical), ty.clone()))
 }

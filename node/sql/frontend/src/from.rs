@@ -1,109 +1,121 @@
-//! FROM: tables, joins, derived tables.
+//! Binding of the FROM clause: tables, views, joins and derived tables.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::Who;
+use node_sql_catalog::accounts::AccountName;
 use node_sql_catalog::catalog::{IndexDef, TableDef, View};
-use node_sql_catalog::plan::{Access, ShownTable};
-use node_sql_functions::JsonRows;
+use node_sql_catalog::plan::{ExplainTable, TableAccess};
+use node_sql_functions::JsonTableSpec;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::aggregates::has_aggregate;
 use super::ast::{
-    BinaryOp, Body, Expr, ExprKind, IndexHint, Item, JoinCondition, JoinKind, Locking, Name, Query,
-    Statement, TableRef, Taken,
+    BinaryOp, Expr, ExprKind, IndexHint, JoinCondition, JoinKind, LockWaitPolicy, LockingClause,
+    QualifiedName, Query, QueryBody, SelectListItem, Statement, TableRef,
 };
-use super::binder::{Binder, ChangedTable};
-use super::columns::rename;
+use super::binder::{Binder, TargetTable};
+use super::columns::apply_column_names;
 use super::lexer::LexMode;
-use super::privileges::{Accesses, Usage};
-use super::scope::{AliasUse, Base, Scope, ScopeTable, Source};
-use super::select::{Selected, Wanted};
+use super::privileges::{AccessSet, TableUsage};
+use super::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeTable};
+use super::select::{BoundQuery, SelectOptions};
 use super::sql::{Sql, sql};
-use super::typed::Typed;
-use super::typing::{Class, class};
-use super::views::invalid_view;
+use super::type_rules::{TypeClass, type_class};
+use super::typed_expr::TypedExpr;
+use super::views::invalid_view_error;
 use super::{parse_expression_text, parser};
 
-/// Views within views at most.
-const VIEWS_MAX: usize = 63;
+const MAX_VIEW_DEPTH: usize = 63;
 
 impl Binder<'_> {
-    /// The SQL of FROM; FOR UPDATE OF names tables of it.
-    pub(crate) fn locked_tables(&mut self, from: &TableRef, locking: Option<&Locking>) -> SqlResult<Sql> {
-        let sql = self.tables_clause(from, locking)?;
+    /// Binds a FROM clause, and checks that FOR UPDATE OF lists only its tables.
+    pub(crate) fn bind_from_with_locking(
+        &mut self,
+        from: &TableRef,
+        locking: Option<&LockingClause>,
+    ) -> SqlResult<Sql> {
+        let sql = self.bind_from(from, locking)?;
         let unknown = |name: &&String| !self.scope().tables.iter().any(|table| table.alias == **name);
-        match locking.and_then(|locking| locking.of.iter().find(unknown)) {
+        match locking.and_then(|locking| locking.tables.iter().find(unknown)) {
             None => Ok(sql),
             Some(name) => Err(SqlError::unresolved_table_lock(name)),
         }
     }
 
-    /// The SQL of FROM; its tables come into the innermost scope.
-    pub(crate) fn tables_clause(&mut self, from: &TableRef, locking: Option<&Locking>) -> SqlResult<Sql> {
+    /// Returns the SQL of a FROM clause, and adds its tables to the innermost scope.
+    pub(crate) fn bind_from(&mut self, from: &TableRef, locking: Option<&LockingClause>) -> SqlResult<Sql> {
         match from {
             TableRef::Table { name, alias, partitions, hints } => {
-                let sql = self.table_reference(name, alias.as_deref(), partitions, locking)?;
-                self.check_hints(hints)?;
+                let sql = self.bind_table_reference(name, alias.as_deref(), partitions, locking)?;
+                self.check_index_hints(hints)?;
                 Ok(sql)
             }
-            TableRef::Derived { query, alias, columns, lateral: true } => self.lateral(query, alias, columns),
+            TableRef::Derived { query, alias, columns, lateral: true } => {
+                self.bind_lateral(query, alias, columns)
+            }
             TableRef::Derived { query, alias, columns, lateral: false } => {
-                // What is derived sees nothing of the tables beside it.
+                // A derived table cannot see the other tables of its FROM clause.
                 let scopes = std::mem::take(&mut self.scopes);
                 self.scopes = scopes[..scopes.len().saturating_sub(1)].to_vec();
-                let selected = self.derived_query(query, Wanted::default())?;
+                let selected = self.bind_derived_query(query, SelectOptions::default())?;
                 self.scopes = scopes;
-                let metas = rename(selected.columns, columns)?;
+                let metas = apply_column_names(selected.columns, columns)?;
                 let name = self.new_alias("t");
                 let table = ScopeTable::derived(alias, &name, &metas);
-                let (depends, defined_names) = (selected.depends, selected.merged);
-                self.add_table(ScopeTable { depends, defined_names, ..table })?;
-                Ok(self.place_derived(alias, sql!("({}) AS {}", selected.sql, name)))
+                let (depends, defined_names) = (selected.column_dependencies, selected.merged);
+                self.add_table(ScopeTable {
+                    dependencies: depends,
+                    uses_declared_names: defined_names,
+                    ..table
+                })?;
+                Ok(self.hoist_if_initializer(alias, sql!("({}) AS {}", selected.sql, name)))
             }
-            TableRef::JsonTable { document, rows, alias } => self.json_table(document, rows, alias),
-            TableRef::Join { left, right, kind, condition } => {
-                self.after_initializers(from, |binder| binder.join(left, right, *kind, condition, locking))
-            }
+            TableRef::JsonTable { document, rows, alias } => self.bind_json_table(document, rows, alias),
+            TableRef::Join { left, right, kind, condition } => self
+                .bind_join_after_initializers(from, |binder| {
+                    binder.bind_join(left, right, *kind, condition, locking)
+                }),
         }
     }
 
-    /// Indexes that hints name must be there, though the planner does without hints.
-    fn check_hints(&self, hints: &[IndexHint]) -> SqlResult<()> {
-        let Some(reached) = self.scope().tables.last() else { return Ok(()) };
-        let indexes = reached.table.as_ref().map(|table| table.indexes.as_slice()).unwrap_or_default();
-        // The beginning of a name is enough.
+    /// Checks that the indexes named in hints exist, although the planner ignores hints.
+    fn check_index_hints(&self, hints: &[IndexHint]) -> SqlResult<()> {
+        let Some(scope_table) = self.scope().tables.last() else { return Ok(()) };
+        let indexes = scope_table.table.as_ref().map(|table| table.indexes.as_slice()).unwrap_or_default();
+        // A prefix of the index name is accepted.
         let is = |index: &IndexDef, name: &str| {
             index.name.get(..name.len()).is_some_and(|begin| begin.eq_ignore_ascii_case(name))
         };
         let mut named = hints.iter().flat_map(|hint| &hint.indexes);
         match named.find(|name| !indexes.iter().any(|index| is(index, name))) {
-            Some(name) => Err(SqlError::no_such_index(name, &reached.alias)),
+            Some(name) => Err(SqlError::no_such_index(name, &scope_table.alias)),
             None => Ok(()),
         }
     }
 
-    /// LATERAL: what it gives depends on a row of the tables before it. SQLite has nothing like it but functions that make
-    /// rows of a document.
-    fn lateral(&mut self, query: &Query, alias: &str, columns: &[String]) -> SqlResult<Sql> {
-        self.enter("from clause", AliasUse::No);
-        let selected = self.derived_query(query, Wanted::default())?;
-        let metas = rename(selected.columns, columns)?;
+    /// Binds a LATERAL derived table, which depends on a row of the preceding tables. SQLite allows this only
+    /// for table-valued functions, so the rows are passed through a JSON array.
+    fn bind_lateral(&mut self, query: &Query, alias: &str, columns: &[String]) -> SqlResult<Sql> {
+        self.enter_clause("from clause", AliasLookup::No);
+        let selected = self.bind_derived_query(query, SelectOptions::default())?;
+        let metas = apply_column_names(selected.columns, columns)?;
         let (rows, name) = (self.new_alias("t"), self.new_alias("t"));
         let mut table = ScopeTable::derived(alias, &name, &metas);
         let mut cells = Vec::new();
         for (n, column) in table.columns.iter_mut().enumerate() {
-            let (cell, value) = (sql!("{}.c{}", &rows, n), value_in_row(&name, n));
-            let (shown, cell) = match class(&column.ty) {
-                Class::Blob => (sql!("unhex({})", value), sql!("iif({} IS NULL,NULL,hex({}))", &cell, &cell)),
-                // No document within the document.
-                Class::Text => (value, sql!("({}||'')", cell)),
-                Class::Double => (sql!("CAST({} AS REAL)", value), cell),
+            let (cell, value) = (sql!("{}.c{}", &rows, n), json_row_element(&name, n));
+            let (shown, cell) = match type_class(&column.ty) {
+                TypeClass::Blob => {
+                    (sql!("unhex({})", value), sql!("iif({} IS NULL,NULL,hex({}))", &cell, &cell))
+                }
+                // Drop the JSON subtype, so that the value is embedded as a string.
+                TypeClass::Text => (value, sql!("({}||'')", cell)),
+                TypeClass::Double => (sql!("CAST({} AS REAL)", value), cell),
                 _ => (value, cell),
             };
-            (column.sql, column.source) = (shown, Source::Computed);
+            (column.sql, column.source) = (shown, ColumnOrigin::Computed);
             cells.push(cell);
         }
         self.add_table(table)?;
@@ -111,10 +123,10 @@ impl Binder<'_> {
         Ok(sql!("json_each((SELECT {} FROM ({}) AS {})) AS {}", row, selected.sql, rows, name))
     }
 
-    /// JSON_TABLE: its document may come from the tables before it.
-    fn json_table(&mut self, document: &Expr, rows: &JsonRows, alias: &str) -> SqlResult<Sql> {
-        self.enter("a table function argument", AliasUse::No);
-        let first = self.scope().tables.len() <= self.scope().beyond.0;
+    /// Binds JSON_TABLE, whose document may reference the preceding tables.
+    fn bind_json_table(&mut self, document: &Expr, rows: &JsonTableSpec, alias: &str) -> SqlResult<Sql> {
+        self.enter_clause("a table function argument", AliasLookup::No);
+        let first = self.scope().tables.len() <= self.scope().hidden_prefix.0;
         let unknown = |error: SqlError| match &document.kind {
             ExprKind::Column { qualifier, .. } if first && error.code == 1054 && !qualifier.is_empty() => {
                 let table = qualifier.join(".");
@@ -122,7 +134,7 @@ impl Binder<'_> {
             }
             _ => error,
         };
-        let document = self.expr(document).map_err(unknown)?;
+        let document = self.bind_expr(document).map_err(unknown)?;
         let document = match document.ty {
             ColumnType::Json => sql!("as_json({})", document.sql()),
             _ => document.sql(),
@@ -133,111 +145,112 @@ impl Binder<'_> {
             .into_iter()
             .map(|(name, ty)| ColumnMeta::expression(name.to_owned(), ty.clone()))
             .collect();
-        let metas = rename(metas, &[])?;
+        let metas = apply_column_names(metas, &[])?;
         let mut table = ScopeTable::derived(alias, &name, &metas);
         for (n, column) in table.columns.iter_mut().enumerate() {
-            (column.sql, column.source) = (value_in_row(&name, n), Source::Computed);
+            (column.sql, column.source) = (json_row_element(&name, n), ColumnOrigin::Computed);
         }
         self.add_table(table)?;
         let rows = serde_json::to_string(rows).map_err(SqlError::internal)?;
-        let rows = Typed::literal(Value::Text(rows), ColumnType::Json).sql();
+        let rows = TypedExpr::literal(Value::Text(rows), ColumnType::Json).sql();
         Ok(sql!("json_each(json_rows({},{})) AS {}", document, rows, name))
     }
 
     fn add_table(&mut self, table: ScopeTable) -> SqlResult<()> {
         let scope = self.scope();
         let database = |t: &ScopeTable| t.table.as_ref().map(|d| d.database.clone());
-        let twice = scope.tables.iter().any(|t| {
+        let is_duplicate = scope.tables.iter().any(|t| {
             t.alias == table.alias
                 && (t.database.is_none() || table.database.is_none() || database(t) == database(&table))
         });
-        if twice && !table.alias.is_empty() {
-            return Err(SqlError::not_unique(&table.alias));
+        if is_duplicate && !table.alias.is_empty() {
+            return Err(SqlError::non_unique_table_alias(&table.alias));
         }
-        if let Some(shown) = &mut self.explains {
+        if let Some(shown) = &mut self.explain_tables {
             let (sql, alias) = (table.sql.clone(), table.alias.clone());
-            shown.push(ShownTable { sql, alias, definition: table.table.clone() });
+            shown.push(ExplainTable { sql, alias, definition: table.table.clone() });
         }
         self.scope_mut().push(table);
         Ok(())
     }
 
-    fn table_reference(
+    fn bind_table_reference(
         &mut self,
-        name: &Name,
+        name: &QualifiedName,
         alias: Option<&str>,
         partitions: &[String],
-        locking: Option<&Locking>,
+        locking: Option<&LockingClause>,
     ) -> SqlResult<Sql> {
-        let shown = alias.unwrap_or(&name.name);
+        let visible_name = alias.unwrap_or(&name.name);
         let sql_name = self.new_alias("t");
         if name.database.is_none()
-            && let Some(named) = self.named.iter_mut().rev().find(|n| n.name.eq_ignore_ascii_case(&name.name))
+            && let Some(named) = self.ctes.iter_mut().rev().find(|n| n.name.eq_ignore_ascii_case(&name.name))
         {
-            named.read += 1;
+            named.reference_count += 1;
             let sql = named.sql.clone();
             let (table, depends) =
-                (ScopeTable::derived(shown, &sql_name, &named.columns), named.depends.clone());
-            self.add_table(ScopeTable { named_query: Some(sql.clone()), depends, ..table })?;
+                (ScopeTable::derived(visible_name, &sql_name, &named.columns), named.dependencies.clone());
+            self.add_table(ScopeTable { cte_name: Some(sql.clone()), dependencies: depends, ..table })?;
             return Ok(sql!("{} AS {}", sql, sql_name));
         }
         let scope = self.scope();
-        let changed = scope.changes_all || scope.changed.contains(&scope.tables.len());
+        let changed = scope.all_are_targets || scope.targets.contains(&scope.tables.len());
         let command = if changed && !scope.statement.is_empty() { scope.statement } else { "SELECT" };
-        let locking =
-            locking.filter(|locking| locking.of.is_empty() || locking.of.iter().any(|o| o == shown));
+        let locking = locking
+            .filter(|locking| locking.tables.is_empty() || locking.tables.iter().any(|o| o == visible_name));
         let usage = match locking {
-            _ if changed => Usage::Change,
-            Some(locking) if !locking.share => Usage::Lock,
-            _ => Usage::Read,
+            _ if changed => TableUsage::Change,
+            Some(locking) if !locking.share => TableUsage::Lock,
+            _ => TableUsage::Read,
         };
         let access = match locking {
-            _ if changed => Access::Update,
-            Some(locking) => match locking.taken {
-                Taken::IsAwaited if locking.share => Access::Share,
-                Taken::IsAwaited => Access::Update,
-                Taken::Fails => Access::NoWait,
-                Taken::IsSkipped => Access::SkipLocked,
+            _ if changed => TableAccess::Update,
+            Some(locking) => match locking.wait_policy {
+                LockWaitPolicy::Wait if locking.share => TableAccess::Share,
+                LockWaitPolicy::Wait => TableAccess::Update,
+                LockWaitPolicy::NoWait => TableAccess::NoWait,
+                LockWaitPolicy::SkipLocked => TableAccess::SkipLocked,
             },
             None => self.access,
         };
-        self.use_lock(name, shown, access.changes())?;
-        let table = self.table_for(command, name)?;
-        self.accesses.table(&table, usage, self.ctx.session);
+        self.check_table_lock(name, visible_name, access.is_exclusive())?;
+        let table = self.resolve_visible_table(command, name)?;
+        self.accesses.record_table(&table, usage, self.ctx.session);
         if !partitions.is_empty() && table.partitioning.is_none() {
             return Err(SqlError::partition_clause_on_nonpartitioned());
         }
         if let Some(view) = &table.view {
-            return self.view_reference(&table, view, shown, &sql_name, changed);
+            return self.bind_view_reference(&table, view, visible_name, &sql_name, changed);
         }
-        self.refuse_changed(&table, shown)?;
+        self.reject_read_of_target(&table, visible_name)?;
         let sql = self.use_table(&table, access, &sql_name);
-        let reached = ScopeTable::stored(&table, shown, &sql_name, alias.is_none());
+        let scope_table = ScopeTable::stored(&table, visible_name, &sql_name, alias.is_none());
         let sql = match partitions {
             [] => sql,
-            _ => self.of_partitions(&reached, &sql, partitions)?,
+            _ => self.filter_by_partitions(&scope_table, &sql, partitions)?,
         };
-        self.add_table(ScopeTable { partitions: partitions.to_vec(), ..reached })?;
+        self.add_table(ScopeTable { partitions: partitions.to_vec(), ..scope_table })?;
         for column in &table.columns {
-            if let Some(expression) = column.of_index() {
+            if let Some(expression) = column.functional_index_expression() {
                 let expression = parse_expression_text(expression)?;
-                self.indexed.push((expression, shown.to_owned(), column.name.clone()));
+                self.indexed_expressions.push((expression, visible_name.to_owned(), column.name.clone()));
             }
         }
         Ok(sql)
     }
 
-    /// A subquery reads what the statement changes. INSERT lets it, under another name.
-    fn refuse_changed(&self, table: &TableDef, shown: &str) -> SqlResult<()> {
-        let is_changed = |changed: &&ChangedTable| {
+    /// Fails if a subquery reads a table that the statement modifies. INSERT allows this under a different
+    /// alias.
+    fn reject_read_of_target(&self, table: &TableDef, visible_name: &str) -> SqlResult<()> {
+        let is_changed = |changed: &&TargetTable| {
             changed.id == table.id
                 && (changed.statement != "INSERT"
                     || changed.view.is_some()
-                    || changed.alias.eq_ignore_ascii_case(shown))
+                    || changed.alias.eq_ignore_ascii_case(visible_name))
         };
-        let Some(changed) = self.changed.iter().find(is_changed) else { return Ok(()) };
-        let ChangedTable { alias, view, statement, .. } = changed;
-        let by = match (view, &self.view_read) {
+        let Some(changed) = self.target_tables.iter().find(is_changed) else { return Ok(()) };
+        let TargetTable { alias, view, statement, .. } = changed;
+        let by = match (view, &self.outermost_view) {
             (Some(one), Some((_, other))) if one.id == other.id => None,
             (_, Some((read, _))) => Some(read),
             (Some(_), None) => Some(alias),
@@ -249,154 +262,165 @@ impl Binder<'_> {
         })
     }
 
-    /// The rows of some partitions of a table.
-    fn of_partitions(&mut self, reached: &ScopeTable, sql: &Sql, partitions: &[String]) -> SqlResult<Sql> {
+    /// Restricts a table to the rows of the listed partitions.
+    fn filter_by_partitions(
+        &mut self,
+        scope_table: &ScopeTable,
+        sql: &Sql,
+        partitions: &[String],
+    ) -> SqlResult<Sql> {
         let Some((table, all)) =
-            reached.table.as_ref().and_then(|table| Some((table, table.partitioning.as_ref()?)))
+            scope_table.table.as_ref().and_then(|table| Some((table, table.partitioning.as_ref()?)))
         else {
             return Ok(sql.clone());
         };
-        let condition = all.condition_of(table, partitions)?;
-        // The rule knows the table's columns, and nothing of the statement.
+        let condition = all.predicate_for_names(table, partitions)?;
+        // Bind the partition condition with only the table's own columns in scope.
         let (scopes, locals) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.locals));
         let mut own = Scope::new();
-        own.push(reached.clone());
+        own.push(scope_table.clone());
         self.scopes.push(own);
-        let muted = self.accesses.mute(true);
-        let filter = self.condition(&parse_expression_text(&condition)?);
-        self.accesses.mute(muted);
+        let muted = self.accesses.set_muted(true);
+        let filter = self.bind_condition(&parse_expression_text(&condition)?);
+        self.accesses.set_muted(muted);
         (self.scopes, self.locals) = (scopes, locals);
-        let name = &reached.sql;
+        let name = &scope_table.sql;
         Ok(sql!("(SELECT {}.*,{}._k FROM {} WHERE {}) AS {}", name, name, sql, filter?, name))
     }
 
-    /// A view's query, which sees what it saw when it was made, and what that query uses.
-    pub(crate) fn view_query(
+    /// Binds a view's query in the context in which the view was created. Also returns the accesses of that
+    /// query.
+    pub(crate) fn bind_view_query(
         &mut self,
         table: &Arc<TableDef>,
         view: &View,
-        shown: &str,
+        visible_name: &str,
         changed: bool,
-    ) -> SqlResult<(Selected, Accesses)> {
-        // Views that each read the one below twice take exponential time.
+    ) -> SqlResult<(BoundQuery, AccessSet)> {
+        // Check for KILL, because nested views that each read the next one twice take exponential time.
         self.ctx.session.kill.check()?;
-        // A view may have been replaced by one that shows it.
-        if self.view_depth == VIEWS_MAX {
+        // Replacing a view can create a cycle.
+        if self.view_depth == MAX_VIEW_DEPTH {
             return Err(SqlError::too_high_level_of_nesting());
         }
-        let (statement, _) = parser::parse(&view.query, LexMode::of(&view.sql_mode))?;
-        let Statement::Query(query) = statement else { return Err(invalid_view(table)) };
-        let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.named));
+        let (statement, _) = parser::parse(&view.query, LexMode::from_sql_mode(&view.sql_mode))?;
+        let Statement::Query(query) = statement else { return Err(invalid_view_error(table)) };
+        let (scopes, named) = (std::mem::take(&mut self.scopes), std::mem::take(&mut self.ctes));
         let text = std::mem::replace(&mut self.text, Cow::Owned(view.query.clone()));
         let database = self.database.replace(view.database.clone());
-        let merged = !view.temptable && is_merged(&query);
+        let merged = !view.temptable && is_mergeable(&query);
         let list = match &query.body {
             // ORDER BY reads an item whether or not the statement does.
-            Body::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
+            QueryBody::Select(select) if merged && query.order_by.is_empty() => Some(&**select),
             _ => None,
         };
-        let accesses = std::mem::replace(&mut self.accesses, Accesses::of_view(list));
+        let accesses = std::mem::replace(&mut self.accesses, AccessSet::for_view(list));
         let locals = std::mem::take(&mut self.locals);
         let definer = match view.invoker {
             true => self.definer.clone(),
-            false => self.definer.replace(Who::of_definer(&view.definer)),
+            false => self.definer.replace(AccountName::from_definer(&view.definer)),
         };
-        // Conditions below a view with a LOCAL CHECK OPTION do not count for it.
-        let wanted = Wanted {
+        // A LOCAL CHECK OPTION ignores the conditions of underlying views that have no CHECK OPTION.
+        let options = SelectOptions {
             unfiltered: self.local_check && self.view_depth > 0 && view.check.is_none(),
-            bases: changed && !view.temptable && may_be_changed(&query) && !reads_itself(&query.body),
-            ..Wanted::default()
+            expose_bases: changed
+                && !view.temptable
+                && may_be_updatable(&query)
+                && !filter_rereads_own_table(&query.body),
+            ..SelectOptions::default()
         };
         self.view_depth += 1;
-        let outermost = self.view_read.is_none();
-        self.view_read.get_or_insert_with(|| (shown.to_owned(), table.clone()));
+        let outermost = self.outermost_view.is_none();
+        self.outermost_view.get_or_insert_with(|| (visible_name.to_owned(), table.clone()));
         let selected = match merged {
-            true => self.merged_query(&query, wanted),
-            false => self.derived_query(&query, wanted),
+            true => self.bind_merged_query(&query, options),
+            false => self.bind_derived_query(&query, options),
         };
         if outermost {
-            self.view_read = None;
+            self.outermost_view = None;
         }
         self.view_depth -= 1;
-        (self.scopes, self.named, self.text, self.database) = (scopes, named, text, database);
+        (self.scopes, self.ctes, self.text, self.database) = (scopes, named, text, database);
         (self.locals, self.definer) = (locals, definer);
         let accesses = std::mem::replace(&mut self.accesses, accesses);
         Ok((selected?, accesses))
     }
 
-    /// A view is a derived table.
-    fn view_reference(
+    /// Binds a view in FROM as a derived table.
+    fn bind_view_reference(
         &mut self,
         table: &Arc<TableDef>,
         view: &View,
-        shown: &str,
+        visible_name: &str,
         sql_name: &str,
         changed: bool,
     ) -> SqlResult<Sql> {
         let (selected, accesses) =
-            self.view_query(table, view, shown, changed).map_err(|error| match error.code {
-                1054 | 1146 | 1305 => invalid_view(table),
+            self.bind_view_query(table, view, visible_name, changed).map_err(|error| match error.code {
+                1054 | 1146 | 1305 => invalid_view_error(table),
                 _ => error,
             })?;
-        let metas = rename(selected.columns, &view.columns)?;
-        self.accesses.view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
-        // Whoever replaces the view makes the plan stale.
-        self.use_table(table, Access::Snapshot, sql_name);
+        let metas = apply_column_names(selected.columns, &view.columns)?;
+        self.accesses.record_view(table, metas.iter().map(|meta| meta.name.as_str()), accesses);
+        // Record the view as a dependency, so that replacing it invalidates the plan.
+        self.use_table(table, TableAccess::Snapshot, sql_name);
         let database = Some(table.database.clone());
         let source = Some((table.database.clone(), table.name.clone()));
-        let mut reached = ScopeTable {
+        let mut scope_table = ScopeTable {
             database,
             source,
-            depends: selected.depends,
-            defined_names: selected.merged,
-            ..ScopeTable::derived(shown, sql_name, &metas)
+            dependencies: selected.column_dependencies,
+            uses_declared_names: selected.merged,
+            ..ScopeTable::derived(visible_name, sql_name, &metas)
         };
-        // Those of `sys` are said to have types that what they show need not have: NULL for what nobody measures.
-        for (column, defined) in reached.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0) {
-            if column.ty == ColumnType::Null || column.ty.storage() == defined.ty.storage() {
+        // Views in `sys` report their declared column types, even where the query returns NULL for a value
+        // that is not measured.
+        for (column, defined) in scope_table.columns.iter_mut().zip(&table.columns).filter(|_| table.id == 0)
+        {
+            if column.ty == ColumnType::Null || column.ty.storage_class() == defined.ty.storage_class() {
                 (column.ty, column.nullable, column.stored_type) =
                     (defined.ty.clone(), defined.nullable, None);
             }
         }
-        for (column, meta) in reached.columns.iter_mut().zip(&metas).filter(|_| table.id != 0) {
+        for (column, meta) in scope_table.columns.iter_mut().zip(&metas).filter(|_| table.id != 0) {
             column.origin_flags = (!meta.org_table.is_empty() && selected.merged).then_some(meta.flags);
         }
         if changed {
-            reached.view = Some(table.clone());
+            scope_table.view = Some(table.clone());
         }
-        if let Some(exposed) = selected.exposed {
-            let base = |(n, table)| Base { table, key: sql!("{}.b{}", sql_name, n) };
-            reached.bases = exposed.bases.into_iter().enumerate().map(base).collect();
-            reached.columns.iter_mut().zip(exposed.columns).for_each(|(column, base)| column.base = base);
-            reached.checked = exposed.checked;
-            reached.checked.extend(view.check.map(|_| table.clone()));
+        if let Some(exposed) = selected.base_mapping {
+            let base = |(n, table)| BaseTable { table, key: sql!("{}.b{}", sql_name, n) };
+            scope_table.bases = exposed.bases.into_iter().enumerate().map(base).collect();
+            scope_table.columns.iter_mut().zip(exposed.columns).for_each(|(column, base)| column.base = base);
+            scope_table.check_option_views = exposed.check_option_views;
+            scope_table.check_option_views.extend(view.check.map(|_| table.clone()));
         }
-        self.add_table(reached)?;
+        self.add_table(scope_table)?;
         Ok(sql!("({}) AS {}", selected.sql, sql_name))
     }
 
-    fn join(
+    fn bind_join(
         &mut self,
         left: &TableRef,
         right: &TableRef,
         kind: JoinKind,
         condition: &JoinCondition,
-        locking: Option<&Locking>,
+        locking: Option<&LockingClause>,
     ) -> SqlResult<Sql> {
-        // How many tables and shown columns there are.
-        let count = |binder: &Self| (binder.scope().tables.len(), binder.scope().shown.len());
+        // The current number of tables and of visible columns in the scope.
+        let count = |binder: &Self| (binder.scope().tables.len(), binder.scope().visible_columns.len());
         let begin = count(self);
-        let left_sql = self.tables_clause(left, locking)?;
+        let left_sql = self.bind_from(left, locking)?;
         let middle = count(self);
-        // What every row is shown of comes from no other table.
-        let outside = self.scope().beyond;
+        // The right side of a RIGHT JOIN cannot reference the preceding tables.
+        let outside = self.scope().hidden_prefix;
         if kind == JoinKind::Right {
-            self.scope_mut().beyond = middle;
+            self.scope_mut().hidden_prefix = middle;
         }
         let uses = self.assignments.uses;
-        let right_sql = self.tables_clause(right, locking)?;
-        let join = self.inner_join(uses);
-        self.scope_mut().beyond = outside;
+        let right_sql = self.bind_from(right, locking)?;
+        let join = self.inner_join_operator(uses);
+        self.scope_mut().hidden_prefix = outside;
         let end = count(self);
         let outer = match kind {
             JoinKind::Inner => 0..0,
@@ -406,30 +430,30 @@ impl Binder<'_> {
         for table in &mut self.scope_mut().tables[outer] {
             table.columns.iter_mut().for_each(|c| c.nullable = true);
         }
-        self.scope_mut().place = "on clause";
+        self.scope_mut().clause = "on clause";
         let names = match condition {
             JoinCondition::Using(names) => names.clone(),
-            JoinCondition::Natural => self.common_names(begin.1, middle.1),
+            JoinCondition::Natural => self.natural_join_columns(begin.1, middle.1),
             JoinCondition::On(_) | JoinCondition::None => Vec::new(),
         };
         let on = match (condition, kind) {
             (JoinCondition::On(expr), _) => {
-                self.scope_mut().beyond = begin;
-                let changed = self.changed.clone();
-                self.note_changed();
-                let condition = self.filter(expr)?;
-                self.changed = changed;
-                self.scope_mut().beyond = outside;
+                self.scope_mut().hidden_prefix = begin;
+                let changed = self.target_tables.clone();
+                self.record_target_tables();
+                let condition = self.bind_filter(expr)?;
+                self.target_tables = changed;
+                self.scope_mut().hidden_prefix = outside;
                 sql!(" ON {}", condition)
             }
             _ if !names.is_empty() => {
-                sql!(" ON {}", self.merge(&names, begin.1, middle.1, kind == JoinKind::Right)?)
+                sql!(" ON {}", self.merge_using_columns(&names, begin.1, middle.1, kind == JoinKind::Right)?)
             }
             (_, JoinKind::Inner) => Sql::default(),
             (_, JoinKind::Left) => Sql::text(" ON 1"),
-            // What has every row is shown first.
+            // The columns of the row-preserving side come first.
             (_, JoinKind::Right) => {
-                self.merge(&[], begin.1, middle.1, true)?;
+                self.merge_using_columns(&[], begin.1, middle.1, true)?;
                 Sql::text(" ON 1")
             }
         };
@@ -438,31 +462,33 @@ impl Binder<'_> {
         };
         Ok(match kind {
             JoinKind::Inner if right_sql.is_empty() => left_sql,
-            JoinKind::Inner if on.is_empty() && is_inner(right) => {
+            JoinKind::Inner if on.is_empty() && has_only_inner_joins(right) => {
                 sql!("{} {} {}", left_sql, join, right_sql)
             }
-            // In parentheses SQLite hides the keys of rows, which changes need. One table of one row takes the condition.
-            JoinKind::Inner if matches!(right, TableRef::Join { .. }) && is_inner(right) => {
+            // SQLite hides row keys inside a parenthesized join, and DML needs them. Flatten the join and
+            // attach the condition to a dummy one-row table.
+            JoinKind::Inner if matches!(right, TableRef::Join { .. }) && has_only_inner_joins(right) => {
                 sql!("{} {} {} JOIN (SELECT 1) AS {}{}", left_sql, join, right_sql, self.new_alias("t"), on)
             }
             JoinKind::Inner => sql!("{} {} {}{}", left_sql, join, group(right, right_sql), on),
             JoinKind::Left => sql!("{} LEFT JOIN {}{}", left_sql, group(right, right_sql), on),
-            // SQLite cannot join virtual tables to the right: the sides change places.
+            // SQLite does not support RIGHT JOIN on virtual tables, so swap the sides.
             JoinKind::Right => sql!("{} LEFT JOIN {}{}", group(right, right_sql), group(left, left_sql), on),
         })
     }
 
-    /// The names that columns shown from `begin` and from `middle` on have in common.
-    fn common_names(&self, begin: usize, middle: usize) -> Vec<String> {
+    /// Returns the column names common to both sides of a join, whose visible columns start at `begin` and
+    /// `middle`.
+    fn natural_join_columns(&self, begin: usize, middle: usize) -> Vec<String> {
         let scope = self.scope();
-        let names = |places: &[(usize, usize)]| -> Vec<String> {
-            let seen =
-                places.iter().filter(|(table, column)| !scope.tables[*table].columns[*column].invisible);
-            seen.map(|place| scope.name_of(*place).to_owned()).collect()
+        let names = |column_refs: &[(usize, usize)]| -> Vec<String> {
+            let visible =
+                column_refs.iter().filter(|(table, column)| !scope.tables[*table].columns[*column].invisible);
+            visible.map(|column_ref| scope.column_name(*column_ref).to_owned()).collect()
         };
-        let rights = names(&scope.shown[middle..]);
+        let rights = names(&scope.visible_columns[middle..]);
         let mut common: Vec<String> = Vec::new();
-        for name in names(&scope.shown[begin..middle]) {
+        for name in names(&scope.visible_columns[begin..middle]) {
             let is = |other: &String| other.eq_ignore_ascii_case(&name);
             if rights.iter().any(is) && !common.iter().any(is) {
                 common.push(name);
@@ -471,88 +497,101 @@ impl Binder<'_> {
         common
     }
 
-    /// `a.x = b.x AND …` for USING and NATURAL, of the columns shown from `begin` and from `middle` on. Of each two one
-    /// is shown then: those come first, then the others of the side that has every row.
-    fn merge(&mut self, names: &[String], begin: usize, middle: usize, from_right: bool) -> SqlResult<Sql> {
+    /// Returns `a.x = b.x AND …` for USING or NATURAL, where the visible columns of the two sides start at
+    /// `begin` and `middle`. Only one column of each pair stays visible. The common columns come first,
+    /// followed by the other columns of the row-preserving side.
+    fn merge_using_columns(
+        &mut self,
+        names: &[String],
+        begin: usize,
+        middle: usize,
+        from_right: bool,
+    ) -> SqlResult<Sql> {
         let mut tests = Vec::new();
         let mut hidden = Vec::new();
         for name in names {
             let missing = || SqlError::unknown_column(name, "from clause");
             let scope = self.scope();
-            let l = scope.find_shown(begin..middle, name)?.ok_or_else(missing)?;
-            let r = scope.find_shown(middle..scope.shown.len(), name)?.ok_or_else(missing)?;
+            let l = scope.find_unqualified_column(begin..middle, name)?.ok_or_else(missing)?;
+            let r = scope
+                .find_unqualified_column(middle..scope.visible_columns.len(), name)?
+                .ok_or_else(missing)?;
             let column = |(table, column): (usize, usize)| scope.tables[table].column(column);
             let (left, right) = (column(l), column(r));
             tests.push(self.compare_values(BinaryOp::Equal, &left, &right)?.sql());
             hidden.push(if from_right { l } else { r });
         }
         let scope = self.scope_mut();
-        let mut second = scope.shown.split_off(middle);
-        let mut first = scope.shown.split_off(begin);
+        let mut second = scope.visible_columns.split_off(middle);
+        let mut first = scope.visible_columns.split_off(begin);
         if from_right {
             std::mem::swap(&mut first, &mut second);
         }
-        second.retain(|place| !hidden.contains(place));
-        let is_common = |place: &(usize, usize)| {
-            names.iter().any(|name| name.eq_ignore_ascii_case(scope.name_of(*place)))
+        second.retain(|column_ref| !hidden.contains(column_ref));
+        let is_common = |column_ref: &(usize, usize)| {
+            names.iter().any(|name| name.eq_ignore_ascii_case(scope.column_name(*column_ref)))
         };
         let (common, others): (Vec<_>, Vec<_>) = first.into_iter().partition(is_common);
-        scope.shown.extend(common.into_iter().chain(others).chain(second));
+        scope.visible_columns.extend(common.into_iter().chain(others).chain(second));
         Ok(Sql::join(tests, " AND "))
     }
 }
 
-/// A value of a row that `json_each` gives as a document.
-fn value_in_row(rows: &str, place: usize) -> Sql {
-    sql!("json_extract({}.value,'$[{}]')", rows, place)
+/// Extracts one column from a row that `json_each` returns as a JSON array.
+fn json_row_element(rows: &str, index: usize) -> Sql {
+    sql!("json_extract({}.value,'$[{}]')", rows, index)
 }
 
-/// Whether a view's query is read as a part of the one around it.
-fn is_merged(query: &Query) -> bool {
-    let groups = |item: &Item| item.expr().is_some_and(has_aggregate);
-    may_be_changed(query)
-        && matches!(&query.body, Body::Select(select)
+/// Returns whether a view's query can be merged into the outer query.
+fn is_mergeable(query: &Query) -> bool {
+    let groups = |item: &SelectListItem| item.expr().is_some_and(has_aggregate);
+    may_be_updatable(query)
+        && matches!(&query.body, QueryBody::Select(select)
             if !select.distinct && select.group_by.is_empty() && select.having.is_none() && !select.items.iter().any(groups))
 }
 
-/// Whether a view's own tables are joined by a LEFT or RIGHT JOIN.
-pub(crate) fn joins_outward(body: &Body) -> bool {
-    matches!(body, Body::Select(select) if !select.from.as_ref().is_none_or(is_inner))
+/// Returns whether the query's FROM clause has a LEFT or RIGHT JOIN.
+pub(crate) fn has_outer_join(body: &QueryBody) -> bool {
+    matches!(body, QueryBody::Select(select) if !select.from.as_ref().is_none_or(has_only_inner_joins))
 }
 
-/// Whether the condition of a query looks at a table of its FROM once more: then a view of it is only read.
-pub(crate) fn reads_itself(body: &Body) -> bool {
-    fn names<'a>(table: &'a TableRef, all: &mut Vec<&'a str>) {
+/// Returns whether a subquery in WHERE reads a table of the query's own FROM clause. Such a view is not
+/// updatable.
+pub(crate) fn filter_rereads_own_table(body: &QueryBody) -> bool {
+    fn collect_table_names<'a>(table: &'a TableRef, all: &mut Vec<&'a str>) {
         match table {
             TableRef::Table { name, .. } => all.push(&name.name),
-            TableRef::Join { left, right, .. } => [left, right].into_iter().for_each(|one| names(one, all)),
+            TableRef::Join { left, right, .. } => {
+                [left, right].into_iter().for_each(|one| collect_table_names(one, all))
+            }
             _ => {}
         }
     }
-    fn tables(body: &Body) -> Vec<&str> {
+    fn tables(body: &QueryBody) -> Vec<&str> {
         let mut all = Vec::new();
-        if let Body::Select(select) = body {
-            select.from.iter().for_each(|from| names(from, &mut all));
+        if let QueryBody::Select(select) = body {
+            select.from.iter().for_each(|from| collect_table_names(from, &mut all));
         }
         all
     }
-    let Body::Select(select) = body else { return false };
+    let QueryBody::Select(select) = body else { return false };
     let own = tables(body);
     let reads = |query: &Query| tables(&query.body).iter().any(|name| own.contains(name));
-    select.filter.as_ref().is_some_and(|filter| filter.has(|expr| expr.query().is_some_and(reads)))
+    select.filter.as_ref().is_some_and(|filter| filter.contains(|expr| expr.subquery().is_some_and(reads)))
 }
 
-/// Whether the query of a view may show rows as they are stored, as far as what stands around its SELECT tells.
-pub(crate) fn may_be_changed(query: &Query) -> bool {
-    let whole = query.with.queries.is_empty() && query.limit.is_none();
-    whole && matches!(&query.body, Body::Select(select) if select.from.is_some() && !select.rollup)
+/// Returns whether a view's query could be updatable: a single SELECT with FROM, and without WITH, LIMIT or
+/// ROLLUP.
+pub(crate) fn may_be_updatable(query: &Query) -> bool {
+    let is_plain = query.with.queries.is_empty() && query.limit.is_none();
+    is_plain && matches!(&query.body, QueryBody::Select(select) if select.from.is_some() && !select.rollup)
 }
 
-/// Whether it has no outer join: then it does not matter which tables are joined first.
-fn is_inner(table: &TableRef) -> bool {
+/// Returns whether a FROM element has no outer join, so that its tables can be joined in any order.
+fn has_only_inner_joins(table: &TableRef) -> bool {
     match table {
         TableRef::Join { left, right, kind, .. } => {
-            *kind == JoinKind::Inner && is_inner(left) && is_inner(right)
+            *kind == JoinKind::Inner && has_only_inner_joins(left) && has_only_inner_joins(right)
         }
         _ => true,
     }

@@ -1,5 +1,8 @@
-//! Calls of functions. What most of them are stands next to the code that evaluates them (`functions::signature`); here are
-//! those whose translation depends on more than their arguments' types.
+//! Binding of function calls.
+//!
+//! Most built-in functions are bound from a signature that is declared next to their implementation
+//! (`functions::signature`). This module also defines the special forms, whose binding depends on more than
+//! the argument types.
 
 mod choices;
 mod numbers;
@@ -10,220 +13,243 @@ use std::collections::HashMap;
 use std::sync::OnceLock;
 
 use node_sql_functions::{
-    Facts, Gives, Length, LengthOf, MANY, Nullable, Operand, Operands, PASSED, Signature, Takes,
-    looks_around, signatures,
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, Nullability, OperandInfo, Operands, ResultLength, ResultMetadata,
+    ReturnType, Signature, UNLIMITED_ARGS, is_session_dependent, signatures,
 };
 use node_sql_types::coercibility::Coercibility;
 use node_sql_types::collation::Collation;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, GeometryKind, LobKind};
 
-use super::aggregates::Grouping;
-use super::ast::{Call, Expr, ExprKind};
+use super::aggregates::MultiRowFunction;
+use super::ast::{Expr, ExprKind, FunctionCall};
 use super::binder::Binder;
 use super::parser::is_function_token;
 use super::sql::{Sql, quote_text, sql};
-use super::table_rules::is_truth;
-use super::typed::Typed;
-use super::typing::{Class, class, is_numbered, text_length, varchar};
+use super::table_rules::is_boolean_expr;
+use super::type_rules::{TypeClass, is_enum_or_set, max_char_length, type_class, varchar};
+use super::typed_expr::TypedExpr;
 
-/// A function that is translated in a way of its own.
-struct Own {
-    /// All that it has.
+/// A built-in function with custom binding logic.
+struct SpecialForm {
+    /// The function's name and its synonyms, separated by spaces.
     names: &'static str,
-    /// The least and the most arguments.
-    arguments: (usize, usize),
-    translate: Translate,
-    facts: Facts,
+    /// The minimum and maximum number of arguments.
+    arity: (usize, usize),
+    translate: BindFn,
+    result_properties: ResultMetadata,
 }
 
-type Translate = fn(&mut Binder<'_>, &Call) -> SqlResult<Typed>;
+type BindFn = fn(&mut Binder<'_>, &FunctionCall) -> SqlResult<TypedExpr>;
 
-const fn own(names: &'static str, arguments: (usize, usize), translate: Translate) -> Own {
-    Own { names, arguments, translate, facts: Facts::UNKNOWN }
+const fn special_form(names: &'static str, arguments: (usize, usize), translate: BindFn) -> SpecialForm {
+    SpecialForm { names, arity: arguments, translate, result_properties: ResultMetadata::UNKNOWN }
 }
 
-impl Own {
-    const fn length(mut self, length: Length) -> Self {
-        self.facts.length = length;
+impl SpecialForm {
+    const fn length(mut self, length: ResultLength) -> Self {
+        self.result_properties.length = length;
         self
     }
     const fn digits(self, digits: u32) -> Self {
-        self.length(Length::Digits(digits))
+        self.length(ResultLength::Digits(digits))
     }
-    /// As long as the longest operand, if it is an integer.
-    const fn of_longest(self) -> Self {
-        self.length(Length::OfInteger(|operands| operands.iter().map(|operand| operand.characters).max()))
+    /// Gives an integer result the display length of the longest operand.
+    const fn length_of_longest_operand(self) -> Self {
+        self.length(ResultLength::IntegerFn(|operands| {
+            operands.iter().map(|operand| operand.characters).max()
+        }))
     }
-    const fn of_first(self) -> Self {
-        self.length(Length::OfInteger(|operands| Some(operands.first()?.characters)))
+    const fn length_of_first_operand(self) -> Self {
+        self.length(ResultLength::IntegerFn(|operands| Some(operands.first()?.characters)))
     }
-    const fn null_with_operands(mut self) -> Self {
-        self.facts.nullable = Nullable::WithOperands;
+    const fn null_if_any_operand_null(mut self) -> Self {
+        self.result_properties.nullable = Nullability::IfAnyArgNullable;
         self
     }
     const fn never_null(mut self) -> Self {
-        self.facts.nullable = Nullable::Never;
+        self.result_properties.nullable = Nullability::Never;
         self
     }
 }
 
-/// Those that there are, by their names.
-fn own_functions() -> &'static HashMap<&'static str, &'static Own> {
-    static ALL: OnceLock<HashMap<&'static str, &'static Own>> = OnceLock::new();
+/// Returns all special forms, indexed by name.
+fn special_forms() -> &'static HashMap<&'static str, &'static SpecialForm> {
+    static ALL: OnceLock<HashMap<&'static str, &'static SpecialForm>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let all = [choices::FUNCTIONS, numbers::FUNCTIONS, strings::FUNCTIONS, temporal::FUNCTIONS, OTHERS];
-        all.into_iter().flatten().flat_map(|own| own.names.split(' ').map(move |name| (name, own))).collect()
+        let all =
+            [choices::FUNCTIONS, numbers::FUNCTIONS, strings::FUNCTIONS, temporal::FUNCTIONS, MISC_FUNCTIONS];
+        all.into_iter()
+            .flatten()
+            .flat_map(|special_form| special_form.names.split(' ').map(move |name| (name, special_form)))
+            .collect()
     })
 }
 
-/// Whether a function, by its name in lower case, is MySQL's own.
-pub(super) fn is_native(name: &str) -> bool {
-    own_functions().contains_key(name) || signatures().contains_key(name) || Grouping::of(name).is_some()
+/// Returns whether a lower-case name is one of MySQL's built-in functions.
+pub(super) fn is_builtin(name: &str) -> bool {
+    special_forms().contains_key(name)
+        || signatures().contains_key(name)
+        || MultiRowFunction::by_name(name).is_some()
 }
 
-/// All of MySQL's own but aggregates, with the least and the most arguments.
-pub fn functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
-    let own = own_functions().iter().map(|(name, own)| (*name, own.arguments));
-    let others = signatures().iter().filter(|(name, _)| !own_functions().contains_key(*name));
-    own.chain(others.map(|(name, signature)| (*name, signature.arguments)))
+/// Returns all built-in functions except aggregates, with their minimum and maximum number of arguments.
+pub fn builtin_functions() -> impl Iterator<Item = (&'static str, (usize, usize))> {
+    let special_form = special_forms().iter().map(|(name, special_form)| (*name, special_form.arity));
+    let others = signatures().iter().filter(|(name, _)| !special_forms().contains_key(*name));
+    special_form.chain(others.map(|(name, signature)| (*name, signature.arg_count)))
 }
 
-const OTHERS: &[Own] = &[
-    own("grouping", (1, MANY), |binder, call| binder.grouping(call)),
-    own("name_const", (2, 2), |binder, call| match binder.args(call)?.as_slice() {
-        // The result column has the name: see `written`.
-        [name, value] if name.is_literal() && value.is_literal() && !class(&value.ty).is_temporal() => {
+const MISC_FUNCTIONS: &[SpecialForm] = &[
+    special_form("grouping", (1, UNLIMITED_ARGS), |binder, call| binder.bind_grouping_function(call)),
+    special_form("name_const", (2, 2), |binder, call| match binder.bind_args(call)?.as_slice() {
+        // The first argument names the result column; see `source_text`.
+        [name, value] if name.is_literal() && value.is_literal() && !type_class(&value.ty).is_temporal() => {
             Ok(value.clone())
         }
         _ => Err(SqlError::wrong_arguments("NAME_CONST")),
     }),
-    own("json_quote", (1, 1), |binder, call| {
-        let args = binder.args(call)?;
-        if says_no_text(&args[0]) || args[0].ty == ColumnType::Json {
+    special_form("json_quote", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        if is_number_or_temporal(&args[0]) || args[0].ty == ColumnType::Json {
             return Err(SqlError::incorrect_type());
         }
-        binder.by_signature(call, args)
+        binder.bind_by_signature(call, args)
     }),
-    own("json_valid", (1, 1), |binder, call| {
-        let args = binder.args(call)?;
-        if says_no_text(&args[0]) {
-            return Ok(super::forms::integer_literal(0));
+    special_form("json_valid", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        if is_number_or_temporal(&args[0]) {
+            return Ok(super::coerce::integer_literal(0));
         }
-        binder.by_signature(call, args)
+        binder.bind_by_signature(call, args)
     }),
-    // RETURNING: a cast of what the same gives without it.
-    own("json_value", (1, 2), |binder, call| match call.args.as_slice() {
-        [value] => binder.expr(value),
+    // The parser rewrites RETURNING as a single argument: a CAST of the plain call.
+    special_form("json_value", (1, 2), |binder, call| match call.args.as_slice() {
+        [value] => binder.bind_expr(value),
         _ => {
-            let args = binder.args(call)?;
-            binder.by_signature(call, args)
+            let args = binder.bind_args(call)?;
+            binder.bind_by_signature(call, args)
         }
     }),
-    own("version", (0, 0), |binder, call| {
+    special_form("version", (0, 0), |binder, call| {
         let length = binder.ctx.session.variables.get("version")?.text().len() as u32;
-        let version = binder.by_signature(call, Vec::new())?;
-        Ok(Typed { ty: varchar(length, Collation::of_system()), ..version })
+        let version = binder.bind_by_signature(call, Vec::new())?;
+        Ok(TypedExpr { ty: varchar(length, Collation::system()), ..version })
     }),
 ];
 
-/// Functions of MySQL that there are not. Those of geometry begin with `st_` or `mbr`.
-const MISSING: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
+/// MySQL functions that are not implemented. Missing spatial functions are recognized by the prefixes `st_`
+/// and `mbr`.
+const UNSUPPORTED_FUNCTIONS: &str = "distance gtid_subset gtid_subtract json_schema_valid json_schema_validation_report \
     json_storage_free master_pos_wait source_pos_wait validate_password_strength wait_for_executed_gtid_set";
 
-/// What a column knows that is made of a call.
-pub(super) fn facts(name: &str) -> Facts {
-    let known = signatures().get(name).map(|signature| signature.facts);
-    known.or_else(|| own_functions().get(name).map(|own| own.facts)).unwrap_or(Facts::UNKNOWN)
+/// Returns the rules for the length and nullability of a function's result.
+pub(super) fn result_properties(name: &str) -> ResultMetadata {
+    let known = signatures().get(name).map(|signature| signature.metadata);
+    known
+        .or_else(|| special_forms().get(name).map(|special_form| special_form.result_properties))
+        .unwrap_or(ResultMetadata::UNKNOWN)
 }
 
-pub(crate) fn wrong_count(name: &str) -> SqlError {
+pub(crate) fn argument_count_error(name: &str) -> SqlError {
     let name = name.to_ascii_uppercase();
     SqlError::new(1582, format!("Incorrect parameter count in the call to native function '{name}'"))
 }
 
-/// Whether a function says that something is true, rather than give a number.
-pub(super) fn gives_truth(name: &str) -> bool {
-    let truth = |signature: &Signature| matches!(signature.gives, Gives::Truth);
+/// Returns whether a function's result is a boolean rather than a number.
+pub(super) fn returns_boolean(name: &str) -> bool {
+    let truth = |signature: &Signature| matches!(signature.return_type, ReturnType::Boolean);
     matches!(name, "isnull" | "regexp_like" | "strcmp") || signatures().get(name).is_some_and(truth)
 }
 
-/// Whether a function gives something else at another time or to another session.
-pub(super) fn is_changing(name: &str, arguments: usize) -> bool {
-    let is_it = |own: &Own| own.arguments.0 == 0 && own.names.split(' ').any(|own| own == name);
-    let tells_time = || temporal::FUNCTIONS.iter().any(is_it);
-    looks_around(name) || tells_time() && (name != "unix_timestamp" || arguments == 0)
+/// Returns whether a function's result depends on the time or on the session.
+pub(super) fn is_volatile(name: &str, arguments: usize) -> bool {
+    let is_niladic_form = |special_form: &SpecialForm| {
+        special_form.arity.0 == 0 && special_form.names.split(' ').any(|special_form| special_form == name)
+    };
+    let reads_clock = || temporal::FUNCTIONS.iter().any(is_niladic_form);
+    is_session_dependent(name) || reads_clock() && (name != "unix_timestamp" || arguments == 0)
 }
 
-/// How many characters a text has at most.
-pub(super) fn characters(length: LengthOf, operands: &[Operand]) -> Option<u32> {
+/// Returns the maximum length of a string result, in characters.
+pub(super) fn max_result_chars(length: MaxLengthFn, operands: &[OperandInfo]) -> Option<u32> {
     length(&Operands(operands)).map(|length| u32::try_from(length).unwrap_or(u32::MAX))
 }
 
-fn says_no_text(value: &Typed) -> bool {
-    class(&value.ty).is_number() || class(&value.ty).is_temporal()
+fn is_number_or_temporal(value: &TypedExpr) -> bool {
+    type_class(&value.ty).is_number() || type_class(&value.ty).is_temporal()
 }
 
-fn is_binary(value: &Typed) -> bool {
-    class(&value.ty) == Class::Blob && !value.is_of_nulls()
+fn is_binary(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Blob && !value.is_derived_from_null()
 }
 
-/// A call of one of our functions, which take as many arguments as there are.
-pub(super) fn ours(name: impl Into<Sql>, args: impl IntoIterator<Item = Sql>) -> Sql {
+/// Builds a call of an internal SQL function. Arguments beyond SQLite's limit are packed into
+/// `many_arguments` calls.
+pub(super) fn build_call_sql(name: impl Into<Sql>, args: impl IntoIterator<Item = Sql>) -> Sql {
     let (name, args): (Sql, Vec<Sql>) = (name.into(), args.into_iter().collect());
-    if args.len() <= PASSED {
+    if args.len() <= MAX_DIRECT_ARGS {
         return sql!("{}({})", name, Sql::join(args, ","));
     }
-    let parts =
-        args.chunks(PASSED).map(|part| sql!("many_arguments({})", Sql::join(part.iter().cloned(), ",")));
+    let parts = args
+        .chunks(MAX_DIRECT_ARGS)
+        .map(|part| sql!("many_arguments({})", Sql::join(part.iter().cloned(), ",")));
     sql!("{}({})", name, Sql::join(parts, ","))
 }
 
-/// The same with the first arguments in a call of their own, for functions of SQLite that it makes no difference to.
-fn in_parts(call: &Call) -> Call {
-    let (first, rest) = call.args.split_at(PASSED);
-    let inner = Call { args: first.to_vec(), ..call.clone() };
-    let (start, end) = (first[0].start, first[PASSED - 1].end);
+/// Moves the leading arguments into a nested call, to stay within SQLite's argument limit. Valid only for
+/// associative functions.
+fn nest_excess_arguments(call: &FunctionCall) -> FunctionCall {
+    let (first, rest) = call.args.split_at(MAX_DIRECT_ARGS);
+    let inner = FunctionCall { args: first.to_vec(), ..call.clone() };
+    let (start, end) = (first[0].start, first[MAX_DIRECT_ARGS - 1].end);
     let inner = Expr { kind: ExprKind::Function(Box::new(inner)), start, end };
-    Call { args: std::iter::once(inner).chain(rest.iter().cloned()).collect(), ..call.clone() }
+    FunctionCall { args: std::iter::once(inner).chain(rest.iter().cloned()).collect(), ..call.clone() }
 }
 
-/// An argument in the form in which a function takes it. `written`: what the client wrote there.
-fn argument(takes: Takes, value: &Typed, written: Option<&Expr>) -> Sql {
-    let is_text = matches!(class(&value.ty), Class::Text | Class::Blob) && !value.is_parameter();
-    match takes {
-        Takes::Text => value.text(),
-        Takes::Bytes => value.bytes(),
-        Takes::Whole if value.has_number() => value.number().sql(),
-        Takes::Whole if is_text && class(&value.ty) == Class::Text => sql!("to_bits({})", value.sql()),
-        Takes::Whole => value.text(),
-        Takes::Real if is_text || value.has_number() => value.number().sql(),
-        Takes::Real => value.exact().sql(),
-        Takes::Date if matches!(class(&value.ty), Class::Decimal | Class::Double) => value.date(),
-        Takes::Date if value.is_dated() => value.moment(),
-        Takes::Date => value.text(),
-        Takes::Time => value.time(),
-        Takes::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
-        Takes::Document => value.text(),
-        Takes::Json => json_part(value, written),
+/// Converts an argument to the type that the function expects. `written` is the argument's syntax tree.
+fn coerce_argument(arg_type: ArgType, value: &TypedExpr, written: Option<&Expr>) -> Sql {
+    let is_text = matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Blob) && !value.is_parameter();
+    match arg_type {
+        ArgType::Text => value.as_string(),
+        ArgType::Bytes => value.as_bytes(),
+        ArgType::Integer if value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Integer if is_text && type_class(&value.ty) == TypeClass::Text => {
+            sql!("to_bits({})", value.sql())
+        }
+        ArgType::Integer => value.as_string(),
+        ArgType::Real if is_text || value.has_special_numeric_value() => value.as_number().sql(),
+        ArgType::Real => value.unrounded().sql(),
+        ArgType::Date if matches!(type_class(&value.ty), TypeClass::Decimal | TypeClass::Double) => {
+            value.as_date()
+        }
+        ArgType::Date if value.has_temporal_value() => value.as_datetime(),
+        ArgType::Date => value.as_string(),
+        ArgType::Time => value.as_time(),
+        ArgType::Document if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
+        ArgType::Document => value.as_string(),
+        ArgType::JsonValue => as_json_argument(value, written),
     }
 }
 
-/// What becomes part of a document: SQLite's text does not tell JSON from strings, nor decimals, nor its integers truth.
-fn json_part(value: &Typed, written: Option<&Expr>) -> Sql {
-    match class(&value.ty) {
+/// Converts a value that is inserted into a JSON document. It must be tagged, because SQLite cannot tell JSON
+/// or decimals from strings, or booleans from integers.
+fn as_json_argument(value: &TypedExpr, written: Option<&Expr>) -> Sql {
+    match type_class(&value.ty) {
         _ if value.ty == ColumnType::Json => sql!("as_json({})", value.sql()),
         _ if matches!(value.ty, ColumnType::Geometry { .. }) => {
             sql!("as_json(my_st_asgeojson({}))", value.sql())
         }
-        _ if written.is_some_and(is_truth) => sql!("json_truth({})", value.sql()),
-        Class::Double => sql!("CAST({} AS REAL)", value.sql()),
-        Class::Decimal => sql!("as_json({})", value.own_digits().unwrap_or_else(|| value.exact().sql())),
-        Class::Int if value.ty.is_wide() => sql!("as_json({})", value.sql()),
-        // Always with all digits.
-        Class::Time => value.in_type(&ColumnType::Time(6)),
-        Class::DateTime => value.in_type(&ColumnType::DateTime(6)),
-        Class::Blob => {
+        _ if written.is_some_and(is_boolean_expr) => sql!("json_truth({})", value.sql()),
+        TypeClass::Double => sql!("CAST({} AS REAL)", value.sql()),
+        TypeClass::Decimal => {
+            sql!("as_json({})", value.branch_scale_sql().unwrap_or_else(|| value.unrounded().sql()))
+        }
+        TypeClass::Int if value.ty.can_exceed_i64() => sql!("as_json({})", value.sql()),
+        // Times in JSON always have six fractional digits.
+        TypeClass::Time => value.coerce_to(&ColumnType::Time(6)),
+        TypeClass::DateTime => value.coerce_to(&ColumnType::DateTime(6)),
+        TypeClass::Blob => {
             let number = if let ColumnType::VarBinary(_) = value.ty { 15 } else { value.ty.protocol_type() };
             sql!("json_bytes({},{})", number, value.sql())
         }
@@ -232,119 +258,130 @@ fn json_part(value: &Typed, written: Option<&Expr>) -> Sql {
 }
 
 impl Binder<'_> {
-    /// A call of a function.
-    pub(crate) fn call(&mut self, call: &Call) -> SqlResult<Typed> {
+    pub(crate) fn bind_call(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         if call.database.is_some() {
-            return self.stored_function(call);
+            return self.bind_stored_function(call);
         }
-        if call.args.len() > PASSED && matches!(&*call.name, "coalesce" | "greatest" | "least") {
-            return self.call(&in_parts(call));
+        if call.args.len() > MAX_DIRECT_ARGS && matches!(&*call.name, "coalesce" | "greatest" | "least") {
+            return self.bind_call(&nest_excess_arguments(call));
         }
-        if let Some(grouping) = Grouping::of(&call.name) {
-            return self.aggregate(call, grouping);
+        if let Some(grouping) = MultiRowFunction::by_name(&call.name) {
+            return self.bind_aggregate(call, grouping);
         }
         if call.over.is_some() || call.distinct || call.star {
             return Err(SqlError::syntax(&call.name, 1));
         }
-        let own = own_functions().get(&*call.name);
-        let known = own.map(|own| own.arguments);
-        let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arguments));
-        let Some((least, most)) = known else { return self.stored_function(call) };
-        if call.args.len() < least || call.args.len() > most {
-            return Err(wrong_count(&call.name));
+        let special_form = special_forms().get(&*call.name);
+        let known = special_form.map(|special_form| special_form.arity);
+        let known = known.or_else(|| signatures().get(&*call.name).map(|signature| signature.arg_count));
+        let Some((min_args, max_args)) = known else { return self.bind_stored_function(call) };
+        if call.args.len() < min_args || call.args.len() > max_args {
+            return Err(argument_count_error(&call.name));
         }
-        if let Some(own) = own {
-            return (own.translate)(self, call);
+        if let Some(special_form) = special_form {
+            return (special_form.translate)(self, call);
         }
-        let args = self.args(call)?;
-        let value = self.by_signature(call, args)?;
+        let args = self.bind_args(call)?;
+        let value = self.bind_by_signature(call, args)?;
         Ok(match self.view_definer().filter(|_| call.name == "current_user") {
-            Some(definer) => value.written_as(definer),
+            Some(definer) => value.with_sql(definer),
             None => value,
         })
     }
 
-    /// In a view that runs with a definer's privileges: `user@host` as a literal.
+    /// Returns the definer as a `user@host` literal, inside a view that runs with its definer's privileges.
     fn view_definer(&self) -> Option<Sql> {
         let definer = self.definer.as_ref().filter(|_| self.view_depth > 0)?;
         Some(Sql::from(quote_text(&definer.to_string())))
     }
 
-    fn args(&mut self, call: &Call) -> SqlResult<Vec<Typed>> {
-        call.args.iter().map(|arg| self.expr(arg)).collect()
+    fn bind_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        call.args.iter().map(|arg| self.bind_expr(arg)).collect()
     }
 
-    /// A function that needs nothing but its arguments.
-    fn by_signature(&mut self, call: &Call, mut args: Vec<Typed>) -> SqlResult<Typed> {
+    /// Binds a function whose translation depends only on its signature and arguments.
+    fn bind_by_signature(&mut self, call: &FunctionCall, mut args: Vec<TypedExpr>) -> SqlResult<TypedExpr> {
         let Some(signature) = signatures().get(&*call.name) else {
-            return Err(SqlError::internal("no signature"));
+            return Err(SqlError::internal("a built-in function has no signature"));
         };
-        if signature.of_document && (says_no_text(&args[0]) || is_numbered(&args[0].ty)) {
-            let why = "a JSON string or JSON type is required";
-            return Err(SqlError::invalid_type_for_json(&call.name, why));
+        if signature.requires_json_arg && (is_number_or_temporal(&args[0]) || is_enum_or_set(&args[0].ty)) {
+            let reason = "a JSON string or JSON type is required";
+            return Err(SqlError::invalid_type_for_json(&call.name, reason));
         }
-        let of_strings = matches!(signature.gives, Gives::Like | Gives::Letters);
+        let returns_string =
+            matches!(signature.return_type, ReturnType::SameAsInput | ReturnType::DerivedText);
         for (at, arg) in args.iter_mut().enumerate() {
-            let takes = signature.takes(at);
-            if takes == Takes::Bytes || of_strings && takes == Takes::Text {
+            let arg_type = signature.arg_types(at);
+            if arg_type == ArgType::Bytes || returns_string && arg_type == ArgType::Text {
                 *arg = arg.bit_as_bytes();
             }
         }
-        if signature.first_leads && !is_binary(&args[0]) {
-            self.read_as_texts(&mut args);
+        if signature.binary_follows_first_arg && !is_binary(&args[0]) {
+            self.convert_binary_arguments(&mut args);
         }
-        let form = |(at, arg): (usize, &Typed)| argument(signature.takes(at), arg, call.args.get(at));
-        let sql = ours(format!("my_{}", call.name), args.iter().enumerate().map(form));
-        Ok(self.result(signature, sql, &args))
+        let form =
+            |(at, arg): (usize, &TypedExpr)| coerce_argument(signature.arg_types(at), arg, call.args.get(at));
+        let sql = build_call_sql(format!("my_{}", call.name), args.iter().enumerate().map(form));
+        Ok(self.typed_result(signature, sql, &args))
     }
 
-    /// Binary strings as texts of the connection.
-    fn read_as_texts(&self, args: &mut [Typed]) {
+    /// Converts binary string arguments to strings in the connection's character set.
+    fn convert_binary_arguments(&self, args: &mut [TypedExpr]) {
         for arg in args.iter_mut().filter(|arg| is_binary(arg)) {
-            *arg = Typed::new(sql!("my_text({})", arg.sql()), varchar(text_length(&arg.ty), self.collation));
+            *arg = TypedExpr::new(
+                sql!("my_text({})", arg.sql()),
+                varchar(max_char_length(&arg.ty), self.collation),
+            );
         }
     }
 
-    /// The result of a function with its type.
-    fn result(&self, signature: &Signature, sql: Sql, args: &[Typed]) -> Typed {
+    /// Attaches the result type that the signature declares to the SQL of a call.
+    fn typed_result(&self, signature: &Signature, sql: Sql, args: &[TypedExpr]) -> TypedExpr {
         let binary = if signature.any_binary {
             args.iter().any(is_binary)
         } else {
             args.first().is_some_and(is_binary)
         };
-        let holding = if signature.first_leads { &args[..1] } else { args };
-        let length = || match signature.facts.length {
-            _ if signature.characters.is_some() => signature.characters,
-            Length::OfText(length) => {
-                characters(length, &args.iter().map(Typed::operand_facts).collect::<Vec<_>>())
+        let collation_sources = if signature.binary_follows_first_arg { &args[..1] } else { args };
+        let length = || match signature.metadata.length {
+            _ if signature.max_chars.is_some() => signature.max_chars,
+            ResultLength::TextFn(length) => {
+                max_result_chars(length, &args.iter().map(TypedExpr::operand_properties).collect::<Vec<_>>())
             }
-            _ => args.first().filter(|_| matches!(signature.gives, Gives::Like)).map(Typed::characters),
+            _ => args
+                .first()
+                .filter(|_| matches!(signature.return_type, ReturnType::SameAsInput))
+                .map(TypedExpr::max_chars),
         };
         let text = |collation| varchar(length().unwrap_or(u32::MAX / 4), collation);
-        let result = match signature.gives {
-            Gives::Int | Gives::Truth => Typed::new(sql, ColumnType::BIGINT),
-            Gives::Unsigned => Typed::new(sql, ColumnType::BIGINT_UNSIGNED),
-            Gives::Double => Typed::new(sql, ColumnType::DOUBLE),
-            Gives::Text => Typed::new(sql, text(self.collation)),
-            Gives::Like if binary => Typed::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary())),
-            Gives::Like | Gives::Letters => self.text_result(sql, length().unwrap_or(u32::MAX / 4), holding),
-            Gives::Blob => Typed::new(sql, ColumnType::Blob(LobKind::Long)),
-            Gives::Date => Typed::new(sql, ColumnType::Date),
-            Gives::Json => Typed::new(sql, ColumnType::Json),
-            Gives::Geometry(kind) => Typed::new(sql, ColumnType::Geometry { kind, srid: None }),
-            Gives::Coordinate | Gives::Srid if args.len() > 1 => {
-                Typed::new(sql, ColumnType::Geometry { kind: GeometryKind::Any, srid: None })
+        let result = match signature.return_type {
+            ReturnType::Int | ReturnType::Boolean => TypedExpr::new(sql, ColumnType::BIGINT),
+            ReturnType::Unsigned => TypedExpr::new(sql, ColumnType::BIGINT_UNSIGNED),
+            ReturnType::Double => TypedExpr::new(sql, ColumnType::DOUBLE),
+            ReturnType::Text => TypedExpr::new(sql, text(self.collation)),
+            ReturnType::SameAsInput if binary => {
+                TypedExpr::new(sql!("CAST({} AS BLOB)", sql), text(Collation::binary()))
             }
-            Gives::Coordinate => Typed::new(sql, ColumnType::DOUBLE),
-            Gives::Srid => Typed::new(sql, ColumnType::BIGINT),
-            Gives::System => {
-                Typed::new(sql, text(Collation::of_system())).with_coercibility(Coercibility::Sysconst)
+            ReturnType::SameAsInput | ReturnType::DerivedText => {
+                self.string_result(sql, length().unwrap_or(u32::MAX / 4), collation_sources)
+            }
+            ReturnType::Blob => TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)),
+            ReturnType::Date => TypedExpr::new(sql, ColumnType::Date),
+            ReturnType::JsonDocument => TypedExpr::new(sql, ColumnType::Json),
+            ReturnType::Geometry(kind) => TypedExpr::new(sql, ColumnType::Geometry { kind, srid: None }),
+            ReturnType::Coordinate | ReturnType::Srid if args.len() > 1 => {
+                TypedExpr::new(sql, ColumnType::Geometry { kind: GeometryKind::Any, srid: None })
+            }
+            ReturnType::Coordinate => TypedExpr::new(sql, ColumnType::DOUBLE),
+            ReturnType::Srid => TypedExpr::new(sql, ColumnType::BIGINT),
+            ReturnType::SystemText => {
+                TypedExpr::new(sql, text(Collation::system())).with_coercibility(Coercibility::Sysconst)
             }
         };
-        // Strings out of documents are told apart by their case.
+        // Strings extracted from JSON have a case-sensitive collation.
         match signature.collation.and_then(Collation::by_name) {
-            Some(collation) => Typed {
-                ty: varchar(text_length(&result.ty), collation),
+            Some(collation) => TypedExpr {
+                ty: varchar(max_char_length(&result.ty), collation),
                 coercibility: Coercibility::Coercible,
                 ..result
             },
@@ -352,39 +389,41 @@ impl Binder<'_> {
         }
     }
 
-    /// `arg,…` that become parts of a document.
-    pub(crate) fn json_list(&self, args: &[Typed], written: &[Expr]) -> Sql {
-        Sql::join(args.iter().zip(written).map(|(arg, written)| json_part(arg, Some(written))), ",")
+    /// Returns a comma-separated list of arguments, converted for insertion into a JSON document.
+    pub(crate) fn json_argument_list(&self, args: &[TypedExpr], written: &[Expr]) -> Sql {
+        Sql::join(args.iter().zip(written).map(|(arg, written)| as_json_argument(arg, Some(written))), ",")
     }
 
-    /// GROUPING(): a bit for each argument that ROLLUP has made NULL.
-    fn grouping(&mut self, call: &Call) -> SqlResult<Typed> {
-        let Some(rolled) = self.rolled.take() else {
+    /// Binds GROUPING(), which has one bit for each argument that ROLLUP has set to NULL.
+    fn bind_grouping_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let Some(rolled) = self.rollup.take() else {
             return Err(SqlError::misused_aggregate());
         };
-        let args = call.args.iter().map(|arg| self.grouped_or_not(arg)).collect::<SqlResult<Vec<_>>>()?;
-        self.rolled = Some(rolled);
-        let bit = |(arg, value)| i64::from(self.is_rolled(arg, value));
+        let args =
+            call.args.iter().map(|arg| self.bind_groupable_expr(arg)).collect::<SqlResult<Vec<_>>>()?;
+        self.rollup = Some(rolled);
+        let bit = |(arg, value)| i64::from(self.is_rolled_up(arg, value));
         let bits = call.args.iter().zip(&args).map(bit).fold(0, |bits, bit| bits * 2 + bit);
-        Ok(Typed::new(Sql::from(bits), ColumnType::BIGINT).not_null())
+        Ok(TypedExpr::new(Sql::from(bits), ColumnType::BIGINT).not_null())
     }
 
-    fn stored_function(&mut self, call: &Call) -> SqlResult<Typed> {
+    fn bind_stored_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
         let database = call.database.clone().filter(|named| !named.is_empty());
         let known = |name: &str| {
-            MISSING.split(' ').any(|missing| missing == name)
+            UNSUPPORTED_FUNCTIONS.split(' ').any(|missing| missing == name)
                 || name.starts_with("st_")
                 || name.starts_with("mbr")
         };
         let native = call.database.is_none() && known(&call.name);
         let unsupported = || SqlError::unsupported(format!("{}()", call.name.to_ascii_uppercase()));
-        let database = self.database_of(database.as_deref());
+        let database = self.resolve_database(database.as_deref());
         let database = database.map_err(|error| if native { unsupported() } else { error })?;
         let missing = || {
             let name = format!("{database}.{}", call.name);
             if call.database.as_ref().is_some_and(String::is_empty) && is_function_token(&call.name) {
-                let why = "Check the 'Function Name Parsing and Resolution' section in the Reference Manual";
-                return SqlError::func_inexistent_name_collision(&name, why);
+                let reason =
+                    "Check the 'Function Name Parsing and Resolution' section in the Reference Manual";
+                return SqlError::func_inexistent_name_collision(&name, reason);
             }
             SqlError::does_not_exist("FUNCTION", &name)
         };
@@ -392,7 +431,7 @@ impl Binder<'_> {
         if found.is_none() && native {
             return Err(unsupported());
         }
-        self.refuse_hidden_function(&database, &call.name)?;
+        self.check_function_visible(&database, &call.name)?;
         let found = found.ok_or_else(missing)?;
         let (expected, got) = (found.routine.parameters.len(), call.args.len());
         if expected != got {
@@ -403,13 +442,13 @@ impl Binder<'_> {
         // A view's definer is the invoker of the functions that the view calls.
         list.push(self.view_definer().unwrap_or_else(|| Sql::text("NULL")));
         for arg in &call.args {
-            list.push(self.expr(arg)?.text());
+            list.push(self.bind_expr(arg)?.as_string());
         }
-        self.calls = true;
-        self.accesses.function(&database, &call.name);
+        self.calls_functions = true;
+        self.accesses.record_function_call(&database, &call.name);
         let ty = found.routine.returns.clone().unwrap_or(ColumnType::Null);
-        let mut result = Typed::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
-        (result.length, result.stored_type) = (Some(text_length(&ty)), Some(ty));
+        let mut result = TypedExpr::new(sql!("call_function({})", Sql::join(list, ",")), ty.clone());
+        (result.length, result.stored_type) = (Some(max_char_length(&ty)), Some(ty));
         Ok(result)
     }
 }

@@ -1,105 +1,127 @@
-//! Which table of an UPDATE of several MySQL reads first. It changes that one's rows as it reads them, so assignments that
-//! follow see the new values; of all others they see those that were there.
+//! Predicts which table MySQL reads first in a multi-table UPDATE. MySQL updates that table's rows as it
+//! reads them, so later assignments see its new values, but the old values of all other tables.
 //!
-//! What its planner takes from statistics is not known here: of tables that are as good the first one written is taken.
+//! MySQL's statistics are not available here, so ties go to the table that is listed first.
 
-use super::ast::{BinaryOp, ChangedRows, Expr, ExprKind, JoinCondition, JoinKind, TableRef};
+use super::ast::{BinaryOp, DmlClauses, Expr, ExprKind, JoinCondition, JoinKind, TableRef};
 use super::binder::Binder;
-use super::grouping::keys;
-use super::scope::{Place, Scope};
+use super::grouping::unique_keys;
+use super::scope::{ColumnRef, Scope};
 
-/// How a table's rows are found, the best to begin with first.
+/// How a table's rows are accessed. Earlier variants are better candidates for the first table of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Found {
-    /// There is one at most.
-    Known,
-    /// All are read.
-    Read,
-    /// By what is in the rows of others.
-    Looked,
+enum JoinAccessType {
+    /// At most one row matches.
+    SingleRow,
+    /// All rows are read.
+    FullScan,
+    /// Rows are looked up by values from other tables.
+    IndexLookup,
 }
 
-/// What the conditions of a join say.
+/// The facts from WHERE and ON conditions that affect the join order.
 #[derive(Default)]
-struct Conditions {
-    /// A column, and the table of the column that it is equal to; `None`: a constant.
-    equal: Vec<(Place, Option<usize>)>,
-    named: Vec<Place>,
-    /// Tables that a row need not have: they come after others.
-    optional: Vec<usize>,
+struct JoinPredicates {
+    /// Each column in an equality, with the table on the other side, or `None` for a constant.
+    equal: Vec<(ColumnRef, Option<usize>)>,
+    referenced: Vec<ColumnRef>,
+    /// The tables on the nullable side of an outer join, which cannot be read first.
+    nullable_tables: Vec<usize>,
 }
 
 impl Binder<'_> {
-    /// The place of that table in the innermost scope. `assigned`: the columns that get values.
-    pub(super) fn changed_at_once(&self, rows: &ChangedRows, assigned: &[Place]) -> Option<usize> {
+    /// Returns the scope index of the table that MySQL would update while reading it. `assigned` lists the
+    /// updated columns.
+    pub(super) fn table_updated_in_place(&self, rows: &DmlClauses, assigned: &[ColumnRef]) -> Option<usize> {
         let scope = self.scope();
         if scope.tables.len() == 1 {
             return Some(0);
         }
-        let mut known = Conditions::default();
-        self.note_joins(&rows.tables, 0, &mut known);
+        let mut predicates = JoinPredicates::default();
+        self.collect_join_predicates(&rows.tables, 0, &mut predicates);
         if let Some(filter) = &rows.filter {
-            self.note_condition(filter, &mut known);
+            self.collect_predicates(filter, &mut predicates);
         }
-        let may_be_first = |at: &usize| !known.optional.contains(at);
-        let first =
-            (0..scope.tables.len()).filter(may_be_first).min_by_key(|at| found(scope, &known, *at))?;
+        let may_be_first = |at: &usize| !predicates.nullable_tables.contains(at);
+        let first = (0..scope.tables.len())
+            .filter(may_be_first)
+            .min_by_key(|at| estimate_access_type(scope, &predicates, *at))?;
         let table = &scope.tables[first].table.as_ref()?;
-        let itself = |other: &usize| scope.tables[*other].bases.iter().any(|base| base.table.id == table.id);
-        let is_joined = (0..scope.tables.len()).filter(|at| *at != first).any(|at| itself(&at));
-        let mut own = assigned.iter().filter(|place| place.0 == first);
-        let moves = |place: &&Place| table.primary().is_some_and(|key| key.columns.contains(&place.1));
-        let several = assigned.iter().any(|place| place.0 != first);
-        let unsafe_column = own.any(|place| moves(&place) || several && known.named.contains(place));
+        let is_same_table =
+            |other: &usize| scope.tables[*other].bases.iter().any(|base| base.table.id == table.id);
+        let is_joined = (0..scope.tables.len()).filter(|at| *at != first).any(|at| is_same_table(&at));
+        let mut own = assigned.iter().filter(|column_ref| column_ref.0 == first);
+        let changes_primary_key =
+            |column_ref: &&ColumnRef| table.primary().is_some_and(|key| key.columns.contains(&column_ref.1));
+        let several = assigned.iter().any(|column_ref| column_ref.0 != first);
+        let unsafe_column = own.any(|column_ref| {
+            changes_primary_key(&column_ref) || several && predicates.referenced.contains(column_ref)
+        });
         (!is_joined && !unsafe_column).then_some(first)
     }
 
-    /// What joins say of the tables from the place `begin` on; gives the place behind them.
-    fn note_joins(&self, from: &TableRef, begin: usize, known: &mut Conditions) -> usize {
+    /// Collects the predicates of a join whose first table has index `begin`. Returns the index after its
+    /// last table.
+    fn collect_join_predicates(
+        &self,
+        from: &TableRef,
+        begin: usize,
+        predicates: &mut JoinPredicates,
+    ) -> usize {
         let TableRef::Join { left, right, kind, condition } = from else { return begin + 1 };
-        let middle = self.note_joins(left, begin, known);
-        let end = self.note_joins(right, middle, known);
+        let middle = self.collect_join_predicates(left, begin, predicates);
+        let end = self.collect_join_predicates(right, middle, predicates);
         match kind {
             JoinKind::Inner => {}
-            JoinKind::Left => known.optional.extend(middle..end),
-            JoinKind::Right => known.optional.extend(begin..middle),
+            JoinKind::Left => predicates.nullable_tables.extend(middle..end),
+            JoinKind::Right => predicates.nullable_tables.extend(begin..middle),
         }
         if let JoinCondition::On(condition) = condition {
-            self.note_condition(condition, known);
+            self.collect_predicates(condition, predicates);
         }
         end
     }
 
-    fn note_condition(&self, condition: &Expr, known: &mut Conditions) {
-        condition.each(&mut |part| known.named.extend(self.column_of(part)));
-        for part in condition.parts(BinaryOp::And) {
+    fn collect_predicates(&self, condition: &Expr, predicates: &mut JoinPredicates) {
+        condition.walk(&mut |part| predicates.referenced.extend(self.find_column_ref(part)));
+        for part in condition.split_operands(BinaryOp::And) {
             let ExprKind::Binary(BinaryOp::Equal, left, right) = &part.kind else { continue };
             for (column, value) in [(left, right), (right, left)] {
-                let Some(column) = self.column_of(column) else { continue };
-                let (mut with, mut within) = (None, false);
-                value.each(&mut |part| {
-                    with = self.column_of(part).map(|place| place.0).or(with);
-                    within |= part.query().is_some();
+                let Some(column) = self.find_column_ref(column) else { continue };
+                let (mut with, mut has_subquery) = (None, false);
+                value.walk(&mut |part| {
+                    with = self.find_column_ref(part).map(|column_ref| column_ref.0).or(with);
+                    has_subquery |= part.subquery().is_some();
                 });
-                if !within && with != Some(column.0) {
-                    known.equal.push((column, with));
+                if !has_subquery && with != Some(column.0) {
+                    predicates.equal.push((column, with));
                 }
             }
         }
     }
 }
 
-fn found(scope: &Scope, known: &Conditions, at: usize) -> Found {
+fn estimate_access_type(scope: &Scope, predicates: &JoinPredicates, at: usize) -> JoinAccessType {
     if scope.tables[at].table.is_none() {
-        // A derived table that nothing is said of, or one that gets an index for what is.
-        return if known.named.iter().any(|place| place.0 == at) { Found::Looked } else { Found::Known };
+        // A derived table is read first, unless a condition references it, in which case MySQL builds an
+        // index on it.
+        return if predicates.referenced.iter().any(|column_ref| column_ref.0 == at) {
+            JoinAccessType::IndexLookup
+        } else {
+            JoinAccessType::SingleRow
+        };
     }
-    let equal = |column: usize| known.equal.iter().filter(move |(place, _)| *place == (at, column));
-    let is_known = |column: &usize| equal(*column).any(|(_, with)| with.is_none());
-    if keys(&scope.tables[at]).any(|key| key.iter().all(is_known)) {
-        return Found::Known;
+    let equal =
+        |column: usize| predicates.equal.iter().filter(move |(column_ref, _)| *column_ref == (at, column));
+    let is_constant = |column: &usize| equal(*column).any(|(_, with)| with.is_none());
+    if unique_keys(&scope.tables[at]).any(|key| key.iter().all(is_constant)) {
+        return JoinAccessType::SingleRow;
     }
     let indexes = scope.tables[at].table.iter().flat_map(|table| &table.indexes);
     let mut firsts = indexes.filter(|index| index.is_ordered()).filter_map(|index| index.columns.first());
-    if firsts.any(|column| equal(*column).next().is_some()) { Found::Looked } else { Found::Read }
+    if firsts.any(|column| equal(*column).next().is_some()) {
+        JoinAccessType::IndexLookup
+    } else {
+        JoinAccessType::FullScan
+    }
 }

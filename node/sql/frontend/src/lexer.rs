@@ -1,28 +1,28 @@
-//! MySQL's tokens. Executable comments (`/*! … */`, `/*!40101 … */`) are read as the text they contain.
+//! The lexer for MySQL's dialect. The contents of executable comments (`/*! … */`, `/*!40101 … */`) are
+//! tokenized as ordinary SQL.
 
 use std::borrow::Cow;
 
 use node_sql_types::error::{SqlError, SqlResult};
 
-/// The version whose executable comments are carried out.
-const VERSION: u32 = 80_039;
+/// The highest MySQL version whose executable comments are run.
+const EXECUTABLE_COMMENT_VERSION: u32 = 80_039;
 
-/// What a token is.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Tok {
-    /// A word that is not quoted: a keyword or an identifier.
+pub(crate) enum TokenKind {
+    /// An unquoted keyword or identifier.
     Word(String),
     /// `` `name` `` (or `"name"` under ANSI_QUOTES).
     Quoted(String),
-    /// A string.
+    /// A string literal, with its escapes decoded.
     Str(String),
-    /// `N'…'`, `_utf8mb4'…'`: the introducer is given before the string.
+    /// The character set introducer of `N'…'` or `_utf8mb4'…'`. The string is the next token.
     Introducer(String),
-    /// Digits only.
+    /// An integer literal.
     Int(String),
-    /// Digits with a point.
+    /// A numeric literal with a decimal point.
     Decimal(String),
-    /// With an exponent.
+    /// A numeric literal with an exponent.
     Float(String),
     /// `x'41'`, `0x41`, `b'01'`.
     Bytes(Vec<u8>),
@@ -32,54 +32,53 @@ pub(crate) enum Tok {
     AtAt,
     /// `?`.
     Param,
-    /// Punctuation.
+    /// An operator or punctuation mark.
     Op(&'static str),
-    /// The end.
+    /// The end of the input.
     End,
 }
 
-/// A token and its place in the text.
+/// A token and its byte range in the statement.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Token {
-    pub(crate) tok: Tok,
+    pub(crate) tok: TokenKind,
     pub(crate) start: usize,
     pub(crate) end: usize,
 }
 
-/// What of the `sql_mode` changes how text is read.
+/// The `sql_mode` flags that affect lexing and parsing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LexMode {
     /// `"x"` is an identifier.
     ansi_quotes: bool,
-    pub(crate) no_backslash: bool,
+    pub(crate) no_backslash_escapes: bool,
     pub(crate) pipes_as_concat: bool,
-    /// NOT binds as `!` does.
-    pub(crate) not_first: bool,
+    /// NOT has the same precedence as `!`.
+    pub(crate) high_not_precedence: bool,
     pub(crate) real_as_float: bool,
-    /// A function's parenthesis may stand apart from its name.
+    /// Whitespace is allowed between a function name and its parenthesis.
     pub(crate) ignore_space: bool,
 }
 
 impl LexMode {
-    pub(crate) fn of(sql_mode: &str) -> Self {
+    pub(crate) fn from_sql_mode(sql_mode: &str) -> Self {
         let has = |name: &str| sql_mode.split(',').any(|m| m.eq_ignore_ascii_case(name));
         Self {
             ansi_quotes: has("ANSI_QUOTES") || has("ANSI"),
             ignore_space: has("IGNORE_SPACE") || has("ANSI"),
-            not_first: has("HIGH_NOT_PRECEDENCE"),
+            high_not_precedence: has("HIGH_NOT_PRECEDENCE"),
             real_as_float: has("REAL_AS_FLOAT") || has("ANSI"),
-            no_backslash: has("NO_BACKSLASH_ESCAPES"),
+            no_backslash_escapes: has("NO_BACKSLASH_ESCAPES"),
             pipes_as_concat: has("PIPES_AS_CONCAT") || has("ANSI"),
         }
     }
 }
 
-const OPS: &[&str] = &[
+const OPERATORS: &[&str] = &[
     "<=>", "->>", "<<", ">>", "<=", ">=", "<>", "!=", ":=", "||", "&&", "->", "(", ")", ",", ".", ";", "+",
     "-", "*", "/", "%", "^", "&", "|", "~", "!", "=", "<", ">", "@", ":", "{", "}",
 ];
 
-/// Reads tokens one after another.
 struct Lexer<'a> {
     text: &'a str,
     bytes: &'a [u8],
@@ -92,12 +91,12 @@ fn is_word_start(b: u8) -> bool {
     b.is_ascii_alphabetic() || b == b'_' || b == b'$' || b >= 0x80
 }
 
-/// Signs of comparisons.
-fn joins(b: u8) -> bool {
+/// Returns whether the byte can be part of a comparison operator.
+fn is_comparison_char(b: u8) -> bool {
     matches!(b, b'=' | b'<' | b'>' | b'!')
 }
 
-fn is_word(b: u8) -> bool {
+fn is_word_char(b: u8) -> bool {
     is_word_start(b) || b.is_ascii_digit()
 }
 
@@ -106,7 +105,7 @@ impl<'a> Lexer<'a> {
         Self { text, bytes: text.as_bytes(), at: 0, in_executable: false, mode }
     }
 
-    fn byte(&self, ahead: usize) -> u8 {
+    fn peek_byte(&self, ahead: usize) -> u8 {
         self.bytes.get(self.at + ahead).copied().unwrap_or(0)
     }
 
@@ -115,20 +114,22 @@ impl<'a> Lexer<'a> {
     }
 
     fn skip_while(&mut self, test: fn(u8) -> bool) {
-        while self.at < self.bytes.len() && test(self.byte(0)) {
+        while self.at < self.bytes.len() && test(self.peek_byte(0)) {
             self.at += 1;
         }
     }
 
-    /// Skips blanks and comments; opens and closes executable comments.
-    fn skip_blanks(&mut self) -> SqlResult<()> {
+    /// Skips whitespace and comments, and enters and leaves executable comments.
+    fn skip_whitespace(&mut self) -> SqlResult<()> {
         loop {
-            match self.byte(0) {
+            match self.peek_byte(0) {
                 b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c => self.at += 1,
                 b'#' => self.skip_while(|b| b != b'\n'),
-                b'-' if self.byte(1) == b'-' && self.byte(2) <= b' ' => self.skip_while(|b| b != b'\n'),
-                b'/' if self.byte(1) == b'*' => self.open_comment()?,
-                b'*' if self.in_executable && self.byte(1) == b'/' => {
+                b'-' if self.peek_byte(1) == b'-' && self.peek_byte(2) <= b' ' => {
+                    self.skip_while(|b| b != b'\n')
+                }
+                b'/' if self.peek_byte(1) == b'*' => self.open_comment()?,
+                b'*' if self.in_executable && self.peek_byte(1) == b'/' => {
                     self.in_executable = false;
                     self.at += 2;
                 }
@@ -139,11 +140,11 @@ impl<'a> Lexer<'a> {
 
     fn open_comment(&mut self) -> SqlResult<()> {
         let start = self.at;
-        if self.byte(2) == b'!' && !self.in_executable {
+        if self.peek_byte(2) == b'!' && !self.in_executable {
             let digits = self.bytes[self.at + 3..].iter().take(6).take_while(|b| b.is_ascii_digit()).count();
             let digits = if digits >= 5 { digits } else { 0 };
             let version = self.text[self.at + 3..self.at + 3 + digits].parse::<u32>().unwrap_or(0);
-            if version <= VERSION {
+            if version <= EXECUTABLE_COMMENT_VERSION {
                 self.at += 3 + digits;
                 self.in_executable = true;
                 return Ok(());
@@ -154,95 +155,104 @@ impl<'a> Lexer<'a> {
         Ok(())
     }
 
-    /// The next token.
-    fn token(&mut self) -> SqlResult<Token> {
-        self.skip_blanks()?;
+    fn next_token(&mut self) -> SqlResult<Token> {
+        self.skip_whitespace()?;
         let start = self.at;
-        // Programs in C send the end of their string, too.
+        // Some C clients include the terminating NUL byte.
         if start >= self.bytes.len() || self.bytes[start..] == [0] {
-            return Ok(Token { tok: Tok::End, start, end: start });
+            return Ok(Token { tok: TokenKind::End, start, end: start });
         }
         let tok = self.scan(start)?;
         Ok(Token { tok, start, end: self.at })
     }
 
-    fn scan(&mut self, start: usize) -> SqlResult<Tok> {
-        let (tok, length) = match (self.byte(0), self.byte(1)) {
-            (b'"', _) if self.mode.ansi_quotes => return Ok(Tok::Quoted(narrow(self.quoted(b'"', false)?))),
-            (b'`', _) => return Ok(Tok::Quoted(narrow(self.quoted(b'`', false)?))),
-            (quote @ (b'\'' | b'"'), _) => return Ok(Tok::Str(self.quoted(quote, true)?)),
-            (b'?', _) => (Tok::Param, 1),
-            (b'@', b'@') => (Tok::AtAt, 2),
-            (b'@', next) if is_word(next) || b".'\"`".contains(&next) => return self.variable(start),
+    fn scan(&mut self, start: usize) -> SqlResult<TokenKind> {
+        let (tok, length) = match (self.peek_byte(0), self.peek_byte(1)) {
+            (b'"', _) if self.mode.ansi_quotes => {
+                return Ok(TokenKind::Quoted(replace_non_bmp(self.scan_quoted(b'"', false)?)));
+            }
+            (b'`', _) => return Ok(TokenKind::Quoted(replace_non_bmp(self.scan_quoted(b'`', false)?))),
+            (quote @ (b'\'' | b'"'), _) => return Ok(TokenKind::Str(self.scan_quoted(quote, true)?)),
+            (b'?', _) => (TokenKind::Param, 1),
+            (b'@', b'@') => (TokenKind::AtAt, 2),
+            (b'@', next) if is_word_char(next) || b".'\"`".contains(&next) => {
+                return self.scan_user_variable(start);
+            }
             (b'0'..=b'9', _) => {
-                let Some(after) = self.cut_number() else { return Ok(self.number()) };
+                let Some(after) = self.skip_incomplete_exponent() else { return Ok(self.scan_number()) };
                 self.at = after;
                 return self.scan(after);
             }
-            // Two that stand together are one.
-            (b'!', b'!') => (Tok::Op("!"), 2),
-            (b'.', b'0'..=b'9') if !self.after_name(start) => return Ok(self.number()),
-            (b'x' | b'X', b'\'') => return self.radix_string(16),
-            (b'b' | b'B', b'\'') => return self.radix_string(2),
-            (b'n' | b'N', b'\'') => (Tok::Introducer("utf8mb3".to_owned()), 1),
-            (first, _) if is_word_start(first) => return Ok(self.word(start)),
-            (first, _) if joins(first) => return self.comparison(start),
+            // MySQL reads `!!` as a single `!`.
+            (b'!', b'!') => (TokenKind::Op("!"), 2),
+            (b'.', b'0'..=b'9') if !self.follows_identifier(start) => return Ok(self.scan_number()),
+            (b'x' | b'X', b'\'') => return self.scan_radix_string(16),
+            (b'b' | b'B', b'\'') => return self.scan_radix_string(2),
+            (b'n' | b'N', b'\'') => (TokenKind::Introducer("utf8mb3".to_owned()), 1),
+            (first, _) if is_word_start(first) => return Ok(self.scan_word(start)),
+            (first, _) if is_comparison_char(first) => return self.scan_comparison(start),
             _ => {
-                let op = OPS.iter().find(|op| self.bytes[start..].starts_with(op.as_bytes()));
-                op.map(|op| (Tok::Op(op), op.len())).ok_or_else(|| self.error(start))?
+                let op = OPERATORS.iter().find(|op| self.bytes[start..].starts_with(op.as_bytes()));
+                op.map(|op| (TokenKind::Op(op), op.len())).ok_or_else(|| self.error(start))?
             }
         };
         self.at += length;
         Ok(tok)
     }
 
-    /// All signs that follow count as one operator, as MySQL has it: `1=!0` has none that it knows.
-    fn comparison(&mut self, start: usize) -> SqlResult<Tok> {
-        let mut length = 1 + usize::from(joins(self.byte(1)));
-        if self.byte(0) == b'<' && length == 2 && joins(self.byte(2)) && self.byte(2) != b'<' {
+    /// Scans adjacent comparison characters as one operator, as MySQL does. `1=!0` is therefore a syntax
+    /// error.
+    fn scan_comparison(&mut self, start: usize) -> SqlResult<TokenKind> {
+        let mut length = 1 + usize::from(is_comparison_char(self.peek_byte(1)));
+        if self.peek_byte(0) == b'<'
+            && length == 2
+            && is_comparison_char(self.peek_byte(2))
+            && self.peek_byte(2) != b'<'
+        {
             length = 3;
         }
         self.at += length;
         let written = &self.bytes[start..self.at];
-        match OPS.iter().find(|op| op.as_bytes() == written) {
-            Some(op) => Ok(Tok::Op(op)),
-            // `!!1` is `!1` to it.
-            None if written[0] == b'!' => Ok(Tok::Op("!")),
+        match OPERATORS.iter().find(|op| op.as_bytes() == written) {
+            Some(op) => Ok(TokenKind::Op(op)),
+            // MySQL reads `!!1` as `!1`.
+            None if written[0] == b'!' => Ok(TokenKind::Op("!")),
             None => Err(self.error(start)),
         }
     }
 
-    /// True if the `.` at this place continues a qualified name.
-    fn after_name(&self, at: usize) -> bool {
-        at > 0 && (is_word(self.bytes[at - 1]) || self.bytes[at - 1] == b'`')
+    /// Returns whether the `.` at this offset continues a qualified name.
+    fn follows_identifier(&self, at: usize) -> bool {
+        at > 0 && (is_word_char(self.bytes[at - 1]) || self.bytes[at - 1] == b'`')
     }
 
-    fn word(&mut self, start: usize) -> Tok {
-        self.skip_while(is_word);
+    fn scan_word(&mut self, start: usize) -> TokenKind {
+        self.skip_while(is_word_char);
         let word = &self.text[start..self.at];
         if let Some(charset) = word.strip_prefix('_') {
             let next = self.bytes[self.at..].iter().position(|b| !b.is_ascii_whitespace());
             let quote = next.map(|n| self.bytes[self.at + n]);
-            let known = node_sql_types::collation::Collation::of_charset(charset).is_some();
+            let known = node_sql_types::collation::Collation::default_for_charset(charset).is_some();
             if known && matches!(quote, Some(b'\'' | b'"' | b'x' | b'X' | b'0' | b'b' | b'B')) {
-                return Tok::Introducer(charset.to_ascii_lowercase());
+                return TokenKind::Introducer(charset.to_ascii_lowercase());
             }
         }
-        Tok::Word(word.to_owned())
+        TokenKind::Word(word.to_owned())
     }
 
-    /// `@name`, `@'name'`.
-    fn variable(&mut self, start: usize) -> SqlResult<Tok> {
+    /// Scans `@name` or `@'name'`.
+    fn scan_user_variable(&mut self, start: usize) -> SqlResult<TokenKind> {
         self.at += 1;
-        if let quote @ (b'\'' | b'"' | b'`') = self.byte(0) {
-            return Ok(Tok::UserVar(self.quoted(quote, quote != b'`')?));
+        if let quote @ (b'\'' | b'"' | b'`') = self.peek_byte(0) {
+            return Ok(TokenKind::UserVar(self.scan_quoted(quote, quote != b'`')?));
         }
-        self.skip_while(|b| is_word(b) || b == b'.');
-        Ok(Tok::UserVar(self.text[start + 1..self.at].to_owned()))
+        self.skip_while(|b| is_word_char(b) || b == b'.');
+        Ok(TokenKind::UserVar(self.text[start + 1..self.at].to_owned()))
     }
 
-    /// Where an operator follows `1.e`: MySQL reads over a number that ends before its exponent does.
-    fn cut_number(&self) -> Option<usize> {
+    /// Returns the offset of an operator that follows `1.e`. MySQL silently skips such a number, whose
+    /// exponent has no digits.
+    fn skip_incomplete_exponent(&self) -> Option<usize> {
         let rest = &self.bytes[self.at..];
         let point = rest.iter().position(|b| !b.is_ascii_digit()).filter(|at| rest[*at] == b'.')?;
         let fraction = rest[point + 1..].iter().take_while(|b| b.is_ascii_digit()).count();
@@ -252,59 +262,62 @@ impl<'a> Lexer<'a> {
         cut.then_some(self.at + after)
     }
 
-    /// How much of an exponent that begins there stands before its digits.
-    fn exponent(&self, ahead: usize) -> Option<usize> {
-        let length = 1 + usize::from(matches!(self.byte(ahead + 1), b'+' | b'-'));
-        (matches!(self.byte(ahead), b'e' | b'E') && self.byte(ahead + length).is_ascii_digit())
+    /// Returns the length of the `e`, `e+` or `e-` that starts an exponent at offset `ahead`, if there is
+    /// one.
+    fn exponent_prefix_len(&self, ahead: usize) -> Option<usize> {
+        let length = 1 + usize::from(matches!(self.peek_byte(ahead + 1), b'+' | b'-'));
+        (matches!(self.peek_byte(ahead), b'e' | b'E') && self.peek_byte(ahead + length).is_ascii_digit())
             .then_some(length)
     }
 
-    fn number(&mut self) -> Tok {
+    fn scan_number(&mut self) -> TokenKind {
         let start = self.at;
-        if self.byte(0) == b'0' && matches!(self.byte(1), b'x' | b'b') {
-            let radix = if self.byte(1) == b'x' { 16 } else { 2 };
+        if self.peek_byte(0) == b'0' && matches!(self.peek_byte(1), b'x' | b'b') {
+            let radix = if self.peek_byte(1) == b'x' { 16 } else { 2 };
             let after = &self.text[start + 2..];
             let digits = after.find(|c: char| !c.is_digit(radix)).unwrap_or(after.len());
-            if digits > 0 && !is_word(self.byte(2 + digits)) {
+            if digits > 0 && !is_word_char(self.peek_byte(2 + digits)) {
                 self.at += 2 + digits;
-                return Tok::Bytes(radix_bytes(&after[..digits], radix));
+                return TokenKind::Bytes(radix_bytes(&after[..digits], radix));
             }
         }
         self.skip_while(|b| b.is_ascii_digit());
-        let whole = self.at;
-        let mut kind: fn(String) -> Tok = Tok::Int;
-        if self.byte(0) == b'.' && (!is_word_start(self.byte(1)) || self.exponent(1).is_some()) {
-            kind = Tok::Decimal;
+        let integer_end = self.at;
+        let mut kind: fn(String) -> TokenKind = TokenKind::Int;
+        if self.peek_byte(0) == b'.'
+            && (!is_word_start(self.peek_byte(1)) || self.exponent_prefix_len(1).is_some())
+        {
+            kind = TokenKind::Decimal;
             self.at += 1;
             self.skip_while(|b| b.is_ascii_digit());
         }
-        if let Some(length) = self.exponent(0) {
-            kind = Tok::Float;
+        if let Some(length) = self.exponent_prefix_len(0) {
+            kind = TokenKind::Float;
             self.at += length;
             self.skip_while(|b| b.is_ascii_digit());
         }
-        if self.at == whole && is_word_start(self.byte(0)) {
+        if self.at == integer_end && is_word_start(self.peek_byte(0)) {
             // An identifier may begin with digits.
-            kind = Tok::Word;
-            self.skip_while(is_word);
+            kind = TokenKind::Word;
+            self.skip_while(is_word_char);
         }
         kind(self.text[start..self.at].to_owned())
     }
 
-    fn radix_string(&mut self, radix: u32) -> SqlResult<Tok> {
+    fn scan_radix_string(&mut self, radix: u32) -> SqlResult<TokenKind> {
         let start = self.at;
         self.at += 1;
-        let text = self.quoted(b'\'', true)?;
+        let text = self.scan_quoted(b'\'', true)?;
         if !text.chars().all(|c| c.is_digit(radix)) || (radix == 16 && text.len() % 2 == 1) {
             return Err(self.error(start));
         }
-        Ok(Tok::Bytes(radix_bytes(&text, radix)))
+        Ok(TokenKind::Bytes(radix_bytes(&text, radix)))
     }
 
-    /// A quoted token; `escapes`: backslashes mean something.
-    fn quoted(&mut self, quote: u8, escapes: bool) -> SqlResult<String> {
+    /// Scans a quoted string or identifier. `escapes` enables backslash escapes.
+    fn scan_quoted(&mut self, quote: u8, escapes: bool) -> SqlResult<String> {
         let start = self.at;
-        let escapes = escapes && !self.mode.no_backslash;
+        let escapes = escapes && !self.mode.no_backslash_escapes;
         self.at += 1;
         let mut out: Vec<u8> = Vec::new();
         loop {
@@ -317,7 +330,7 @@ impl<'a> Lexer<'a> {
             out.extend_from_slice(&rest[..plain]);
             self.at += plain + 1;
             if rest[plain] == quote {
-                if self.byte(0) != quote {
+                if self.peek_byte(0) != quote {
                     break;
                 }
                 self.at += 1;
@@ -332,14 +345,15 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// Code points that no text has: a byte that is no UTF-8 is written as one of each row, by its halves.
-const HIGH_HALF: u32 = 0xfdd0;
-const LOW_HALF: u32 = 0xfde0;
+/// The first of the Unicode noncharacters that encode invalid UTF-8. Each invalid byte becomes two code
+/// points, one for each nibble.
+const HIGH_NIBBLE_BASE: u32 = 0xfdd0;
+const LOW_NIBBLE_BASE: u32 = 0xfde0;
 
-/// A statement as text. Clients put blobs into strings as they are: those of their bytes that are no UTF-8 become code
-/// points that no text has, and bytes again when the string is read.
-pub fn statement_text(sql: &[u8]) -> Cow<'_, str> {
-    let half = |base: u32, half: u8| char::from_u32(base + u32::from(half)).unwrap_or_default();
+/// Converts a statement's bytes to a string. Clients may embed raw binary data in string literals, so bytes
+/// that are not valid UTF-8 are encoded as noncharacters, and restored when the literal is parsed.
+pub fn decode_statement(sql: &[u8]) -> Cow<'_, str> {
+    let nibble = |base: u32, nibble: u8| char::from_u32(base + u32::from(nibble)).unwrap_or_default();
     if let Ok(text) = str::from_utf8(sql) {
         return Cow::Borrowed(text);
     }
@@ -347,28 +361,33 @@ pub fn statement_text(sql: &[u8]) -> Cow<'_, str> {
     for chunk in sql.utf8_chunks() {
         text.push_str(chunk.valid());
         text.extend(
-            chunk.invalid().iter().flat_map(|byte| [half(HIGH_HALF, byte >> 4), half(LOW_HALF, byte & 15)]),
+            chunk
+                .invalid()
+                .iter()
+                .flat_map(|byte| [nibble(HIGH_NIBBLE_BASE, byte >> 4), nibble(LOW_NIBBLE_BASE, byte & 15)]),
         );
     }
     Cow::Owned(text)
 }
 
-/// Names and comments are of utf8mb3's characters: of each other there is a question mark left.
-pub(crate) fn narrow(text: String) -> String {
+/// Replaces characters outside utf8mb3 by `?`, as MySQL does in identifiers and comments.
+pub(crate) fn replace_non_bmp(text: String) -> String {
     match text.bytes().any(|byte| byte >= 0xf0) {
         true => text.chars().map(|c| if c > '\u{ffff}' { '?' } else { c }).collect(),
         false => text,
     }
 }
 
-/// The bytes of a string that is no text; `None` for all others.
-pub(crate) fn bytes_of(text: &str) -> Option<Vec<u8>> {
-    let half =
-        |c: char, base: u32| u8::try_from(u32::from(c).wrapping_sub(base)).ok().filter(|half| *half < 16);
+/// Restores the original bytes of a string literal that contained invalid UTF-8. Returns `None` for any other
+/// string.
+pub(crate) fn unescape_invalid_utf8(text: &str) -> Option<Vec<u8>> {
+    let nibble =
+        |c: char, base: u32| u8::try_from(u32::from(c).wrapping_sub(base)).ok().filter(|nibble| *nibble < 16);
     memchr::memmem::find(text.as_bytes(), b"\xef\xb7")?;
     let (mut bytes, mut found, mut chars) = (Vec::with_capacity(text.len()), false, text.chars().peekable());
     while let Some(c) = chars.next() {
-        let byte = half(c, HIGH_HALF).zip(chars.peek().and_then(|next| half(*next, LOW_HALF)));
+        let byte =
+            nibble(c, HIGH_NIBBLE_BASE).zip(chars.peek().and_then(|next| nibble(*next, LOW_NIBBLE_BASE)));
         if let Some((high, low)) = byte {
             chars.next();
             bytes.push(high << 4 | low);
@@ -388,13 +407,13 @@ fn unescape(escaped: u8, out: &mut Vec<u8>) {
         b'r' => out.push(b'\r'),
         b'b' => out.push(8),
         b'Z' => out.push(26),
-        // These stay escaped for LIKE.
+        // `\%` and `\_` keep their backslash, for use in LIKE patterns.
         b'%' | b'_' => out.extend([b'\\', escaped]),
         other => out.push(other),
     }
 }
 
-/// The bytes that digits stand for, the first ones being 0 where digits are missing.
+/// Converts hexadecimal or binary digits to bytes, padding with leading zeros.
 fn radix_bytes(digits: &str, radix: u32) -> Vec<u8> {
     let per_byte = if radix == 16 { 2 } else { 8 };
     let padding = (per_byte - digits.len() % per_byte) % per_byte;
@@ -403,153 +422,161 @@ fn radix_bytes(digits: &str, radix: u32) -> Vec<u8> {
     padded.as_bytes().chunks(per_byte).map(|byte| byte.iter().fold(0, value) as u8).collect()
 }
 
-/// All tokens of a statement; the last is [`Tok::End`].
-pub(crate) fn tokens(text: &str, mode: LexMode) -> SqlResult<Vec<Token>> {
+/// Returns all tokens of a statement. The last one is [`TokenKind::End`].
+pub(crate) fn tokenize(text: &str, mode: LexMode) -> SqlResult<Vec<Token>> {
     let mut lexer = Lexer::new(text, mode);
     let mut all: Vec<Token> = Vec::with_capacity(text.len() / 4 + 4);
-    while !matches!(all.last(), Some(Token { tok: Tok::End, .. })) {
-        all.push(lexer.token()?);
+    while !matches!(all.last(), Some(Token { tok: TokenKind::End, .. })) {
+        all.push(lexer.next_token()?);
     }
     Ok(all)
 }
 
-/// Those before the first place that nobody can read, such as a string without an end.
-pub(crate) fn readable(text: &str, mode: LexMode) -> Vec<Token> {
+/// Returns the tokens before the first lexical error, such as an unterminated string.
+pub(crate) fn tokenize_until_error(text: &str, mode: LexMode) -> Vec<Token> {
     let mut lexer = Lexer::new(text, mode);
-    let mut all: Vec<Token> = std::iter::from_fn(|| lexer.token().ok()).collect();
+    let mut all: Vec<Token> = std::iter::from_fn(|| lexer.next_token().ok()).collect();
     let end = all.last().map_or(0, |token| token.end);
-    all.push(Token { tok: Tok::End, start: end, end });
+    all.push(Token { tok: TokenKind::End, start: end, end });
     all
 }
 
-/// Splits off the first of several statements: `(first, rest after the semicolon)`. `sql_mode` is asked for only where it
-/// matters. What cannot be read belongs to the first one.
-pub fn first_statement(text: &str, sql_mode: impl FnOnce() -> String) -> (&str, &str) {
+/// Splits a multi-statement string into the first statement and the rest after its semicolon. `sql_mode` is
+/// called only if there is a semicolon. Text with a lexical error stays in the first statement.
+pub fn split_first_statement(text: &str, sql_mode: impl FnOnce() -> String) -> (&str, &str) {
     if memchr::memchr(b';', text.as_bytes()).is_none() {
         return (text, "");
     }
-    let mut lexer = Lexer::new(text, LexMode::of(&sql_mode()));
-    let mut program = Nesting::default();
+    let mut lexer = Lexer::new(text, LexMode::from_sql_mode(&sql_mode()));
+    let mut program = BlockTracker::default();
     loop {
-        let Ok(token) = lexer.token() else { return (text, "") };
+        let Ok(token) = lexer.next_token() else { return (text, "") };
         match &token.tok {
-            Tok::Op(";") if program.open.is_empty() => {
-                // What follows may be a comment only.
-                let ends = matches!(lexer.token(), Ok(next) if next.tok == Tok::End);
+            TokenKind::Op(";") if program.open.is_empty() => {
+                // The rest may be only a comment.
+                let ends = matches!(lexer.next_token(), Ok(next) if next.tok == TokenKind::End);
                 return (&text[..token.start], if ends { "" } else { &text[token.end..] });
             }
-            Tok::End => return (text, ""),
-            tok => program.take(tok),
+            TokenKind::End => return (text, ""),
+            tok => program.observe(tok),
         }
     }
 }
 
-/// How deep within the blocks of a stored program a statement is, whose semicolons do not end it.
+/// Tracks the nesting of blocks in a stored program's definition, where semicolons do not end the statement.
 #[derive(Default)]
-struct Nesting {
-    /// Words so far, as long as the statement may turn out to define a program.
-    words: usize,
-    defines: bool,
-    /// What END is still to come for.
-    open: Vec<Opened>,
-    /// A statement may begin here.
-    fresh: bool,
-    /// The last word was END: the next one belongs to it.
-    ended: bool,
-    /// An event: its DO begins no loop.
-    event: bool,
-    /// The last word was a body's REPEAT, if it is no function's.
-    repeats: bool,
-    /// What stands before is whole: no value can follow.
-    operand: bool,
-    /// In the declaration of a handler, whose BEGIN comes behind its conditions.
-    handles: bool,
+struct BlockTracker {
+    /// The number of words so far, used to decide whether the statement defines a stored program.
+    word_count: usize,
+    may_define_program: bool,
+    /// The constructs that still need an END.
+    open: Vec<OpenConstruct>,
+    /// Whether a statement can start at the next token.
+    at_statement_start: bool,
+    /// Whether the previous word was END, so that the next one belongs to it, as in END IF.
+    after_end: bool,
+    /// Whether the statement defines an event, whose DO does not start a loop.
+    is_event: bool,
+    /// Whether the previous word was a top-level REPEAT, which starts a loop unless it is the function
+    /// REPEAT().
+    after_repeat: bool,
+    /// Whether the previous token completed an operand, so that another operand cannot follow.
+    after_operand: bool,
+    /// Whether this is a handler declaration, in which BEGIN follows the list of conditions.
+    in_handler: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Opened {
+enum OpenConstruct {
     Block,
-    /// A CASE that is an expression, or a REPEAT at its condition: END follows a value.
+    /// A CASE expression, or the UNTIL condition of a REPEAT loop. Its END follows an operand.
     Value,
 }
 
-/// Words that a value follows.
-const BEFORE_VALUES: &[&str] = &[
+/// Keywords that are followed by an operand.
+const KEYWORDS_BEFORE_OPERAND: &[&str] = &[
     "CASE", "WHEN", "THEN", "ELSE", "AND", "OR", "XOR", "NOT", "LIKE", "BETWEEN", "DIV", "MOD", "REGEXP",
     "RLIKE", "BINARY", "DISTINCT", "INTERVAL", "IN", "OUT", "INOUT",
 ];
 
-impl Nesting {
-    fn take(&mut self, tok: &Tok) {
-        if std::mem::take(&mut self.repeats) && *tok != Tok::Op("(") {
-            self.open.push(Opened::Block);
-            self.fresh = true;
+impl BlockTracker {
+    fn observe(&mut self, tok: &TokenKind) {
+        if std::mem::take(&mut self.after_repeat) && *tok != TokenKind::Op("(") {
+            self.open.push(OpenConstruct::Block);
+            self.at_statement_start = true;
         }
-        let Tok::Word(word) = tok else {
-            self.fresh = matches!(tok, Tok::Op(";" | ":"));
-            self.operand = !matches!(tok, Tok::Op(op) if !matches!(*op, ")" | ";"));
-            self.handles &= *tok != Tok::Op(";");
-            self.ended = false;
+        let TokenKind::Word(word) = tok else {
+            self.at_statement_start = matches!(tok, TokenKind::Op(";" | ":"));
+            self.after_operand = !matches!(tok, TokenKind::Op(op) if !matches!(*op, ")" | ";"));
+            self.in_handler &= *tok != TokenKind::Op(";");
+            self.after_end = false;
             return;
         };
         let mut word = word.to_ascii_uppercase();
-        let operand = std::mem::replace(&mut self.operand, !BEFORE_VALUES.contains(&&*word));
-        // BEGIN and END are also names that columns have.
+        let after_operand =
+            std::mem::replace(&mut self.after_operand, !KEYWORDS_BEFORE_OPERAND.contains(&&*word));
+        // BEGIN and END are not reserved, so they can also be column names.
         let is_keyword = match (&*word, self.open.last()) {
-            ("BEGIN", None) => operand || self.fresh,
-            ("END", Some(Opened::Value)) => operand,
-            ("BEGIN", _) => self.fresh || self.handles,
-            ("END", _) => self.fresh,
+            ("BEGIN", None) => after_operand || self.at_statement_start,
+            ("END", Some(OpenConstruct::Value)) => after_operand,
+            ("BEGIN", _) => self.at_statement_start || self.in_handler,
+            ("END", _) => self.at_statement_start,
             _ => true,
         };
         if !is_keyword {
             word.clear();
         }
-        self.handles |= word == "HANDLER";
-        let fresh = std::mem::replace(
-            &mut self.fresh,
+        self.in_handler |= word == "HANDLER";
+        let at_statement_start = std::mem::replace(
+            &mut self.at_statement_start,
             matches!(&*word, "BEGIN" | "THEN" | "ELSE" | "DO" | "LOOP" | "REPEAT" | "ROW"),
         );
-        let ended = std::mem::replace(&mut self.ended, word == "END");
-        self.words += 1;
-        if self.words == 1 {
-            self.defines = matches!(&*word, "CREATE" | "ALTER");
+        let after_end = std::mem::replace(&mut self.after_end, word == "END");
+        self.word_count += 1;
+        if self.word_count == 1 {
+            self.may_define_program = matches!(&*word, "CREATE" | "ALTER");
             return;
         }
-        if !self.defines {
+        if !self.may_define_program {
             return;
         }
-        // Before its body only a program has one of these.
+        // One of these words near the start means that the statement does not define a stored program.
         let outside = self.open.is_empty();
-        if outside && self.words < 8 && matches!(&*word, "TABLE" | "VIEW" | "INDEX" | "DATABASE" | "SCHEMA") {
-            self.defines = false;
+        if outside
+            && self.word_count < 8
+            && matches!(&*word, "TABLE" | "VIEW" | "INDEX" | "DATABASE" | "SCHEMA")
+        {
+            self.may_define_program = false;
             return;
         }
-        self.event |= outside && word == "EVENT";
+        self.is_event |= outside && word == "EVENT";
         match &*word {
             "END" => _ = self.open.pop(),
-            _ if ended => {}
-            "UNTIL" if fresh => self.open.last_mut().into_iter().for_each(|open| *open = Opened::Value),
-            "CASE" if !fresh => self.open.push(Opened::Value),
-            "BEGIN" | "CASE" => self.open.push(Opened::Block),
-            // A body that is no block: IF is also a function, and a part of IF NOT EXISTS.
-            "THEN" | "LOOP" if outside => self.open.push(Opened::Block),
-            "REPEAT" if outside => self.repeats = true,
-            "DO" if outside && !self.event => self.open.push(Opened::Block),
-            "IF" | "LOOP" | "WHILE" | "REPEAT" if fresh => self.open.push(Opened::Block),
+            _ if after_end => {}
+            "UNTIL" if at_statement_start => {
+                self.open.last_mut().into_iter().for_each(|open| *open = OpenConstruct::Value)
+            }
+            "CASE" if !at_statement_start => self.open.push(OpenConstruct::Value),
+            "BEGIN" | "CASE" => self.open.push(OpenConstruct::Block),
+            // The body may have no BEGIN. THEN opens the block here, because IF is also a function and part
+            // of IF NOT EXISTS.
+            "THEN" | "LOOP" if outside => self.open.push(OpenConstruct::Block),
+            "REPEAT" if outside => self.after_repeat = true,
+            "DO" if outside && !self.is_event => self.open.push(OpenConstruct::Block),
+            "IF" | "LOOP" | "WHILE" | "REPEAT" if at_statement_start => self.open.push(OpenConstruct::Block),
             _ => {}
         }
     }
 }
 
-/// 1064 at the first `?` of a statement that has not been prepared.
-pub fn no_parameters(text: &str) -> SqlError {
-    let all = tokens(text, LexMode::default()).unwrap_or_default();
-    let first = all.iter().find(|token| token.tok == Tok::Param);
+/// Builds the syntax error (1064) for the first `?` in a statement that is not prepared.
+pub fn unexpected_parameter_error(text: &str) -> SqlError {
+    let all = tokenize(text, LexMode::default()).unwrap_or_default();
+    let first = all.iter().find(|token| token.tok == TokenKind::Param);
     syntax_error(text, first.map_or(0, |token| token.start))
 }
 
-/// 1064 at a place in the text.
+/// Builds a syntax error (1064) that points to byte offset `at`.
 pub(crate) fn syntax_error(text: &str, at: usize) -> SqlError {
     let at = at.min(text.len());
     let line = text.as_bytes()[..at].iter().filter(|b| **b == b'\n').count() as u64 + 1;
@@ -560,55 +587,55 @@ pub(crate) fn syntax_error(text: &str, at: usize) -> SqlError {
 mod tests {
     use super::*;
 
-    fn kinds(text: &str) -> Vec<Tok> {
-        tokens(text, LexMode::default()).expect("tokens").into_iter().map(|t| t.tok).collect()
+    fn kinds(text: &str) -> Vec<TokenKind> {
+        tokenize(text, LexMode::default()).expect("tokens").into_iter().map(|t| t.tok).collect()
     }
 
     #[test]
-    fn executable_comments_are_read_and_others_are_not() {
+    fn only_executable_comments_are_tokenized() {
         assert_eq!(
             kinds("/*!40101 SET */ a /* b */ /*!99999 c */ -- d\n# e\n/*M!100100 f */"),
-            vec![Tok::Word("SET".into()), Tok::Word("a".into()), Tok::End]
+            vec![TokenKind::Word("SET".into()), TokenKind::Word("a".into()), TokenKind::End]
         );
     }
 
     #[test]
-    fn the_end_of_a_string_in_c_ends_a_statement() {
-        assert_eq!(kinds("a\0"), vec![Tok::Word("a".into()), Tok::End]);
+    fn trailing_nul_byte_ends_statement() {
+        assert_eq!(kinds("a\0"), vec![TokenKind::Word("a".into()), TokenKind::End]);
     }
 
     #[test]
-    fn strings_keep_their_escapes_straight() {
-        assert_eq!(kinds(r"'a\'b''c\n\%'"), vec![Tok::Str("a'b'c\n\\%".into()), Tok::End]);
-        assert_eq!(kinds("\"x\"\"y\""), vec![Tok::Str("x\"y".into()), Tok::End]);
+    fn string_escapes_are_decoded() {
+        assert_eq!(kinds(r"'a\'b''c\n\%'"), vec![TokenKind::Str("a'b'c\n\\%".into()), TokenKind::End]);
+        assert_eq!(kinds("\"x\"\"y\""), vec![TokenKind::Str("x\"y".into()), TokenKind::End]);
     }
 
     #[test]
-    fn numbers_come_in_three_kinds_and_as_bytes() {
+    fn numeric_and_hex_literals_are_classified() {
         assert_eq!(
             kinds("1 1.5 .5 1e3 1.e3 0x4142 b'1' t.c 1a"),
             vec![
-                Tok::Int("1".into()),
-                Tok::Decimal("1.5".into()),
-                Tok::Decimal(".5".into()),
-                Tok::Float("1e3".into()),
-                Tok::Float("1.e3".into()),
-                Tok::Bytes(vec![0x41, 0x42]),
-                Tok::Bytes(vec![1]),
-                Tok::Word("t".into()),
-                Tok::Op("."),
-                Tok::Word("c".into()),
-                Tok::Word("1a".into()),
-                Tok::End
+                TokenKind::Int("1".into()),
+                TokenKind::Decimal("1.5".into()),
+                TokenKind::Decimal(".5".into()),
+                TokenKind::Float("1e3".into()),
+                TokenKind::Float("1.e3".into()),
+                TokenKind::Bytes(vec![0x41, 0x42]),
+                TokenKind::Bytes(vec![1]),
+                TokenKind::Word("t".into()),
+                TokenKind::Op("."),
+                TokenKind::Word("c".into()),
+                TokenKind::Word("1a".into()),
+                TokenKind::End
             ]
         );
     }
 
     #[test]
-    fn statements_are_split_outside_of_strings() {
-        assert_eq!(first_statement("select ';' ; select 2", String::new), ("select ';' ", " select 2"));
-        assert_eq!(first_statement("select 1; -- done", String::new), ("select 1", ""));
-        for whole in [
+    fn semicolons_in_strings_do_not_split_statements() {
+        assert_eq!(split_first_statement("select ';' ; select 2", String::new), ("select ';' ", " select 2"));
+        assert_eq!(split_first_statement("select 1; -- done", String::new), ("select 1", ""));
+        for integer_end in [
             "create procedure p(x int) while x do set x = x - 1; end while",
             "create function f(x int) returns int if x then return 1; else return 2; end if",
             "create procedure p(begin int, end int) begin while begin <= end do set begin = begin + 1; end while; end",
@@ -620,7 +647,10 @@ mod tests {
             "create procedure p() a: begin b: loop leave a; end loop b; end a",
             "create procedure p(x int) repeat select repeat(1, 2); set x = x - 1; until x = 0 end repeat",
         ] {
-            assert_eq!(first_statement(&format!("{whole}; select 2"), String::new), (whole, " select 2"));
+            assert_eq!(
+                split_first_statement(&format!("{integer_end}; select 2"), String::new),
+                (integer_end, " select 2")
+            );
         }
     }
 }

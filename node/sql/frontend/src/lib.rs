@@ -1,39 +1,37 @@
-//! From MySQL's text to what [`node_sql_catalog::plan`] describes: a lexer and parser of MySQL's dialect, and a
-//! translator that gives every expression a type and a collation and writes SQLite's SQL for it.
+//! The SQL frontend: translates MySQL statements into the plans of [`node_sql_catalog::plan`]. It consists of
+//! a lexer and parser for MySQL's dialect, and a binder that resolves names, gives every expression a type
+//! and collation, and generates SQLite SQL.
 //!
-//! The parser is our own: result columns are named by the text they were written as, errors point at a
-//! place in the text, and MySQL's operators bind as MySQL's do.
+//! The parser is hand-written because result columns are named after their source text, errors must point to
+//! a position in the statement, and operators must have MySQL's precedence.
 #![allow(
     missing_docs,
-    reason = "only the crates of the SQL layer use it: comments stand where names do not tell"
+    reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
 mod aggregates;
 mod ast;
 mod binder;
-mod canonical;
-mod changes;
-mod choice;
+mod canonical_view;
+mod coerce;
 mod collations;
 mod columns;
 mod compare;
-mod conclusions;
+mod conditional;
+mod cte;
 mod ddl;
-mod deep;
-mod deprecated;
+mod deprecations;
+mod dml;
 mod events;
 mod expression;
-mod factors;
-mod forms;
 mod from;
+mod fulltext;
 mod functions;
 mod grouping;
 mod hints;
 mod join_order;
 mod lexer;
-mod matching;
-mod measured;
-mod mentions;
+mod or_factoring;
 mod out_of_range;
 mod parse_accounts;
 mod parse_alter;
@@ -51,125 +49,147 @@ mod parse_statement;
 mod parse_types;
 mod parser;
 mod partition_rules;
-mod passwords;
+mod performance_schema;
 mod print;
 mod privileges;
 mod program_rules;
-mod programs;
-mod recursion;
-mod results;
+mod redaction;
+mod result_types;
 mod scope;
 mod select;
-mod shows;
+mod show;
 mod sql;
+mod stack_guard;
 mod statements;
+mod stored_programs;
 pub mod system_tables;
 mod table_rules;
-mod typed;
-mod typing;
+mod transitive_equalities;
+mod type_rules;
+mod typed_expr;
 mod user_variables;
+mod view_dependencies;
 mod views;
 mod windows;
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Catalog, Characteristics, Routine, TableDef};
+use node_sql_catalog::catalog::{Catalog, Routine, RoutineCharacteristics, TableDef};
 use node_sql_catalog::context::{Host, SessionState};
-use node_sql_catalog::plan::{Access, Query, Statement, Translated};
-use node_sql_catalog::program::{Piece, Program};
+use node_sql_catalog::plan::{Query, Statement, StatementPlan, TableAccess};
+use node_sql_catalog::stored_program::{SqlFragment, StoredProgram};
 use node_sql_types::collation::Collation;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
-pub use functions::functions;
+pub use functions::builtin_functions;
 use lexer::LexMode;
-pub use lexer::{first_statement, no_parameters, statement_text};
-pub use mentions::{Mentions, mentions};
+pub use lexer::{decode_statement, split_first_statement, unexpected_parameter_error};
 pub use out_of_range::out_of_range_expression;
-pub use parse_ddl::option_place;
-pub use parse_partitions::{numbered as numbered_partitions, subpartition};
+pub use parse_ddl::table_option_order;
+pub use parse_partitions::{assign_subpartitions, numbered_partitions};
 pub use parse_program::parse_program;
-use parser::Parsed;
-pub use partition_rules::{PartitionExpression, partition_expression};
-pub use passwords::without_passwords;
-pub use print::shown_expression;
+use parser::ParsedStatement;
+pub use partition_rules::{PartitionExpression, analyze_partition_expression};
+pub use print::canonical_expression_text;
 pub use program_rules::ProgramKind;
-pub use programs::{compile, compile_trigger};
+pub use redaction::redact_passwords;
 use sql::sql;
-pub use table_rules::{check_auto_increment, check_definition, name_checks};
-pub use views::view_columns;
+pub use stored_programs::{compile_routine, compile_trigger};
+pub use table_rules::{check_auto_increment, check_table_definition, name_check_constraints};
+pub use view_dependencies::{ViewDependencies, view_dependencies};
+pub use views::current_view_columns;
 
-/// What a translation may look at.
+/// The catalog, session and instance state that translation depends on.
 #[derive(Clone, Copy)]
 pub struct TranslateContext<'a> {
-    /// Tables.
+    /// Provides the definitions of databases, tables, routines and accounts.
     pub catalog: &'a dyn Catalog,
-    /// The session: its database and variables.
+    /// The session's default database and variables.
     pub session: &'a SessionState,
-    /// The instance.
+    /// The instance on which the statement runs.
     pub host: &'a dyn Host,
-    /// It is for a part of a statement that has begun: LOCK TABLES says nothing of what functions and triggers use.
+    /// Whether this is a stored function or trigger inside a running statement. LOCK TABLES does not restrict
+    /// these.
     pub nested: bool,
-    /// What a SELECT of one value without tables gives, if it looks at nothing else than its parameters.
-    pub constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
-    /// The values of its parameters, where it is translated for them.
+    /// Evaluates a single-value SELECT without tables, for constant folding. Returns `None` if it depends on
+    /// more than its parameters.
+    pub eval_constant: &'a dyn Fn(&str, &[Value]) -> Option<Value>,
+    /// The parameter values, if the statement is being translated for specific values.
     pub parameters: &'a [Value],
 }
 
-/// Translates one statement.
+/// Translates one statement into a plan.
 ///
 /// # Errors
 ///
-/// 1064 for what is no statement, and all errors of names and types.
-pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
-    deep::with_room_for(sql.len(), || translated(sql, ctx))
+/// 1064 for a syntax error, and any error of name resolution or type checking.
+pub fn translate(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementPlan> {
+    stack_guard::with_stack_for_statement(sql.len(), || parse_and_bind(sql, ctx))
 }
 
-fn translated(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
-    let mode = LexMode::of(ctx.session.variables.sql_mode());
-    let Parsed { statement, parameters, warnings, assigned } = parser::parse_statement(sql, mode)?;
+fn parse_and_bind(sql: &str, ctx: &TranslateContext<'_>) -> SqlResult<StatementPlan> {
+    let mode = LexMode::from_sql_mode(ctx.session.variables.sql_mode());
+    let ParsedStatement { statement, parameters, warnings, assigned } = parser::parse_statement(sql, mode)?;
     let mut binder = binder::Binder::new(ctx, sql);
     binder.assignments.names = assigned;
-    let time_limit = hints::time_limit(&statement);
-    let mut statement = binder.plan(statement)?;
+    let time_limit = hints::statement_time_limit(&statement);
+    let mut statement = binder.plan_statement(statement)?;
     if let Statement::Query(query) | Statement::SelectInto(query, _) = &mut statement {
         query.time_limit = time_limit;
     }
     let binder::Binder { cacheable, typed_by_parameters, .. } = binder;
-    Ok(Translated { statement, parameters, cacheable, typed_by_parameters, warnings })
+    Ok(StatementPlan { statement, parameter_count: parameters, cacheable, typed_by_parameters, warnings })
 }
 
-/// Translates a piece of a stored program.
-pub fn translate_piece(
-    program: &Program,
-    piece: &Piece,
+/// Translates one statement or expression of a stored program.
+pub fn translate_program_statement(
+    program: &StoredProgram,
+    piece: &SqlFragment,
     ctx: &TranslateContext<'_>,
-) -> SqlResult<Translated> {
-    deep::with_room_for(piece.text.len(), || translated_piece(program, piece, ctx))
+) -> SqlResult<StatementPlan> {
+    stack_guard::with_stack_for_statement(piece.text.len(), || {
+        parse_and_bind_program_statement(program, piece, ctx)
+    })
 }
 
-fn translated_piece(program: &Program, piece: &Piece, ctx: &TranslateContext<'_>) -> SqlResult<Translated> {
-    let Parsed { statement, parameters, assigned, .. } =
-        parser::parse_statement(&piece.text, LexMode::of(&program.sql_mode))?;
+fn parse_and_bind_program_statement(
+    program: &StoredProgram,
+    piece: &SqlFragment,
+    ctx: &TranslateContext<'_>,
+) -> SqlResult<StatementPlan> {
+    let ParsedStatement { statement, parameters, assigned, .. } =
+        parser::parse_statement(&piece.text, LexMode::from_sql_mode(&program.sql_mode))?;
     let mut binder = binder::Binder::new(ctx, &piece.text);
     binder.assignments.names = assigned;
     binder.locals = piece.locals.clone();
     binder.database = Some(program.database.clone());
     binder.definer.clone_from(&program.definer);
     binder.trigger_table.clone_from(&program.trigger_table);
-    binder.full_groups = grouping::has_full_groups(&program.sql_mode);
-    let statement = binder.plan(statement)?;
-    // Sessions share the plans of programs: what one of them may do says nothing of others.
+    binder.only_full_group_by = grouping::has_only_full_group_by(&program.sql_mode);
+    let statement = binder.plan_statement(statement)?;
+    // Sessions share the plans of stored programs, so a plan checked against the invoker's privileges cannot
+    // be cached.
     let cacheable = binder.cacheable && program.definer.is_some();
-    Ok(Translated { statement, parameters, cacheable, typed_by_parameters: false, warnings: Vec::new() })
+    Ok(StatementPlan {
+        statement,
+        parameter_count: parameters,
+        cacheable,
+        typed_by_parameters: false,
+        warnings: Vec::new(),
+    })
 }
 
-/// Translates an expression over the columns of one row, which is bound as the old one.
-pub fn translate_on_row(text: &str, table: &Arc<TableDef>, ctx: &TranslateContext<'_>) -> SqlResult<Query> {
+/// Translates an expression over the columns of one row, which is bound as the old row.
+pub fn translate_row_expression(
+    text: &str,
+    table: &Arc<TableDef>,
+    ctx: &TranslateContext<'_>,
+) -> SqlResult<Query> {
     translate_for_column(text, table, None, ctx)
 }
 
-/// The same for a column of this type.
+/// Translates an expression over the columns of one row, and coerces it for a column of type `ty`, if given.
 pub fn translate_for_column(
     text: &str,
     table: &Arc<TableDef>,
@@ -178,21 +198,22 @@ pub fn translate_for_column(
 ) -> SqlResult<Query> {
     let expr = parse_expression_text(text)?;
     let mut binder = binder::Binder::new(ctx, text);
-    binder.duplicate = Some(binder::DuplicateRow { table: table.clone(), ..binder::DuplicateRow::default() });
+    binder.duplicate =
+        Some(binder::DuplicateKeyContext { table: table.clone(), ..binder::DuplicateKeyContext::default() });
     binder.scopes.push(scope::Scope::new());
-    let mut value = binder.expr(&expr)?;
+    let mut value = binder.bind_expr(&expr)?;
     if let Some(ty) = ty {
-        value = value.given_to(ty);
+        value = value.coerce_for_assignment(ty);
     }
-    // A table of an earlier release may have an expression that reads other tables.
-    binder.authorize_accesses(&Statement::Nothing)?;
-    Ok(binder.finish(&sql!("SELECT {}", value.sql()), vec![ColumnMeta::expression("", value.ty)]))
+    // A table created by an earlier release may have an expression that reads other tables.
+    binder.authorize_accesses(&Statement::NoOp)?;
+    Ok(binder.finish_query(&sql!("SELECT {}", value.sql()), vec![ColumnMeta::expression("", value.ty)]))
 }
 
-/// Translates a look at the rows of a table that fulfil a condition: gives their keys, and a value of each.
-pub fn translate_where(
+/// Translates a scan of the rows that satisfy `condition`. The query returns each row's key and `value`.
+pub fn translate_filtered_scan(
     table: &Arc<TableDef>,
-    access: Access,
+    access: TableAccess,
     condition: &str,
     value: &str,
     ctx: &TranslateContext<'_>,
@@ -202,17 +223,17 @@ pub fn translate_where(
     let mut scope = scope::Scope::new();
     scope.push(scope::ScopeTable::stored(table, &table.name, "t", false));
     binder.scopes.push(scope);
-    let filter = binder.condition(&parse_expression_text(condition)?)?;
-    let value = binder.expr(&parse_expression_text(value)?)?.sql();
-    Ok(binder.finish(&sql!("SELECT t._k,{} FROM {} WHERE {}", value, from, filter), Vec::new()))
+    let filter = binder.bind_condition(&parse_expression_text(condition)?)?;
+    let value = binder.bind_expr(&parse_expression_text(value)?)?.sql();
+    Ok(binder.finish_query(&sql!("SELECT t._k,{} FROM {} WHERE {}", value, from, filter), Vec::new()))
 }
 
-/// The names of the columns in an expression.
-pub fn columns_of_expression(text: &str) -> SqlResult<Vec<String>> {
-    Ok(parse_expression_text(text)?.flattened().into_iter().filter_map(ast::Expr::column_name).collect())
+/// Returns the names of the columns that an expression references.
+pub fn referenced_column_names(text: &str) -> SqlResult<Vec<String>> {
+    Ok(parse_expression_text(text)?.subexpressions().into_iter().filter_map(ast::Expr::column_name).collect())
 }
 
-/// A CREATE PROCEDURE or CREATE FUNCTION that names its database.
+/// Parses a CREATE PROCEDURE or CREATE FUNCTION statement whose routine name includes its database.
 pub fn parse_routine(text: &str) -> SqlResult<Routine> {
     match parser::parse(text, LexMode::default())?.0 {
         ast::Statement::CreateRoutine { routine, .. } => Ok(*routine),
@@ -220,26 +241,26 @@ pub fn parse_routine(text: &str) -> SqlResult<Routine> {
     }
 }
 
-/// What is said of a stored routine.
-pub fn parse_characteristics(text: &str) -> SqlResult<Characteristics> {
-    let tokens = lexer::tokens(text, LexMode::default())?;
-    parser::Parser::new(text, LexMode::default(), &tokens).characteristics()
+/// Parses a routine's characteristics, such as DETERMINISTIC and SQL SECURITY.
+pub fn parse_characteristics(text: &str) -> SqlResult<RoutineCharacteristics> {
+    let tokens = lexer::tokenize(text, LexMode::default())?;
+    parser::Parser::new(text, LexMode::default(), &tokens).parse_characteristics()
 }
 
-/// A column's type, whose texts have this collation.
+/// Parses a column type. String types get the given collation.
 pub(crate) fn parse_column_type(text: &str, collation: Collation) -> SqlResult<ColumnType> {
-    let tokens = lexer::tokens(text, LexMode::default())?;
-    let (ty, _) = parser::Parser::new(text, LexMode::default(), &tokens).column_type()?;
+    let tokens = lexer::tokenize(text, LexMode::default())?;
+    let (ty, _) = parser::Parser::new(text, LexMode::default(), &tokens).parse_column_type()?;
     Ok(columns::with_collation(ty, collation))
 }
 
-/// Checks that text is an expression, and parses it (defaults of columns).
+/// Parses a standalone expression, such as a column default.
 pub(crate) fn parse_expression_text(text: &str) -> SqlResult<ast::Expr> {
     let select = format!("SELECT {text}");
     let (statement, _) = parser::parse(&select, LexMode::default())?;
     if let ast::Statement::Query(query) = statement
-        && let ast::Body::Select(select) = query.body
-        && let Some(ast::Item::Expr(expr, None)) = select.items.into_iter().next()
+        && let ast::QueryBody::Select(select) = query.body
+        && let Some(ast::SelectListItem::Expr(expr, None)) = select.items.into_iter().next()
     {
         return Ok(expr);
     }

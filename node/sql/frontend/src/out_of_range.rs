@@ -1,35 +1,42 @@
-//! The expression that a value out of range comes from, as MySQL names it: told only when a statement has failed, so that no
-//! other pays for it.
+//! Finds the expression to quote in a "value is out of range" error. This runs only after a statement has
+//! failed, so successful statements do not pay for it.
 
-use node_sql_types::literals::quoted;
+use node_sql_types::literals::quote_identifier;
 
 use super::TranslateContext;
-use super::ast::{BinaryOp, Body, Expr, ExprKind, InsertValues, Statement, TableRef};
+use super::ast::{BinaryOp, Expr, ExprKind, InsertValues, QueryBody, Statement, TableRef};
 use super::binder::Binder;
 use super::lexer::LexMode;
 use super::parser::parse;
-use super::print::Print;
+use super::print::ExprPrinter;
 use super::scope::Scope;
 
-/// Columns with the database and the table that they are of.
-struct Named(Scope);
+/// Prints expressions with each column qualified by its database and table.
+struct QualifyingPrinter(Scope);
 
-impl Print for Named {
-    fn column(&self, qualifier: &[String], name: &str) -> Option<String> {
+impl ExprPrinter for QualifyingPrinter {
+    fn print_column(&self, qualifier: &[String], name: &str) -> Option<String> {
         let (table, column) = self.0.find_column(qualifier, name).ok().flatten()?;
-        let of = &self.0.tables[table];
-        let database =
-            of.source.as_ref().map_or(String::new(), |(database, _)| format!("{}.", quoted(database)));
-        Some(format!("{database}{}.{}", quoted(&of.alias), quoted(self.0.name_of((table, column)))))
+        let scope_table = &self.0.tables[table];
+        let database = scope_table
+            .source
+            .as_ref()
+            .map_or(String::new(), |(database, _)| format!("{}.", quote_identifier(database)));
+        Some(format!(
+            "{database}{}.{}",
+            quote_identifier(&scope_table.alias),
+            quote_identifier(self.0.column_name((table, column)))
+        ))
     }
 }
 
-/// Whether the value may be out of the range of its type: of an integer, or of a real number that a function gives.
-fn may_leave_range(expr: &Expr, of_function: bool) -> bool {
+/// Returns whether the expression can overflow: as a floating-point function if `floating_point` is set,
+/// otherwise as integer arithmetic.
+fn may_overflow(expr: &Expr, floating_point: bool) -> bool {
     use BinaryOp::{Add, IntegerDivide, Multiply, Subtract};
     match &expr.kind {
-        ExprKind::Function(call) if of_function => matches!(&*call.name, "cot" | "exp" | "pow" | "power"),
-        _ if of_function => false,
+        ExprKind::Function(call) if floating_point => matches!(&*call.name, "cot" | "exp" | "pow" | "power"),
+        _ if floating_point => false,
         ExprKind::Binary(op, ..) => matches!(op, Add | Subtract | Multiply | IntegerDivide),
         ExprKind::Negate(inner) => !matches!(inner.kind, ExprKind::Int(_)),
         ExprKind::Function(call) => call.name == "abs",
@@ -37,13 +44,14 @@ fn may_leave_range(expr: &Expr, of_function: bool) -> bool {
     }
 }
 
-/// `real`: its value is no integer. `None`: several may have been it, or it is not in the statement itself.
+/// Returns the text of the expression that overflowed. `real` means that its value is not an integer. Returns
+/// `None` if there are several candidates, or none in the statement itself.
 pub fn out_of_range_expression(sql: &str, real: bool, ctx: &TranslateContext<'_>) -> Option<String> {
-    let mode = LexMode::of(ctx.session.variables.sql_mode());
+    let mode = LexMode::from_sql_mode(ctx.session.variables.sql_mode());
     let (statement, _) = parse(sql, mode).ok()?;
     let (from, exprs): (Option<&TableRef>, Vec<&Expr>) = match &statement {
         Statement::Query(query) => match &query.body {
-            Body::Select(select) => (select.from.as_ref(), select.exprs().collect()),
+            QueryBody::Select(select) => (select.from.as_ref(), select.exprs().collect()),
             _ => return None,
         },
         Statement::Update(rows, assignments) => {
@@ -57,16 +65,16 @@ pub fn out_of_range_expression(sql: &str, real: bool, ctx: &TranslateContext<'_>
         },
         _ => return None,
     };
-    let suspects = |of_function| -> Vec<&Expr> {
-        let parts = exprs.iter().flat_map(|expr| expr.flattened());
-        parts.filter(|part| may_leave_range(part, of_function)).collect()
+    let candidates = |floating_point| -> Vec<&Expr> {
+        let parts = exprs.iter().flat_map(|expr| expr.subexpressions());
+        parts.filter(|part| may_overflow(part, floating_point)).collect()
     };
     let found =
-        Some(suspects(true)).filter(|found| real && !found.is_empty()).unwrap_or_else(|| suspects(false));
+        Some(candidates(true)).filter(|found| real && !found.is_empty()).unwrap_or_else(|| candidates(false));
     let [one] = found.as_slice() else { return None };
     let scope = match from {
-        Some(from) => Binder::new(ctx, sql).scope_of(from).ok()?,
+        Some(from) => Binder::new(ctx, sql).resolve_table_scope(from).ok()?,
         None => Scope::new(),
     };
-    Named(scope).expr(one)
+    QualifyingPrinter(scope).print_expr(one)
 }

@@ -1,38 +1,38 @@
-//! ALTER TABLE, and the other statements that begin with ALTER.
+//! Parsing of ALTER TABLE and the other ALTER statements.
 
-use node_sql_catalog::plan::{self, AlterAction, Ddl, Position};
+use node_sql_catalog::plan::{self, AlterAction, ColumnPosition, Ddl};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableItem};
+use super::ast::{AlterItem, CollationSpec, ProgramOptions, Statement, TableElement};
 use super::parse_ddl::VISIBILITY;
 use super::parser::Parser;
 
-/// What other parts of ALTER TABLE than options begin with.
-const ACTIONS: &[&str] =
+/// The keywords that start an ALTER TABLE clause other than a table option.
+const ALTER_ACTION_KEYWORDS: &[&str] =
     &["ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME", "CONVERT", "ALGORITHM", "LOCK", "FORCE"];
 
-/// A line of CREATE TABLE behind ADD.
-fn added(item: TableItem) -> AlterItem {
+/// Converts a column, index or constraint definition to the ALTER TABLE clause that adds it.
+fn to_add_clause(item: TableElement) -> AlterItem {
     match item {
-        TableItem::Column(spec) => AlterItem::AddColumn(spec, Position::Default),
-        TableItem::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
-        TableItem::Foreign(spec) => AlterItem::AddForeignKey(spec),
-        TableItem::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
+        TableElement::Column(spec) => AlterItem::AddColumn(spec, ColumnPosition::Default),
+        TableElement::Index(spec) => AlterItem::Action(AlterAction::AddIndex(spec)),
+        TableElement::Foreign(spec) => AlterItem::AddForeignKey(spec),
+        TableElement::Check(check) => AlterItem::Action(AlterAction::AddCheck(check)),
     }
 }
 
 impl Parser<'_> {
-    pub(crate) fn alter(&mut self) -> SqlResult<Statement> {
+    pub(crate) fn parse_alter(&mut self) -> SqlResult<Statement> {
         if self.skip_word("SYSTEM") {
-            return Ok(plan::Statement::Fail(self.fault()?).into());
+            return Ok(plan::Statement::InjectFault(self.parse_fault_injection()?).into());
         }
         if self.skip_word("USER") {
-            return self.alter_accounts();
+            return self.parse_alter_accounts();
         }
         if self.skip_any(&["DATABASE", "SCHEMA"]).is_some() {
             let named = !self.is_any(&["CHARACTER", "CHARSET", "COLLATE", "DEFAULT", "ENCRYPTION", "READ"]);
-            let name = if named { Some(self.identifier()?) } else { None };
-            let collation = self.table_options()?.unwrap_or_default().collation;
+            let name = if named { Some(self.parse_identifier()?) } else { None };
+            let collation = self.parse_table_options()?.unwrap_or_default().collation;
             if self.skip_word("READ ONLY") {
                 return Err(SqlError::unsupported("ALTER DATABASE … READ ONLY"));
             }
@@ -42,134 +42,144 @@ impl Parser<'_> {
             return Err(SqlError::unsupported("ALTER INSTANCE"));
         }
         if let Some(kind) = self.skip_any(&["PROCEDURE", "FUNCTION"]) {
-            let (database, name) = self.name()?.apart();
-            let (function, characteristics) = (kind == "FUNCTION", self.characteristics()?);
+            let (database, name) = self.parse_qualified_name()?.into_parts();
+            let (function, characteristics) = (kind == "FUNCTION", self.parse_characteristics()?);
             return Ok(Ddl::AlterRoutine { database, name, function, characteristics }.into());
         }
-        let options = self.program_options()?;
+        let options = self.parse_program_options()?;
         if self.skip_word("VIEW") {
-            return self.create_view(true, ProgramOptions { alters: true, ..options });
+            return self.parse_create_view(true, ProgramOptions { is_alter: true, ..options });
         }
         if self.skip_word("EVENT") {
-            return self.event(false, options.definer);
+            return self.parse_event(false, options.definer);
         }
-        let table = self.following("TABLE", Self::name)?;
+        let table = self.parse_after_keyword("TABLE", Self::parse_qualified_name)?;
         if self.is_word_at(1, "PARTITION")
             && let Some(word) = self.skip_any(&["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"])
         {
-            self.behind().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
-            let partitions = Some(self.some_partitions()?);
+            self.skip_token().skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
+            let partitions = Some(self.parse_partition_names()?);
             self.skip_rest();
             let (operation, tables) = (word.to_ascii_lowercase(), vec![table]);
             return Ok(Statement::TableMaintenance { operation, tables, partitions });
         }
-        let mut items = if self.at_end() { Vec::new() } else { self.list(Self::alter_items)?.concat() };
-        // What partitions become may follow without a comma.
-        items.extend(self.partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
+        let mut items =
+            if self.at_end() { Vec::new() } else { self.parse_list(Self::parse_alter_items)?.concat() };
+        // A partitioning clause may follow without a comma.
+        items.extend(self.parse_partition_change()?.map(AlterAction::Partitions).map(AlterItem::Action));
         Ok(Statement::AlterTable(table, items))
     }
 
-    /// A part of ALTER TABLE; several of `ADD (column, column)`.
-    fn alter_items(&mut self) -> SqlResult<Vec<AlterItem>> {
+    /// Parses one ALTER TABLE clause. `ADD (column, column)` yields several items.
+    fn parse_alter_items(&mut self) -> SqlResult<Vec<AlterItem>> {
         let several = self.is_word("ADD")
             && (self.is_op_at(1, "(") || self.is_word_at(1, "COLUMN") && self.is_op_at(2, "("));
         if !several {
-            return Ok(vec![self.alter_item()?]);
+            return Ok(vec![self.parse_alter_item()?]);
         }
-        self.behind().skip_word("COLUMN");
-        Ok(self.parenthesized(Self::table_item)?.into_iter().map(added).collect())
+        self.skip_token().skip_word("COLUMN");
+        Ok(self.parse_paren_list(Self::parse_table_element)?.into_iter().map(to_add_clause).collect())
     }
 
-    fn alter_item(&mut self) -> SqlResult<AlterItem> {
-        if let Some(change) = self.partition_change()? {
+    fn parse_alter_item(&mut self) -> SqlResult<AlterItem> {
+        if let Some(change) = self.parse_partition_change()? {
             return Ok(AlterItem::Action(AlterAction::Partitions(change)));
         }
         if self.skip_word("ADD") {
-            return self.alter_add();
+            return self.parse_alter_add();
         }
         if let Some(word) = self.skip_any(&["DISCARD", "IMPORT"]) {
             return Err(SqlError::unsupported(format!("{word} TABLESPACE")));
         }
         if let Some(word) = self.skip_any(&["MODIFY", "CHANGE"]) {
             self.skip_word("COLUMN");
-            let old_name = if word == "CHANGE" { Some(self.identifier()?) } else { None };
-            let spec = Box::new(self.column_spec()?);
+            let old_name = if word == "CHANGE" { Some(self.parse_identifier()?) } else { None };
+            let spec = Box::new(self.parse_column_spec()?);
             let old_name = old_name.unwrap_or_else(|| spec.column.name.clone());
-            return Ok(AlterItem::Modify(old_name, spec, self.column_position()?));
+            return Ok(AlterItem::Modify(old_name, spec, self.parse_column_position()?));
         }
         if self.skip_word("RENAME") {
-            let Some(what) = self.skip_any(&["COLUMN", "INDEX", "KEY"]) else {
+            let Some(object_kind) = self.skip_any(&["COLUMN", "INDEX", "KEY"]) else {
                 self.skip_any(&["TO", "AS"]);
-                return Ok(AlterItem::Rename(self.name()?));
+                return Ok(AlterItem::Rename(self.parse_qualified_name()?));
             };
-            let (old_name, new_name) = (self.identifier()?, self.following("TO", Self::identifier)?);
-            return Ok(AlterItem::Action(match what {
+            let (old_name, new_name) =
+                (self.parse_identifier()?, self.parse_after_keyword("TO", Self::parse_identifier)?);
+            return Ok(AlterItem::Action(match object_kind {
                 "COLUMN" => AlterAction::RenameColumn { old_name, new_name },
                 _ => AlterAction::RenameIndex { old_name, new_name },
             }));
         }
-        if let Some(action) = self.alter_action()? {
+        if let Some(action) = self.parse_alter_action()? {
             return Ok(AlterItem::Action(action));
         }
         if self.skip_word("CONVERT TO") {
             let mut spec = CollationSpec::default();
-            self.charset(&mut spec)?;
-            self.refuse_if(spec.charset.is_none())?;
-            self.charset(&mut spec)?;
+            self.parse_charset_or_collate(&mut spec)?;
+            self.reject_if(spec.charset.is_none())?;
+            self.parse_charset_or_collate(&mut spec)?;
             return Ok(AlterItem::Convert(spec));
         }
         if self.skip_word("ORDER BY") {
             let mut columns = Vec::new();
             loop {
-                columns.push(self.column_name()?.1);
+                columns.push(self.parse_column_name()?.1);
                 self.skip_any(&["ASC", "DESC"]);
-                if !self.is_op(",") || self.is_any_at(1, ACTIONS) || self.begins_option(1) {
+                if !self.is_op(",") || self.is_any_at(1, ALTER_ACTION_KEYWORDS) || self.is_table_option_at(1)
+                {
                     return Ok(AlterItem::OrderBy(columns));
                 }
                 self.advance();
             }
         }
-        self.table_options()?.map(AlterItem::Options).ok_or_else(|| self.unexpected())
+        self.parse_table_options()?.map(AlterItem::Options).ok_or_else(|| self.unexpected())
     }
 
-    fn alter_add(&mut self) -> SqlResult<AlterItem> {
+    fn parse_alter_add(&mut self) -> SqlResult<AlterItem> {
         let words =
             ["CONSTRAINT", "PRIMARY", "UNIQUE", "KEY", "INDEX", "FOREIGN", "CHECK", "FULLTEXT", "SPATIAL"];
         if self.is_any(&words) {
-            let item = self.table_item()?;
-            self.refuse_if(matches!(item, TableItem::Column(_)))?;
-            return Ok(added(item));
+            let item = self.parse_table_element()?;
+            self.reject_if(matches!(item, TableElement::Column(_)))?;
+            return Ok(to_add_clause(item));
         }
         self.skip_word("COLUMN");
-        Ok(AlterItem::AddColumn(Box::new(self.new_column()?), self.column_position()?))
+        Ok(AlterItem::AddColumn(Box::new(self.parse_new_column()?), self.parse_column_position()?))
     }
 
-    /// Other parts of ALTER TABLE that are the same whatever the table is.
-    fn alter_action(&mut self) -> SqlResult<Option<AlterAction>> {
+    /// Parses an ALTER TABLE clause that needs no binding against the table's definition, if one is next.
+    fn parse_alter_action(&mut self) -> SqlResult<Option<AlterAction>> {
         let action = if self.skip_word("DROP") {
-            self.alter_drop()?
+            self.parse_alter_drop()?
         } else if self.skip_word("ALTER INDEX") {
-            AlterAction::HideIndex { name: self.identifier()?, invisible: self.expect_one_of(VISIBILITY)? }
+            AlterAction::SetIndexVisibility {
+                name: self.parse_identifier()?,
+                invisible: self.expect_one_of(VISIBILITY)?,
+            }
         } else if self.skip_word("ALTER CHECK") || self.skip_word("ALTER CONSTRAINT") {
-            let name = self.identifier()?;
+            let name = self.parse_identifier()?;
             let enforced = !self.skip_word("NOT");
             self.expect_word("ENFORCED")?;
             AlterAction::EnforceCheck { name, enforced }
         } else if self.skip_word("ALTER") {
             self.skip_word("COLUMN");
-            let column = self.identifier()?;
-            let default = self.after("SET DEFAULT", Self::default_value)?;
+            let column = self.parse_identifier()?;
+            let default = self.parse_if_keyword("SET DEFAULT", Self::parse_default_value)?;
             if default.is_none() {
                 self.expect_word("DROP DEFAULT")?;
             }
             AlterAction::SetDefault { column, default }
-        } else if self.setting("ALGORITHM") {
-            let known = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
-            AlterAction::Algorithm(self.choice(&known, 1800, "ALGORITHM")?)
-        } else if self.setting("LOCK") {
-            AlterAction::Lock(self.choice(&["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"], 1801, "LOCK type")?)
+        } else if self.skip_option_name("ALGORITHM") {
+            let allowed = ["DEFAULT", "INSTANT", "INPLACE", "COPY"];
+            AlterAction::Algorithm(self.parse_keyword_option(&allowed, 1800, "ALGORITHM")?)
+        } else if self.skip_option_name("LOCK") {
+            AlterAction::LockOption(self.parse_keyword_option(
+                &["DEFAULT", "NONE", "SHARED", "EXCLUSIVE"],
+                1801,
+                "LOCK type",
+            )?)
         } else if self.skip_word("ENABLE KEYS") || self.skip_word("DISABLE KEYS") {
-            AlterAction::Nothing
+            AlterAction::NoOp
         } else if self.skip_word("FORCE") {
             AlterAction::Force
         } else {
@@ -178,39 +188,49 @@ impl Parser<'_> {
         Ok(Some(action))
     }
 
-    /// One of the known words; another name is an error with that code.
-    fn choice(&mut self, known: &[&'static str], code: u16, what: &str) -> SqlResult<&'static str> {
-        if let Some(chosen) = self.skip_any(known) {
+    /// Parses one of the allowed keywords. Any other identifier fails with error `code`.
+    fn parse_keyword_option(
+        &mut self,
+        allowed: &[&'static str],
+        code: u16,
+        object_kind: &str,
+    ) -> SqlResult<&'static str> {
+        if let Some(chosen) = self.skip_any(allowed) {
             return Ok(chosen);
         }
-        Err(SqlError::new(code, format!("Unknown {what} '{}'", self.identifier()?)))
+        Err(SqlError::new(code, format!("Unknown {object_kind} '{}'", self.parse_identifier()?)))
     }
 
-    fn alter_drop(&mut self) -> SqlResult<AlterAction> {
+    fn parse_alter_drop(&mut self) -> SqlResult<AlterAction> {
         let index = |name| AlterAction::DropIndex { name, if_exists: false };
         if self.skip_word("PRIMARY KEY") {
             return Ok(index("PRIMARY".to_owned()));
         }
         if self.skip_word("FOREIGN KEY") {
-            return Ok(AlterAction::DropForeignKey(self.identifier()?));
+            return Ok(AlterAction::DropForeignKey(self.parse_identifier()?));
         }
         if self.skip_any(&["INDEX", "KEY"]).is_some() {
-            return Ok(index(self.identifier()?));
+            return Ok(index(self.parse_identifier()?));
         }
         if let Some(word) = self.skip_any(&["CONSTRAINT", "CHECK"]) {
-            return Ok(AlterAction::DropConstraint { name: self.identifier()?, check: word == "CHECK" });
+            return Ok(AlterAction::DropConstraint {
+                name: self.parse_identifier()?,
+                check: word == "CHECK",
+            });
         }
         self.skip_word("COLUMN");
-        let name = self.identifier()?;
-        // Both are read and mean nothing, as in MySQL.
+        let name = self.parse_identifier()?;
+        // RESTRICT and CASCADE are accepted and ignored, as in MySQL.
         self.skip_any(&["RESTRICT", "CASCADE"]);
         Ok(AlterAction::DropColumn { name })
     }
 
-    fn column_position(&mut self) -> SqlResult<Position> {
+    fn parse_column_position(&mut self) -> SqlResult<ColumnPosition> {
         if self.skip_word("FIRST") {
-            return Ok(Position::First);
+            return Ok(ColumnPosition::First);
         }
-        Ok(self.after("AFTER", Self::identifier)?.map_or(Position::Default, Position::After))
+        Ok(self
+            .parse_if_keyword("AFTER", Self::parse_identifier)?
+            .map_or(ColumnPosition::Default, ColumnPosition::After))
     }
 }

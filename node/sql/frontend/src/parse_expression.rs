@@ -1,98 +1,107 @@
-//! Expressions, with MySQL's precedence.
+//! Parsing of expressions, with MySQL's operator precedence.
 
-use node_sql_catalog::fulltext::Mode;
-use node_sql_catalog::plan::Scope;
+use node_sql_catalog::fulltext::SearchMode;
+use node_sql_catalog::plan::VariableScope;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::interval::units;
-use node_sql_types::keywords::{is_no_function, is_reserved};
-use node_sql_types::temporal::ZeroDates;
+use node_sql_types::interval::unit_components;
+use node_sql_types::keywords::{is_non_function_keyword, is_reserved};
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::{SqlTimeZone, apply_utc_offset};
 use node_sql_types::types::ColumnType;
-use node_sql_types::zone::{Zone, local};
 
-use super::ast::{BinaryOp, Call, Expr, ExprKind, Interval, OrderItem, Query};
+use super::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Interval, OrderItem, Query};
 use super::expression::temporal_literal;
-use super::functions::is_native;
-use super::lexer::{Tok, bytes_of, syntax_error};
-use super::parse_function::call;
-use super::parse_query::is_inner;
+use super::functions::is_builtin;
+use super::lexer::{TokenKind, syntax_error, unescape_invalid_utf8};
+use super::parse_function::new_call;
+use super::parse_query::reject_top_level_options;
 use super::parser::Parser;
 
-/// Longest chain of AND or OR that is one: of longer ones both halves are put together, so that none is too high.
-const CHAIN_MAX: usize = 8;
+/// The longest AND or OR chain that is built as a left-deep tree. Longer chains are balanced to limit their
+/// depth.
+const MAX_LINEAR_CHAIN: usize = 8;
 
-/// `a AND b AND c`.
-fn joined(op: BinaryOp, mut parts: Vec<Expr>) -> Expr {
-    let middle = if parts.len() > CHAIN_MAX { parts.len() / 2 } else { parts.len() - 1 };
+/// Builds the syntax tree of a chain such as `a AND b AND c`.
+fn build_balanced_chain(op: BinaryOp, mut parts: Vec<Expr>) -> Expr {
+    let middle = if parts.len() > MAX_LINEAR_CHAIN { parts.len() / 2 } else { parts.len() - 1 };
     let mut right = parts.split_off(middle);
     if parts.is_empty() {
         return right.remove(0);
     }
-    let (left, right) = (joined(op, parts), joined(op, right));
+    let (left, right) = (build_balanced_chain(op, parts), build_balanced_chain(op, right));
     let (start, end) = (left.start, right.end);
     Expr { kind: ExprKind::Binary(op, Box::new(left), Box::new(right)), start, end }
 }
 
 impl Parser<'_> {
-    pub(super) fn make(&self, kind: ExprKind, start: usize) -> Expr {
+    pub(super) fn make_expr(&self, kind: ExprKind, start: usize) -> Expr {
         Expr { kind, start, end: self.end() }
     }
 
-    pub(super) fn make_call(&self, call: Call, start: usize) -> Expr {
-        self.make(ExprKind::Function(Box::new(call)), start)
+    pub(super) fn parse_make_call(&self, call: FunctionCall, start: usize) -> Expr {
+        self.make_expr(ExprKind::Function(Box::new(call)), start)
     }
 
-    /// An expression.
-    pub(crate) fn expr(&mut self) -> SqlResult<Expr> {
-        self.beside(|p| {
-            let (least, most) = (BinaryOp::Or.binding(), BinaryOp::And.binding());
-            let expr = p.nested(|p| p.operators(least, most, Self::not_expr))?;
-            p.stack(1)?;
+    pub(crate) fn parse_expr(&mut self) -> SqlResult<Expr> {
+        self.parse_sibling(|p| {
+            let (min_precedence, max_precedence) = (BinaryOp::Or.precedence(), BinaryOp::And.precedence());
+            let expr =
+                p.nested(|p| p.parse_binary_operators(min_precedence, max_precedence, Self::parse_not_expr))?;
+            p.add_height(1)?;
             Ok(expr)
         })
     }
 
-    /// What stands on either side of a comparison.
-    pub(crate) fn side(&mut self) -> SqlResult<Expr> {
-        self.operators(BinaryOp::BitOr.binding(), BinaryOp::Concat.binding(), Self::unary)
+    /// Parses an operand of a comparison (`bit_expr` in MySQL's grammar).
+    pub(crate) fn parse_bit_expr(&mut self) -> SqlResult<Expr> {
+        self.parse_binary_operators(
+            BinaryOp::BitOr.precedence(),
+            BinaryOp::Concat.precedence(),
+            Self::parse_unary,
+        )
     }
 
-    /// Operands joined by operators that bind as strongly as `least`, up to `most`.
-    fn operators(
+    /// Parses operands joined by binary operators whose precedence is in the given range.
+    fn parse_binary_operators(
         &mut self,
-        least: u8,
-        most: u8,
+        min_precedence: u8,
+        max_precedence: u8,
         operand: fn(&mut Self) -> SqlResult<Expr>,
     ) -> SqlResult<Expr> {
         let mut left = operand(self)?;
-        while let Some(op) = self.operator()
-            && (least..=most).contains(&op.binding())
+        while let Some(op) = self.peek_binary_operator()
+            && (min_precedence..=max_precedence).contains(&op.precedence())
         {
             if matches!(op, BinaryOp::And | BinaryOp::Or) {
                 let mut parts = vec![left];
-                while self.operator() == Some(op) {
+                while self.peek_binary_operator() == Some(op) {
                     self.advance();
-                    parts.push(self.beside(|p| p.operators(op.binding() + 1, most, operand))?);
+                    parts.push(self.parse_sibling(|p| {
+                        p.parse_binary_operators(op.precedence() + 1, max_precedence, operand)
+                    })?);
                 }
-                self.stack(parts.len().min(2 * CHAIN_MAX))?;
-                left = joined(op, parts);
+                self.add_height(parts.len().min(2 * MAX_LINEAR_CHAIN))?;
+                left = build_balanced_chain(op, parts);
                 continue;
             }
             self.advance();
-            self.stack(1)?;
+            self.add_height(1)?;
             let start = left.start;
             let kind = if matches!(op, BinaryOp::Add | BinaryOp::Subtract) && self.at_interval() {
-                ExprKind::DateAdd(Box::new(left), Box::new(self.interval()?), op == BinaryOp::Subtract)
+                ExprKind::DateAdd(Box::new(left), Box::new(self.parse_interval()?), op == BinaryOp::Subtract)
             } else {
-                let right = self.beside(|p| p.operators(op.binding() + 1, most, operand))?;
+                let right = self.parse_sibling(|p| {
+                    p.parse_binary_operators(op.precedence() + 1, max_precedence, operand)
+                })?;
                 ExprKind::Binary(op, Box::new(left), Box::new(right))
             };
-            left = self.make(kind, start);
+            left = self.make_expr(kind, start);
         }
         Ok(left)
     }
 
-    /// The operator between two operands that is here.
-    fn operator(&self) -> Option<BinaryOp> {
+    /// Returns the binary operator at the current token, without consuming it.
+    fn peek_binary_operator(&self) -> Option<BinaryOp> {
         const WORDS: [(&str, BinaryOp); 5] = [
             ("AND", BinaryOp::And),
             ("OR", BinaryOp::Or),
@@ -101,51 +110,51 @@ impl Parser<'_> {
             ("MOD", BinaryOp::Modulo),
         ];
         Some(match self.peek() {
-            Tok::Word(_) => WORDS.into_iter().find(|(word, _)| self.is_word(word))?.1,
-            Tok::Op("||") if self.mode.pipes_as_concat => BinaryOp::Concat,
-            Tok::Op("||") => BinaryOp::Or,
-            Tok::Op("&&") => BinaryOp::And,
-            Tok::Op("=") => BinaryOp::Equal,
-            Tok::Op("<=>") => BinaryOp::NullSafeEqual,
-            Tok::Op("<>" | "!=") => BinaryOp::NotEqual,
-            Tok::Op("<") => BinaryOp::Less,
-            Tok::Op("<=") => BinaryOp::LessEqual,
-            Tok::Op(">") => BinaryOp::Greater,
-            Tok::Op(">=") => BinaryOp::GreaterEqual,
-            Tok::Op("|") => BinaryOp::BitOr,
-            Tok::Op("&") => BinaryOp::BitAnd,
-            Tok::Op("<<") => BinaryOp::ShiftLeft,
-            Tok::Op(">>") => BinaryOp::ShiftRight,
-            Tok::Op("+") => BinaryOp::Add,
-            Tok::Op("-") => BinaryOp::Subtract,
-            Tok::Op("*") => BinaryOp::Multiply,
-            Tok::Op("/") => BinaryOp::Divide,
-            Tok::Op("%") => BinaryOp::Modulo,
-            Tok::Op("^") => BinaryOp::BitXor,
+            TokenKind::Word(_) => WORDS.into_iter().find(|(word, _)| self.is_word(word))?.1,
+            TokenKind::Op("||") if self.mode.pipes_as_concat => BinaryOp::Concat,
+            TokenKind::Op("||") => BinaryOp::Or,
+            TokenKind::Op("&&") => BinaryOp::And,
+            TokenKind::Op("=") => BinaryOp::Equal,
+            TokenKind::Op("<=>") => BinaryOp::NullSafeEqual,
+            TokenKind::Op("<>" | "!=") => BinaryOp::NotEqual,
+            TokenKind::Op("<") => BinaryOp::Less,
+            TokenKind::Op("<=") => BinaryOp::LessEqual,
+            TokenKind::Op(">") => BinaryOp::Greater,
+            TokenKind::Op(">=") => BinaryOp::GreaterEqual,
+            TokenKind::Op("|") => BinaryOp::BitOr,
+            TokenKind::Op("&") => BinaryOp::BitAnd,
+            TokenKind::Op("<<") => BinaryOp::ShiftLeft,
+            TokenKind::Op(">>") => BinaryOp::ShiftRight,
+            TokenKind::Op("+") => BinaryOp::Add,
+            TokenKind::Op("-") => BinaryOp::Subtract,
+            TokenKind::Op("*") => BinaryOp::Multiply,
+            TokenKind::Op("/") => BinaryOp::Divide,
+            TokenKind::Op("%") => BinaryOp::Modulo,
+            TokenKind::Op("^") => BinaryOp::BitXor,
             _ => return None,
         })
     }
 
-    fn not_expr(&mut self) -> SqlResult<Expr> {
+    fn parse_not_expr(&mut self) -> SqlResult<Expr> {
         let start = self.start();
-        if !self.mode.not_first && self.skip_word("NOT") {
-            let inner = self.nested(Self::not_expr)?;
-            return Ok(self.make(ExprKind::Not(Box::new(inner)), start));
+        if !self.mode.high_not_precedence && self.skip_word("NOT") {
+            let inner = self.nested(Self::parse_not_expr)?;
+            return Ok(self.make_expr(ExprKind::Not(Box::new(inner)), start));
         }
-        self.comparison()
+        self.parse_comparison()
     }
 
-    fn comparison(&mut self) -> SqlResult<Expr> {
-        let mut left = self.predicate()?;
+    fn parse_comparison(&mut self) -> SqlResult<Expr> {
+        let mut left = self.parse_predicate()?;
         loop {
             let start = left.start;
-            self.stack(usize::from(self.operator().is_some() || self.is_word("IS")))?;
-            let kind = if let Some(op) = self.operator().filter(|op| op.is_comparison()) {
-                if let Some(all) = self.behind().skip_any(&["ALL", "ANY", "SOME"]) {
-                    let query = Box::new(self.enclosed(Self::query)?);
+            self.add_height(usize::from(self.peek_binary_operator().is_some() || self.is_word("IS")))?;
+            let kind = if let Some(op) = self.peek_binary_operator().filter(|op| op.is_comparison()) {
+                if let Some(all) = self.skip_token().skip_any(&["ALL", "ANY", "SOME"]) {
+                    let query = Box::new(self.in_parens(Self::parse_query)?);
                     ExprKind::Quantified(op, Box::new(left), all == "ALL", query)
                 } else {
-                    ExprKind::Binary(op, Box::new(left), Box::new(self.beside(Self::predicate)?))
+                    ExprKind::Binary(op, Box::new(left), Box::new(self.parse_sibling(Self::parse_predicate)?))
                 }
             } else if self.skip_word("IS") {
                 let not = self.skip_word("NOT");
@@ -157,63 +166,70 @@ impl Parser<'_> {
             } else {
                 return Ok(left);
             };
-            left = self.make(kind, start);
+            left = self.make_expr(kind, start);
         }
     }
 
-    fn predicate(&mut self) -> SqlResult<Expr> {
-        let left = self.side()?;
-        self.predicate_on(left)
+    fn parse_predicate(&mut self) -> SqlResult<Expr> {
+        let left = self.parse_bit_expr()?;
+        self.parse_predicate_suffix(left)
     }
 
-    /// Apart, as it takes much of the stack, and most that is nested has none of it.
+    /// Parses the IN, BETWEEN, LIKE or similar suffix of a predicate. Not inlined, because its stack frame is
+    /// large and most nested expressions do not need it.
     #[inline(never)]
-    fn predicate_on(&mut self, left: Expr) -> SqlResult<Expr> {
+    fn parse_predicate_suffix(&mut self, left: Expr) -> SqlResult<Expr> {
         let start = left.start;
         if self.skip_word("SOUNDS LIKE") {
-            let right = self.side()?;
-            let [left, right] = [left, right].map(|side| self.make_call(call("soundex", vec![side]), start));
-            return Ok(self.make(ExprKind::Binary(BinaryOp::Equal, Box::new(left), Box::new(right)), start));
+            let right = self.parse_bit_expr()?;
+            let [left, right] =
+                [left, right].map(|side| self.parse_make_call(new_call("soundex", vec![side]), start));
+            return Ok(
+                self.make_expr(ExprKind::Binary(BinaryOp::Equal, Box::new(left), Box::new(right)), start)
+            );
         }
         if self.is_word("MEMBER") && (self.is_word_at(1, "OF") || self.is_op_at(1, "(")) {
-            self.behind().skip_word("OF");
-            let array = self.enclosed(Self::expr)?;
-            return Ok(self.make_call(call("member_of", vec![array, left]), start));
+            self.skip_token().skip_word("OF");
+            let array = self.in_parens(Self::parse_expr)?;
+            return Ok(self.parse_make_call(new_call("member_of", vec![array, left]), start));
         }
         let words = ["IN", "BETWEEN", "LIKE", "REGEXP", "RLIKE"];
         let not = self.is_any_at(1, &words) && self.skip_word("NOT");
         let Some(word) = self.skip_any(&words) else { return Ok(left) };
         let value = Box::new(left);
         let kind = match word {
-            "IN" if self.at_query() => ExprKind::InQuery(value, Box::new(self.enclosed(Self::query)?), not),
-            "IN" => ExprKind::In(value, self.parenthesized(Self::expr)?, not),
+            "IN" if self.at_query() => {
+                ExprKind::InQuery(value, Box::new(self.in_parens(Self::parse_query)?), not)
+            }
+            "IN" => ExprKind::In(value, self.parse_paren_list(Self::parse_expr)?, not),
             "BETWEEN" => {
-                let low = Box::new(self.side()?);
+                let low = Box::new(self.parse_bit_expr()?);
                 self.expect_word("AND")?;
-                ExprKind::Between(value, low, Box::new(self.nested(Self::predicate)?), not)
+                ExprKind::Between(value, low, Box::new(self.nested(Self::parse_predicate)?), not)
             }
             "LIKE" => {
-                let pattern = Box::new(self.side()?);
-                let escape = self.after("ESCAPE", Self::side)?.map(Box::new);
+                let pattern = Box::new(self.parse_bit_expr()?);
+                let escape = self.parse_if_keyword("ESCAPE", Self::parse_bit_expr)?.map(Box::new);
                 ExprKind::Like { value, pattern, escape, not }
             }
-            _ => ExprKind::Regexp(value, Box::new(self.side()?), not),
+            _ => ExprKind::Regexp(value, Box::new(self.parse_bit_expr()?), not),
         };
-        Ok(self.make(kind, start))
+        Ok(self.make_expr(kind, start))
     }
 
-    /// True if a query begins here, perhaps in parentheses.
+    /// Returns whether a query starts at the current token, possibly inside parentheses.
     pub(crate) fn at_query(&self) -> bool {
         let open = (0..).take_while(|ahead| self.is_op_at(*ahead, "(")).count();
         let begins = self.is_any_at(open, &["SELECT", "WITH", "TABLE"])
             || (self.is_word_at(open, "VALUES") && self.is_word_at(open + 1, "ROW"));
-        // `query`: how deep the parentheses are that have nothing but a query.
+        // `query` is the depth of the parentheses known to contain only a query.
         let (mut depth, mut ahead, mut query) = (open, open, open);
         while begins && depth > 0 {
             match self.peek_ahead(ahead) {
-                Tok::End => return true,
-                Tok::Op(")") => depth -= 1,
-                // `((SELECT 1) + 2)` begins like a query and is none: what follows the query tells.
+                TokenKind::End => return true,
+                TokenKind::Op(")") => depth -= 1,
+                // `((SELECT 1) + 2)` starts like a query but is an expression. The token after the inner
+                // query decides.
                 _ if depth < query => {
                     let more = ["UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "FOR", "LOCK", "INTO"];
                     if !self.is_any_at(ahead, &more) {
@@ -221,7 +237,7 @@ impl Parser<'_> {
                     }
                     query = depth;
                 }
-                Tok::Op("(") => depth += 1,
+                TokenKind::Op("(") => depth += 1,
                 _ => {}
             }
             ahead += 1;
@@ -229,47 +245,48 @@ impl Parser<'_> {
         begins
     }
 
-    /// `( query )`
-    pub(crate) fn enclosed_query(&mut self) -> SqlResult<Box<Query>> {
-        self.enclosed(|p| p.nested(Self::query)).map(Box::new)
+    pub(crate) fn parse_parenthesized_query(&mut self) -> SqlResult<Box<Query>> {
+        self.in_parens(|p| p.nested(Self::parse_query)).map(Box::new)
     }
 
-    /// A subquery, or what stands for a table.
-    pub(crate) fn inner_query(&mut self) -> SqlResult<Box<Query>> {
-        let query = self.enclosed_query()?;
-        is_inner(&query.body)?;
+    /// Parses a parenthesized query that is used as a subquery, derived table or CTE.
+    pub(crate) fn parse_subquery(&mut self) -> SqlResult<Box<Query>> {
+        let query = self.parse_parenthesized_query()?;
+        reject_top_level_options(&query.body)?;
         Ok(query)
     }
 
-    pub(super) fn unary(&mut self) -> SqlResult<Expr> {
+    pub(super) fn parse_unary(&mut self) -> SqlResult<Expr> {
         let start = self.start();
         let wrap: fn(Box<Expr>) -> ExprKind = match self.peek() {
-            Tok::Op("-") => ExprKind::Negate,
-            Tok::Op("~") => ExprKind::BitNot,
-            Tok::Op("!") => ExprKind::Not,
-            Tok::Word(_) if self.mode.not_first && self.is_word("NOT") => ExprKind::Not,
-            Tok::Op("+") => return self.behind().nested(Self::unary),
-            Tok::Word(_) if self.is_word("BINARY") => |inner| ExprKind::Using(inner, "binary".to_owned()),
-            _ => return self.collated(),
+            TokenKind::Op("-") => ExprKind::Negate,
+            TokenKind::Op("~") => ExprKind::BitNot,
+            TokenKind::Op("!") => ExprKind::Not,
+            TokenKind::Word(_) if self.mode.high_not_precedence && self.is_word("NOT") => ExprKind::Not,
+            TokenKind::Op("+") => return self.skip_token().nested(Self::parse_unary),
+            TokenKind::Word(_) if self.is_word("BINARY") => {
+                |inner| ExprKind::Using(inner, "binary".to_owned())
+            }
+            _ => return self.parse_postfix(),
         };
-        let inner = self.behind().nested(Self::unary)?;
-        Ok(self.make(wrap(Box::new(inner)), start))
+        let inner = self.skip_token().nested(Self::parse_unary)?;
+        Ok(self.make_expr(wrap(Box::new(inner)), start))
     }
 
-    fn collated(&mut self) -> SqlResult<Expr> {
-        let mut inner = self.primary()?;
+    fn parse_postfix(&mut self) -> SqlResult<Expr> {
+        let mut inner = self.parse_primary()?;
         loop {
             let start = inner.start;
-            self.stack(1)?;
+            self.add_height(1)?;
             if self.skip_word("COLLATE") {
-                let name = self.identifier_or_string()?;
-                inner = self.make(ExprKind::Collate(Box::new(inner), name), start);
+                let name = self.parse_identifier_or_string()?;
+                inner = self.make_expr(ExprKind::Collate(Box::new(inner), name), start);
             } else if self.is_op("->") || self.is_op("->>") {
-                let unquote = *self.advance() == Tok::Op("->>");
-                let path = self.primary()?;
-                inner = self.make_call(call("json_extract", vec![inner, path]), start);
+                let unquote = *self.advance() == TokenKind::Op("->>");
+                let path = self.parse_primary()?;
+                inner = self.parse_make_call(new_call("json_extract", vec![inner, path]), start);
                 if unquote {
-                    inner = self.make_call(call("json_unquote", vec![inner]), start);
+                    inner = self.parse_make_call(new_call("json_unquote", vec![inner]), start);
                 }
             } else {
                 return Ok(inner);
@@ -277,56 +294,60 @@ impl Parser<'_> {
         }
     }
 
-    pub(crate) fn primary(&mut self) -> SqlResult<Expr> {
+    pub(crate) fn parse_primary(&mut self) -> SqlResult<Expr> {
         let start = self.start();
         let kind = match self.peek() {
-            Tok::Op("(") => self.parenthesis()?,
-            Tok::Word(word) => self.word_expr(word)?,
-            Tok::Quoted(_) => self.column()?,
-            _ => self.token_expr(start)?,
+            TokenKind::Op("(") => self.parse_parenthesized_expr()?,
+            TokenKind::Word(word) => self.parse_word_expr(word)?,
+            TokenKind::Quoted(_) => self.parse_column_or_call()?,
+            _ => self.parse_literal_or_variable(start)?,
         };
-        Ok(self.make(kind, start))
+        Ok(self.make_expr(kind, start))
     }
 
-    /// What begins with neither a name nor a parenthesis.
-    fn token_expr(&mut self, start: usize) -> SqlResult<ExprKind> {
+    /// Parses a primary expression that starts with neither a word nor a parenthesis.
+    fn parse_literal_or_variable(&mut self, start: usize) -> SqlResult<ExprKind> {
         Ok(match self.advance() {
-            Tok::Int(digits) => {
+            TokenKind::Int(digits) => {
                 digits.parse().map_or_else(|_| ExprKind::Decimal(digits.clone()), ExprKind::Int)
             }
-            Tok::Decimal(digits) => ExprKind::Decimal(digits.clone()),
-            Tok::Float(digits) => match digits.parse::<f64>() {
+            TokenKind::Decimal(digits) => ExprKind::Decimal(digits.clone()),
+            TokenKind::Float(digits) => match digits.parse::<f64>() {
                 Ok(number) if number.is_finite() => ExprKind::Double(number),
                 _ => {
                     let text = format!("Illegal double '{digits}' value found during parsing");
                     return Err(SqlError::new(1367, text));
                 }
             },
-            Tok::Bytes(bytes) => ExprKind::Bytes(bytes.clone()),
-            Tok::Str(text) => {
-                // Adjacent strings are one.
+            TokenKind::Bytes(bytes) => ExprKind::Bytes(bytes.clone()),
+            TokenKind::Str(text) => {
+                // Adjacent string literals are concatenated.
                 let mut all = text.clone();
-                while let Tok::Str(more) = self.peek() {
+                while let TokenKind::Str(more) = self.peek() {
                     all.push_str(more);
                     self.advance();
                 }
-                bytes_of(&all).map_or(ExprKind::Str(all), ExprKind::Bytes)
+                unescape_invalid_utf8(&all).map_or(ExprKind::Str(all), ExprKind::Bytes)
             }
-            Tok::Introducer(charset) => ExprKind::Introduced(Box::new(self.primary()?), charset.clone()),
-            Tok::Param => ExprKind::Param(self.parameter()),
-            Tok::UserVar(name) if self.skip_op(":=") => {
-                self.note_assignment(name);
-                ExprKind::Assign(name.to_ascii_lowercase(), Box::new(self.expr()?))
+            TokenKind::Introducer(charset) => {
+                ExprKind::Introduced(Box::new(self.parse_primary()?), charset.clone())
             }
-            Tok::UserVar(name) => ExprKind::UserVar(name.to_ascii_lowercase()),
-            Tok::AtAt => self.system_variable().map(|(scope, name)| ExprKind::SysVar(scope, name))?,
-            // `{fn now()}`, `{d '2024-01-01'}` of ODBC and JDBC.
-            Tok::Op("{") => {
-                let kind = self.identifier()?.to_ascii_lowercase();
-                let inner = self.expr()?;
+            TokenKind::Param => ExprKind::Param(self.next_parameter_index()),
+            TokenKind::UserVar(name) if self.skip_op(":=") => {
+                self.record_assignment(name);
+                ExprKind::Assign(name.to_ascii_lowercase(), Box::new(self.parse_expr()?))
+            }
+            TokenKind::UserVar(name) => ExprKind::UserVar(name.to_ascii_lowercase()),
+            TokenKind::AtAt => {
+                self.parse_system_variable().map(|(scope, name)| ExprKind::SysVar(scope, name))?
+            }
+            // ODBC and JDBC escapes, such as `{fn now()}` and `{d '2024-01-01'}`.
+            TokenKind::Op("{") => {
+                let kind = self.parse_identifier()?.to_ascii_lowercase();
+                let inner = self.parse_expr()?;
                 self.expect_op("}")?;
                 match inner.kind {
-                    ExprKind::Str(text) => match temporal_type(&kind, &text) {
+                    ExprKind::Str(text) => match odbc_literal_type(&kind, &text) {
                         Some(ty) => ExprKind::Temporal(ty, text),
                         None => ExprKind::Str(text),
                     },
@@ -337,29 +358,29 @@ impl Parser<'_> {
         })
     }
 
-    /// After `@@`: `[global.|session.|local.]name`.
-    pub(crate) fn system_variable(&mut self) -> SqlResult<(Option<Scope>, String)> {
-        let first = self.identifier_after_point()?.to_ascii_lowercase();
+    /// Parses `[global.|session.|local.]name` after `@@`.
+    pub(crate) fn parse_system_variable(&mut self) -> SqlResult<(Option<VariableScope>, String)> {
+        let first = self.parse_any_identifier()?.to_ascii_lowercase();
         let scope = match first.as_str() {
-            "global" | "persist" | "persist_only" => Some(Scope::Global),
-            "session" | "local" => Some(Scope::Session),
+            "global" | "persist" | "persist_only" => Some(VariableScope::Global),
+            "session" | "local" => Some(VariableScope::Session),
             _ => None,
         };
         if scope.is_some() && self.skip_op(".") {
-            return Ok((scope, self.identifier_after_point()?.to_ascii_lowercase()));
+            return Ok((scope, self.parse_any_identifier()?.to_ascii_lowercase()));
         }
         Ok((None, first))
     }
 
-    fn parenthesis(&mut self) -> SqlResult<ExprKind> {
+    fn parse_parenthesized_expr(&mut self) -> SqlResult<ExprKind> {
         if self.at_query() {
-            return self.inner_query().map(ExprKind::Subquery);
+            return self.parse_subquery().map(ExprKind::Subquery);
         }
-        let mut items = self.parenthesized(Self::expr)?;
+        let mut items = self.parse_paren_list(Self::parse_expr)?;
         Ok(if items.len() == 1 { items.remove(0).kind } else { ExprKind::Row(items) })
     }
 
-    fn word_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
+    fn parse_word_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         let upper = word.to_ascii_uppercase();
         let called = self.is_op_at(1, "(");
         let kind = match upper.as_str() {
@@ -368,48 +389,51 @@ impl Parser<'_> {
             "FALSE" => ExprKind::Bool(false),
             "INTERVAL" if self.at_interval() => {
                 // `INTERVAL 1 DAY + x`
-                let interval = Box::new(self.interval()?);
+                let interval = Box::new(self.parse_interval()?);
                 self.expect_op("+")?;
-                let (least, most) = (BinaryOp::Multiply.binding(), BinaryOp::Concat.binding());
-                let base = self.operators(least, most, Self::unary)?;
+                let (min_precedence, max_precedence) =
+                    (BinaryOp::Multiply.precedence(), BinaryOp::Concat.precedence());
+                let base = self.parse_binary_operators(min_precedence, max_precedence, Self::parse_unary)?;
                 return Ok(ExprKind::DateAdd(Box::new(base), interval, false));
             }
             "CURRENT_TIMESTAMP" | "CURRENT_DATE" | "CURRENT_TIME" | "CURRENT_USER" | "LOCALTIME"
             | "LOCALTIMESTAMP" | "UTC_DATE" | "UTC_TIME" | "UTC_TIMESTAMP"
                 if !called =>
             {
-                ExprKind::Function(Box::new(call(&upper.to_ascii_lowercase(), Vec::new())))
+                ExprKind::Function(Box::new(new_call(&upper.to_ascii_lowercase(), Vec::new())))
             }
-            "CASE" | "DEFAULT" | "MATCH" => return self.behind().construct(&upper),
+            "CASE" | "DEFAULT" | "MATCH" => return self.skip_token().parse_keyword_expr(&upper),
             "EXISTS" | "CAST" | "CONVERT" | "ROW" | "VALUES" if called => {
-                return self.behind().construct(&upper);
+                return self.skip_token().parse_keyword_expr(&upper);
             }
-            "DATE" | "TIME" | "TIMESTAMP" if matches!(self.peek_ahead(1), Tok::Str(_)) => {
-                return self.behind().construct(&upper);
+            "DATE" | "TIME" | "TIMESTAMP" if matches!(self.peek_ahead(1), TokenKind::Str(_)) => {
+                return self.skip_token().parse_keyword_expr(&upper);
             }
-            _ if called && is_no_function(&upper) => return Err(self.behind().unexpected()),
-            // With a blank before the parenthesis these are functions of somebody.
-            _ if !called || self.is_apart(word) => return self.column(),
-            _ if !is_reserved(word) || is_native(&word.to_ascii_lowercase()) => return self.function(),
-            _ => return self.column(),
+            _ if called && is_non_function_keyword(&upper) => return Err(self.skip_token().unexpected()),
+            // With a space before the parenthesis, some built-in names refer to stored functions instead.
+            _ if !called || self.has_space_before_paren(word) => return self.parse_column_or_call(),
+            _ if !is_reserved(word) || is_builtin(&word.to_ascii_lowercase()) => {
+                return self.parse_function_call();
+            }
+            _ => return self.parse_column_or_call(),
         };
         self.advance();
         Ok(kind)
     }
 
-    /// What follows a word that has a grammar of its own.
-    fn construct(&mut self, word: &str) -> SqlResult<ExprKind> {
+    /// Parses the rest of an expression whose keyword has its own syntax, such as CASE or CAST.
+    fn parse_keyword_expr(&mut self, word: &str) -> SqlResult<ExprKind> {
         Ok(match word {
-            "CASE" => self.case()?,
-            "DEFAULT" if self.is_op("(") => ExprKind::Default(Some(self.enclosed(Self::identifier)?)),
+            "CASE" => self.parse_case()?,
+            "DEFAULT" if self.is_op("(") => ExprKind::Default(Some(self.in_parens(Self::parse_identifier)?)),
             "DEFAULT" => ExprKind::Default(None),
-            "EXISTS" => ExprKind::Exists(self.inner_query()?),
-            "ROW" => ExprKind::Row(self.parenthesized(Self::expr)?),
-            "VALUES" => ExprKind::Values(self.enclosed(Self::column_name)?.1),
-            "CAST" | "CONVERT" => self.enclosed(|p| p.conversion(word == "CAST"))?,
-            "MATCH" => self.matching()?,
+            "EXISTS" => ExprKind::Exists(self.parse_subquery()?),
+            "ROW" => ExprKind::Row(self.parse_paren_list(Self::parse_expr)?),
+            "VALUES" => ExprKind::Values(self.in_parens(Self::parse_column_name)?.1),
+            "CAST" | "CONVERT" => self.in_parens(|p| p.parse_cast_or_convert(word == "CAST"))?,
+            "MATCH" => self.parse_match_against()?,
             _ => {
-                let text = self.string()?;
+                let text = self.parse_string()?;
                 let ty = match word {
                     "DATE" => ColumnType::Date,
                     "TIME" => ColumnType::Time(fraction_digits(&text)),
@@ -420,62 +444,63 @@ impl Parser<'_> {
         })
     }
 
-    fn column(&mut self) -> SqlResult<ExprKind> {
-        let (mut qualifier, mut name) = (Vec::new(), self.identifier()?);
+    fn parse_column_or_call(&mut self) -> SqlResult<ExprKind> {
+        let (mut qualifier, mut name) = (Vec::new(), self.parse_identifier()?);
         while qualifier.len() < 2 && !self.is_op_at(1, "*") && self.skip_op(".") {
-            qualifier.push(std::mem::replace(&mut name, self.identifier_after_point()?));
+            qualifier.push(std::mem::replace(&mut name, self.parse_any_identifier()?));
         }
         if self.is_op("(") && qualifier.len() < 2 {
-            let function = call(&name.to_ascii_lowercase(), self.possibly_none(Self::expr)?);
+            let function =
+                new_call(&name.to_ascii_lowercase(), self.parse_paren_list_or_empty(Self::parse_expr)?);
             let database = Some(qualifier.pop().unwrap_or_default());
-            return Ok(ExprKind::Function(Box::new(Call { database, ..function })));
+            return Ok(ExprKind::Function(Box::new(FunctionCall { database, ..function })));
         }
         Ok(ExprKind::Column { qualifier, name })
     }
 
-    fn case(&mut self) -> SqlResult<ExprKind> {
-        let operand = if self.is_word("WHEN") { None } else { Some(Box::new(self.expr()?)) };
+    fn parse_case(&mut self) -> SqlResult<ExprKind> {
+        let operand = if self.is_word("WHEN") { None } else { Some(Box::new(self.parse_expr()?)) };
         let mut whens = Vec::new();
         while self.skip_word("WHEN") {
-            whens.push((self.expr()?, self.following("THEN", Self::expr)?));
+            whens.push((self.parse_expr()?, self.parse_after_keyword("THEN", Self::parse_expr)?));
         }
-        let otherwise = self.after("ELSE", Self::expr)?.map(Box::new);
-        self.refuse_if(whens.is_empty())?;
+        let otherwise = self.parse_if_keyword("ELSE", Self::parse_expr)?.map(Box::new);
+        self.reject_if(whens.is_empty())?;
         self.expect_word("END")?;
         Ok(ExprKind::Case { operand, whens, otherwise })
     }
 
-    /// `(column, …) AGAINST (text mode)`; the first parentheses may be left out.
-    fn matching(&mut self) -> SqlResult<ExprKind> {
+    /// Parses `(column, …) AGAINST (text mode)`. The first pair of parentheses is optional.
+    fn parse_match_against(&mut self) -> SqlResult<ExprKind> {
         let column = |p: &mut Self| {
             let start = p.start();
-            p.column().map(|kind| p.make(kind, start))
+            p.parse_column_or_call().map(|kind| p.make_expr(kind, start))
         };
-        let columns = if self.is_op("(") { self.parenthesized(column)? } else { self.list(column)? };
+        let columns = if self.is_op("(") { self.parse_paren_list(column)? } else { self.parse_list(column)? };
         self.expect_word("AGAINST")?;
-        let (against, mode) = self.enclosed(|p| {
-            let against = p.side()?;
+        let (against, mode) = self.in_parens(|p| {
+            let against = p.parse_bit_expr()?;
             if p.skip_word("IN BOOLEAN MODE") {
-                return Ok((against, Mode::Boolean));
+                return Ok((against, SearchMode::Boolean));
             }
             p.skip_word("IN NATURAL LANGUAGE MODE");
             let expanded = p.skip_word("WITH QUERY EXPANSION");
-            Ok((against, if expanded { Mode::Expanded } else { Mode::Natural }))
+            Ok((against, if expanded { SearchMode::Expanded } else { SearchMode::Natural }))
         })?;
         Ok(ExprKind::Match(columns, Box::new(against), mode))
     }
 
-    /// `x AS type` of CAST; `x, type` and `x USING charset` of CONVERT.
-    fn conversion(&mut self, cast: bool) -> SqlResult<ExprKind> {
-        let inner = Box::new(self.expr()?);
+    /// Parses `x AS type` for CAST, or `x, type` or `x USING charset` for CONVERT.
+    fn parse_cast_or_convert(&mut self, cast: bool) -> SqlResult<ExprKind> {
+        let inner = Box::new(self.parse_expr()?);
         if cast {
             self.expect_word("AS")?;
         } else if self.skip_word("USING") {
-            return Ok(ExprKind::Using(inner, self.identifier_or_string()?.to_ascii_lowercase()));
+            return Ok(ExprKind::Using(inner, self.parse_identifier_or_string()?.to_ascii_lowercase()));
         } else {
             self.expect_op(",")?;
         }
-        let ty = self.cast_type()?;
+        let ty = self.parse_cast_type()?;
         Ok(if cast && self.skip_word("ARRAY") {
             ExprKind::CastArray(inner, ty)
         } else {
@@ -483,18 +508,18 @@ impl Parser<'_> {
         })
     }
 
-    /// True for `INTERVAL amount unit`, false for the function `INTERVAL(a, b, …)`.
+    /// Returns true for `INTERVAL amount unit`, and false for the function `INTERVAL(a, b, …)`.
     pub(super) fn at_interval(&self) -> bool {
         let mut depth = 0;
         let mut ahead = 1;
         while self.is_word("INTERVAL") {
             match self.peek_ahead(ahead) {
-                Tok::Op("(") => depth += 1,
-                Tok::Op(")") => depth -= 1,
-                Tok::Op(",") if depth == 1 => return false,
+                TokenKind::Op("(") => depth += 1,
+                TokenKind::Op(")") => depth -= 1,
+                TokenKind::Op(",") if depth == 1 => return false,
                 _ => {}
             }
-            if depth <= 0 || *self.peek_ahead(ahead) == Tok::End {
+            if depth <= 0 || *self.peek_ahead(ahead) == TokenKind::End {
                 return true;
             }
             ahead += 1;
@@ -502,39 +527,45 @@ impl Parser<'_> {
         false
     }
 
-    /// `INTERVAL amount unit`.
-    pub(super) fn interval(&mut self) -> SqlResult<Interval> {
-        Ok(Interval { amount: self.following("INTERVAL", Self::expr)?, unit: self.unit()? })
+    /// Parses `INTERVAL amount unit`.
+    pub(super) fn parse_interval(&mut self) -> SqlResult<Interval> {
+        Ok(Interval {
+            amount: self.parse_after_keyword("INTERVAL", Self::parse_expr)?,
+            unit: self.parse_interval_unit()?,
+        })
     }
 
-    pub(super) fn unit(&mut self) -> SqlResult<String> {
-        let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
+    pub(super) fn parse_interval_unit(&mut self) -> SqlResult<String> {
+        let TokenKind::Word(word) = self.peek() else { return Err(self.unexpected()) };
         let upper = word.to_ascii_uppercase();
         let unit = upper.strip_prefix("SQL_TSI_").unwrap_or(&upper);
-        // Those of several parts are reserved words.
-        self.refuse_if(units(unit).is_none() || unit.contains('_') && !is_reserved(unit))?;
+        // Valid compound units, such as DAY_HOUR, are reserved words.
+        self.reject_if(unit_components(unit).is_none() || unit.contains('_') && !is_reserved(unit))?;
         self.advance();
         Ok(unit.to_owned())
     }
 
-    /// `ORDER BY …`, which may be left out.
-    pub(crate) fn order_by(&mut self) -> SqlResult<Vec<OrderItem>> {
-        self.list_after("ORDER BY", |p| Ok(OrderItem { expr: p.expr()?, descending: p.descending() }))
+    /// Parses an optional ORDER BY clause.
+    pub(crate) fn parse_order_by(&mut self) -> SqlResult<Vec<OrderItem>> {
+        self.parse_list_if_keyword("ORDER BY", |p| {
+            Ok(OrderItem { expr: p.parse_expr()?, descending: p.parse_sort_direction() })
+        })
     }
 
-    /// GROUP BY or PARTITION BY, which may be left out.
-    pub(crate) fn groups(&mut self, words: &str) -> SqlResult<Vec<OrderItem>> {
-        self.list_after(words, |p| Ok(OrderItem { expr: p.expr()?, descending: false }))
+    /// Parses an optional GROUP BY or PARTITION BY clause.
+    pub(crate) fn parse_grouping_terms(&mut self, words: &str) -> SqlResult<Vec<OrderItem>> {
+        self.parse_list_if_keyword(words, |p| Ok(OrderItem { expr: p.parse_expr()?, descending: false }))
     }
 
-    /// `[ASC | DESC]`.
-    pub(crate) fn descending(&mut self) -> bool {
+    /// Parses `[ASC | DESC]`, and returns true for DESC.
+    pub(crate) fn parse_sort_direction(&mut self) -> bool {
         self.skip_any(&["ASC", "DESC"]) == Some("DESC")
     }
 }
 
-/// What `{d '…'}`, `{t '…'}` and `{ts '…'}` are; a text that is nothing of the kind stays one.
-fn temporal_type(kind: &str, text: &str) -> Option<ColumnType> {
+/// Returns the type of `{d '…'}`, `{t '…'}` or `{ts '…'}`. Returns `None` for an invalid value, which stays a
+/// string.
+fn odbc_literal_type(kind: &str, text: &str) -> Option<ColumnType> {
     let digits = fraction_digits(text);
     let ty = match kind {
         "d" => ColumnType::Date,
@@ -542,10 +573,12 @@ fn temporal_type(kind: &str, text: &str) -> Option<ColumnType> {
         "ts" => ColumnType::DateTime(digits),
         _ => return None,
     };
-    temporal_literal(&ty, &local(text.into(), Zone::default), ZeroDates::default()).is_ok().then_some(ty)
+    temporal_literal(&ty, &apply_utc_offset(text.into(), SqlTimeZone::default), AllowedZeroDates::default())
+        .is_ok()
+        .then_some(ty)
 }
 
-/// How many digits follow the point of a literal time.
+/// Returns the number of fractional digits in a time literal, at most 6.
 pub(crate) fn fraction_digits(text: &str) -> u8 {
     let digits = |rest: &str| rest.bytes().take_while(u8::is_ascii_digit).count();
     text.split_once('.').map_or(0, |(_, rest)| digits(rest).min(6) as u8)

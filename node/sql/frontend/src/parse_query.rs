@@ -1,72 +1,77 @@
-//! SELECT and what is made of it.
+//! Parsing of queries: SELECT, set operations, WITH and the FROM clause.
 
-use node_sql_functions::{Instead, JsonColumn, JsonRows};
+use node_sql_functions::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::is_reserved;
 
 use super::ast::{
-    Body, CollationSpec, Cte, Expr, IndexHint, Into, Item, JoinCondition, JoinKind, Limit, Locking, Query,
-    Select, SetOp, TableRef, Taken, With,
+    CollationSpec, Cte, Expr, IndexHint, IntoTarget, JoinCondition, JoinKind, Limit, LockWaitPolicy,
+    LockingClause, Query, QueryBody, Select, SelectListItem, SetOp, TableRef, WithClause,
 };
-use super::lexer::Tok;
-use super::parser::{MAX_QUERIES, MAX_TABLES, Parser};
+use super::lexer::TokenKind;
+use super::parser::{MAX_JOIN_TABLES, MAX_SET_OPERANDS, Parser};
 
-/// 1234 where a query that others stand around has an option of the statement as a whole.
-pub(super) fn is_inner(body: &Body) -> SqlResult<()> {
+/// Fails with 1234 if a nested query has an option that is valid only in the outermost SELECT.
+pub(super) fn reject_top_level_options(body: &QueryBody) -> SqlResult<()> {
     match body {
-        Body::Select(select) => {
-            select.of_statement.map_or(Ok(()), |option| Err(SqlError::cant_use_option_here(option)))
+        QueryBody::Select(select) => {
+            select.top_level_option.map_or(Ok(()), |option| Err(SqlError::cant_use_option_here(option)))
         }
-        Body::Set { left, .. } => is_inner(left),
-        Body::Nested(query) => is_inner(&query.body),
-        Body::Values(_) => Ok(()),
+        QueryBody::Set { left, .. } => reject_top_level_options(left),
+        QueryBody::Nested(query) => reject_top_level_options(&query.body),
+        QueryBody::Values(_) => Ok(()),
     }
 }
 
 impl Parser<'_> {
-    /// A query: `[WITH …] body [ORDER BY] [LIMIT] [FOR …] [INTO …]`.
-    pub(crate) fn query(&mut self) -> SqlResult<Query> {
-        let with = self.with()?;
-        self.query_after(with)
+    /// Parses `[WITH …] body [ORDER BY] [LIMIT] [FOR …] [INTO …]`.
+    pub(crate) fn parse_query(&mut self) -> SqlResult<Query> {
+        let with = self.parse_with_clause()?;
+        self.parse_query_after_with(with)
     }
 
-    /// What follows the WITH of a query.
-    pub(crate) fn query_after(&mut self, with: With) -> SqlResult<Query> {
+    /// Parses the part of a query that follows its WITH clause.
+    pub(crate) fn parse_query_after_with(&mut self, with: WithClause) -> SqlResult<Query> {
         let mut into = Vec::new();
         let operators = [("UNION", SetOp::Union), ("EXCEPT", SetOp::Except)];
-        let body = self.nested(|p| p.set_body(&mut into, &operators))?;
-        let (order_by, limit) = (self.order_by()?, self.limit()?);
+        let body = self.nested(|p| p.parse_set_operations(&mut into, &operators))?;
+        let (order_by, limit) = (self.parse_order_by()?, self.parse_limit()?);
         let mut query = Query { with, body, order_by, limit, locking: None, into };
         loop {
-            if let Some(share) = self.one_of(&[("FOR UPDATE", false), ("FOR SHARE", true)]) {
-                query.locking = Some(self.locking(share)?);
+            if let Some(share) = self.skip_one_of(&[("FOR UPDATE", false), ("FOR SHARE", true)]) {
+                query.locking = Some(self.parse_locking_clause(share)?);
             } else if self.skip_word("LOCK IN SHARE MODE") {
-                query.locking = Some(Locking { share: true, of: Vec::new(), taken: Taken::IsAwaited });
+                query.locking = Some(LockingClause {
+                    share: true,
+                    tables: Vec::new(),
+                    wait_policy: LockWaitPolicy::Wait,
+                });
             } else if self.is_word("INTO") {
-                self.select_into(&mut query.into)?;
+                self.parse_select_into(&mut query.into)?;
             } else {
                 if let Some(locking) = &query.locking {
-                    lock_within(&mut query.body, locking);
+                    push_down_locking(&mut query.body, locking);
                 }
                 return Ok(query);
             }
         }
     }
 
-    pub(crate) fn with(&mut self) -> SqlResult<With> {
+    pub(crate) fn parse_with_clause(&mut self) -> SqlResult<WithClause> {
         if !self.skip_word("WITH") {
-            return Ok(With::default());
+            return Ok(WithClause::default());
         }
         let recursive = self.skip_word("RECURSIVE");
-        let queries = self.list(|p| {
-            let (name, columns) = (p.identifier()?, p.optional_list(Self::identifier)?);
-            Ok(Cte { name, columns, query: *p.following("AS", Self::inner_query)? })
+        let queries = self.parse_list(|p| {
+            let (name, columns) =
+                (p.parse_identifier()?, p.parse_optional_paren_list(Self::parse_identifier)?);
+            Ok(Cte { name, columns, query: *p.parse_after_keyword("AS", Self::parse_subquery)? })
         })?;
-        Ok(With { recursive, queries })
+        Ok(WithClause { recursive, queries })
     }
 
-    /// `INTO @a, @b` or `INTO OUTFILE 'name'`, if it is here.
-    fn select_into(&mut self, into: &mut Vec<Into>) -> SqlResult<()> {
+    /// Parses an optional `INTO @a, @b` or `INTO OUTFILE 'name'`.
+    fn parse_select_into(&mut self, into: &mut Vec<IntoTarget>) -> SqlResult<()> {
         if !self.skip_word("INTO") {
             return Ok(());
         }
@@ -75,101 +80,108 @@ impl Parser<'_> {
         }
         *into = match self.skip_any(&["OUTFILE", "DUMPFILE"]) {
             Some(word) => {
-                let file = self.string()?;
+                let file = self.parse_string()?;
                 if word == "OUTFILE" {
-                    self.charset(&mut CollationSpec::default())?;
-                    self.file_format(file, None)?;
+                    self.parse_charset_or_collate(&mut CollationSpec::default())?;
+                    self.parse_file_format(file, None)?;
                 }
-                vec![Into::File]
+                vec![IntoTarget::File]
             }
-            None => self.list(Self::target_of_into)?,
+            None => self.parse_list(Self::parse_into_target)?,
         };
         Ok(())
     }
 
-    /// `@a` or the name of something that takes a value.
-    pub(crate) fn target_of_into(&mut self) -> SqlResult<Into> {
+    /// Parses a user variable, or the name of a local variable or column.
+    pub(crate) fn parse_into_target(&mut self) -> SqlResult<IntoTarget> {
         match self.peek() {
-            Tok::UserVar(_) => self.user_variable().map(Into::User),
-            _ => self.column_name().map(|(qualifier, name)| Into::Local(qualifier, name)),
+            TokenKind::UserVar(_) => self.parse_user_variable().map(IntoTarget::User),
+            _ => self.parse_column_name().map(|(qualifier, name)| IntoTarget::Local(qualifier, name)),
         }
     }
 
-    fn locking(&mut self, share: bool) -> SqlResult<Locking> {
-        let of = self.list_after("OF", Self::identifier)?;
-        let taken = self.one_of(&[("NOWAIT", Taken::Fails), ("SKIP LOCKED", Taken::IsSkipped)]);
-        Ok(Locking { share, of, taken: taken.unwrap_or(Taken::IsAwaited) })
+    fn parse_locking_clause(&mut self, share: bool) -> SqlResult<LockingClause> {
+        let of = self.parse_list_if_keyword("OF", Self::parse_identifier)?;
+        let wait_policy = self
+            .skip_one_of(&[("NOWAIT", LockWaitPolicy::NoWait), ("SKIP LOCKED", LockWaitPolicy::SkipLocked)]);
+        Ok(LockingClause { share, tables: of, wait_policy: wait_policy.unwrap_or(LockWaitPolicy::Wait) })
     }
 
-    /// LIMIT, if there is one.
-    pub(crate) fn limit(&mut self) -> SqlResult<Option<Limit>> {
-        self.after("LIMIT", |p| {
-            let first = p.limit_value()?;
+    /// Parses an optional LIMIT clause.
+    pub(crate) fn parse_limit(&mut self) -> SqlResult<Option<Limit>> {
+        self.parse_if_keyword("LIMIT", |p| {
+            let first = p.parse_limit_value()?;
             if p.skip_op(",") {
-                return Ok(Limit { count: p.limit_value()?, offset: Some(first) });
+                return Ok(Limit { count: p.parse_limit_value()?, offset: Some(first) });
             }
-            Ok(Limit { count: first, offset: p.after("OFFSET", Self::limit_value)? })
+            Ok(Limit { count: first, offset: p.parse_if_keyword("OFFSET", Self::parse_limit_value)? })
         })
     }
 
-    fn limit_value(&mut self) -> SqlResult<Expr> {
+    fn parse_limit_value(&mut self) -> SqlResult<Expr> {
         match self.peek() {
-            // A word is a variable of a stored program.
-            Tok::Int(digits) if digits.parse::<u64>().is_ok() => self.primary(),
-            Tok::Param => self.primary(),
-            Tok::Word(word) if !is_reserved(word) => self.primary(),
+            // An identifier here is a variable of a stored program.
+            TokenKind::Int(digits) if digits.parse::<u64>().is_ok() => self.parse_primary(),
+            TokenKind::Param => self.parse_primary(),
+            TokenKind::Word(word) if !is_reserved(word) => self.parse_primary(),
             _ => Err(self.unexpected()),
         }
     }
 
-    /// Queries that these operators put together. INTERSECT binds more tightly than the others.
-    fn set_body(&mut self, into: &mut Vec<Into>, operators: &[(&str, SetOp)]) -> SqlResult<Body> {
-        let part = |p: &mut Self, into: &mut Vec<Into>| match operators {
-            [_] => p.single_body(into),
-            _ => p.set_body(into, &[("INTERSECT", SetOp::Intersect)]),
+    /// Parses queries combined by the given set operators. INTERSECT binds more tightly than the others.
+    fn parse_set_operations(
+        &mut self,
+        into: &mut Vec<IntoTarget>,
+        operators: &[(&str, SetOp)],
+    ) -> SqlResult<QueryBody> {
+        let part = |p: &mut Self, into: &mut Vec<IntoTarget>| match operators {
+            [_] => p.parse_query_primary(into),
+            _ => p.parse_set_operations(into, &[("INTERSECT", SetOp::Intersect)]),
         };
         let (mut left, mut queries) = (part(self, into)?, 1);
-        while let Some(op) = self.one_of(operators) {
-            // What stands before a UNION has no INTO.
+        while let Some(op) = self.skip_one_of(operators) {
+            // INTO is allowed only in the last query of a set operation.
             if !into.is_empty() {
                 return Err(SqlError::misplaced_into());
             }
-            // What is made of the queries is as deep as they are many.
+            // The syntax tree gets one level deeper with each query.
             queries += 1;
-            if queries > MAX_QUERIES {
+            if queries > MAX_SET_OPERANDS {
                 return Err(SqlError::nested_too_deeply());
             }
             let all = self.skip_any(&["ALL", "DISTINCT"]) == Some("ALL");
             let right = part(self, into)?;
-            is_inner(&right)?;
-            left = Body::Set { op, all, left: Box::new(left), right: Box::new(right) };
+            reject_top_level_options(&right)?;
+            left = QueryBody::Set { op, all, left: Box::new(left), right: Box::new(right) };
         }
         Ok(left)
     }
 
-    fn single_body(&mut self, into: &mut Vec<Into>) -> SqlResult<Body> {
+    fn parse_query_primary(&mut self, into: &mut Vec<IntoTarget>) -> SqlResult<QueryBody> {
         if self.is_op("(") {
-            let mut query = self.enclosed_query()?;
+            let mut query = self.parse_parenthesized_query()?;
             if !into.is_empty() && !query.into.is_empty() {
                 return Err(SqlError::multiple_into_clauses());
             }
             into.append(&mut query.into);
-            return Ok(Body::Nested(query));
+            return Ok(QueryBody::Nested(query));
         }
         if self.skip_word("TABLE") {
-            let from = Some(TableRef::of(self.name()?));
-            let items = vec![Item::Star(Vec::new())];
-            return Ok(Body::Select(Box::new(Select { items, from, ..Select::default() })));
+            let from = Some(TableRef::from_name(self.parse_qualified_name()?));
+            let items = vec![SelectListItem::Star(Vec::new())];
+            return Ok(QueryBody::Select(Box::new(Select { items, from, ..Select::default() })));
         }
         if self.skip_word("VALUES") {
-            return self.list(|p| p.following("ROW", |p| p.parenthesized(Self::expr))).map(Body::Values);
+            return self
+                .parse_list(|p| p.parse_after_keyword("ROW", |p| p.parse_paren_list(Self::parse_expr)))
+                .map(QueryBody::Values);
         }
-        Ok(Body::Select(Box::new(self.select(into)?)))
+        Ok(QueryBody::Select(Box::new(self.parse_select(into)?)))
     }
 
-    fn select(&mut self, into: &mut Vec<Into>) -> SqlResult<Select> {
+    fn parse_select(&mut self, into: &mut Vec<IntoTarget>) -> SqlResult<Select> {
         self.expect_word("SELECT")?;
-        let mut select = Select { time_limit: self.hinted_time_limit(), ..Select::default() };
+        let mut select = Select { time_limit: self.parse_time_limit_hint(), ..Select::default() };
         let mut all = false;
         while let Some(option) = self.skip_any(&[
             "ALL",
@@ -188,79 +200,84 @@ impl Parser<'_> {
             if all && select.distinct {
                 return Err(SqlError::wrong_usage("ALL", "DISTINCT"));
             }
-            select.counts_all |= option == "SQL_CALC_FOUND_ROWS";
+            select.calc_found_rows |= option == "SQL_CALC_FOUND_ROWS";
             if matches!(option, "SQL_CALC_FOUND_ROWS" | "SQL_BUFFER_RESULT" | "HIGH_PRIORITY") {
-                select.of_statement = Some(option);
+                select.top_level_option = Some(option);
             }
         }
-        (select.items, select.assigns) = self.assigning(|p| {
+        (select.items, select.assigns_variables) = self.track_assignments(|p| {
             let mut first = true;
-            p.list(|p| {
-                p.refuse_if(!std::mem::take(&mut first) && p.is_op("*"))?;
-                p.select_item()
+            p.parse_list(|p| {
+                p.reject_if(!std::mem::take(&mut first) && p.is_op("*"))?;
+                p.parse_select_item()
             })
         })?;
-        self.select_into(into)?;
+        self.parse_select_into(into)?;
         if self.skip_word("FROM") && !self.skip_word("DUAL") {
-            select.from = Some(self.table_refs()?);
+            select.from = Some(self.parse_table_refs()?);
         }
-        select.filter = self.after("WHERE", Self::expr)?;
-        select.group_by = self.groups("GROUP BY")?;
+        select.filter = self.parse_if_keyword("WHERE", Self::parse_expr)?;
+        select.group_by = self.parse_grouping_terms("GROUP BY")?;
         select.rollup = !select.group_by.is_empty() && self.skip_word("WITH ROLLUP");
-        select.having = self.after("HAVING", Self::expr)?;
-        select.windows =
-            self.list_after("WINDOW", |p| Ok((p.identifier()?, p.following("AS", Self::window)?)))?;
+        select.having = self.parse_if_keyword("HAVING", Self::parse_expr)?;
+        select.windows = self.parse_list_if_keyword("WINDOW", |p| {
+            Ok((p.parse_identifier()?, p.parse_after_keyword("AS", Self::parse_window)?))
+        })?;
         Ok(select)
     }
 
-    fn select_item(&mut self) -> SqlResult<Item> {
+    fn parse_select_item(&mut self) -> SqlResult<SelectListItem> {
         // `*`, `t.*` or `db.t.*`
-        let is_name = |ahead| matches!(self.peek_ahead(ahead), Tok::Word(_) | Tok::Quoted(_));
+        let is_name = |ahead| matches!(self.peek_ahead(ahead), TokenKind::Word(_) | TokenKind::Quoted(_));
         let names = (0..2).take_while(|&n| is_name(2 * n) && self.is_op_at(2 * n + 1, ".")).count();
         if self.is_op_at(2 * names, "*") {
             let mut qualifier = Vec::new();
             while !self.skip_op("*") {
-                qualifier.push(self.identifier_after_point()?);
+                qualifier.push(self.parse_any_identifier()?);
                 self.expect_op(".")?;
             }
-            return Ok(Item::Star(qualifier));
+            return Ok(SelectListItem::Star(qualifier));
         }
-        Ok(Item::Expr(self.expr()?, self.item_alias()?))
+        Ok(SelectListItem::Expr(self.parse_expr()?, self.parse_item_alias()?))
     }
 
-    /// Unlike that of a table it may be a string without AS.
-    pub(super) fn item_alias(&mut self) -> SqlResult<Option<String>> {
-        if let Tok::Str(_) = self.peek() { self.string().map(Some) } else { self.table_alias() }
+    /// Parses the optional alias of a select item. Unlike a table alias, it may be a string without AS.
+    pub(super) fn parse_item_alias(&mut self) -> SqlResult<Option<String>> {
+        if let TokenKind::Str(_) = self.peek() {
+            self.parse_string().map(Some)
+        } else {
+            self.parse_table_alias()
+        }
     }
 
-    /// `table, table JOIN table …`
-    pub(crate) fn table_refs(&mut self) -> SqlResult<TableRef> {
-        let (mut left, mut tables) = (self.joined()?.0, 1);
+    /// Parses `table, table JOIN table …`.
+    pub(crate) fn parse_table_refs(&mut self) -> SqlResult<TableRef> {
+        let (mut left, mut tables) = (self.parse_joined_tables()?.0, 1);
         while self.skip_op(",") {
-            tables = another_table(tables)?;
-            left = join(left, self.joined()?.0, JoinKind::Inner, JoinCondition::None);
+            tables = increment_table_count(tables)?;
+            left = new_join(left, self.parse_joined_tables()?.0, JoinKind::Inner, JoinCondition::None);
         }
         Ok(left)
     }
 
-    /// Joined tables, how deep the first of them is on the left, and how many there are. In `a JOIN b JOIN c ON … ON …` the
-    /// first ON belongs to the join further right.
-    fn joined(&mut self) -> SqlResult<(TableRef, usize, usize)> {
-        let (mut left, mut depth, mut tables) = (self.table_factor()?, 0, 1);
-        while let Some((kind, natural)) = self.join_operator()? {
+    /// Parses a chain of joins. Returns the tree, the depth of its leftmost table and the number of tables.
+    /// In `a JOIN b JOIN c ON … ON …`, the first ON belongs to the rightmost join.
+    fn parse_joined_tables(&mut self) -> SqlResult<(TableRef, usize, usize)> {
+        let (mut left, mut depth, mut tables) = (self.parse_table_factor()?, 0, 1);
+        while let Some((kind, natural)) = self.parse_join_operator()? {
             depth += 1;
             if natural {
-                tables = another_table(tables)?;
-                left = join(left, self.table_factor()?, kind, JoinCondition::Natural);
+                tables = increment_table_count(tables)?;
+                left = new_join(left, self.parse_table_factor()?, kind, JoinCondition::Natural);
                 continue;
             }
-            let (right, right_depth, right_tables) = self.nested(Self::joined)?;
-            tables = another_table(tables + right_tables - 1)?;
-            let condition = self.join_condition()?;
+            let (right, right_depth, right_tables) = self.nested(Self::parse_joined_tables)?;
+            tables = increment_table_count(tables + right_tables - 1)?;
+            let condition = self.parse_join_condition()?;
             if condition != JoinCondition::None {
-                left = join(left, right, kind, condition);
+                left = new_join(left, right, kind, condition);
             } else if kind == JoinKind::Inner {
-                left = join_first(left, right, right_depth);
+                left = join_with_leftmost(left, right, right_depth);
                 depth += right_depth;
             } else {
                 return Err(self.unexpected());
@@ -269,133 +286,142 @@ impl Parser<'_> {
         Ok((left, depth, tables))
     }
 
-    fn join_operator(&mut self) -> SqlResult<Option<(JoinKind, bool)>> {
+    fn parse_join_operator(&mut self) -> SqlResult<Option<(JoinKind, bool)>> {
         let natural = self.skip_word("NATURAL");
         let kind = if self.skip_any(&["JOIN", "STRAIGHT_JOIN", "INNER JOIN", "CROSS JOIN"]).is_some() {
             JoinKind::Inner
-        } else if let Some(kind) = self.one_of(&[("LEFT", JoinKind::Left), ("RIGHT", JoinKind::Right)]) {
+        } else if let Some(kind) = self.skip_one_of(&[("LEFT", JoinKind::Left), ("RIGHT", JoinKind::Right)]) {
             self.skip_word("OUTER");
             self.expect_word("JOIN")?;
             kind
         } else {
-            self.refuse_if(natural)?;
+            self.reject_if(natural)?;
             return Ok(None);
         };
         Ok(Some((kind, natural)))
     }
 
-    fn join_condition(&mut self) -> SqlResult<JoinCondition> {
+    fn parse_join_condition(&mut self) -> SqlResult<JoinCondition> {
         if self.skip_word("ON") {
-            return Ok(JoinCondition::On(self.expr()?));
+            return Ok(JoinCondition::On(self.parse_expr()?));
         }
         if self.skip_word("USING") {
-            return Ok(JoinCondition::Using(self.parenthesized(Self::identifier)?));
+            return Ok(JoinCondition::Using(self.parse_paren_list(Self::parse_identifier)?));
         }
         Ok(JoinCondition::None)
     }
 
-    /// A string, whatever character set it is said to be in.
-    fn literal(&mut self) -> SqlResult<String> {
-        if let Tok::Introducer(_) = self.peek() {
+    /// Parses a string literal, ignoring any character set introducer.
+    fn parse_string_with_introducer(&mut self) -> SqlResult<String> {
+        if let TokenKind::Introducer(_) = self.peek() {
             self.advance();
         }
-        self.string()
+        self.parse_string()
     }
 
-    /// `(document, path COLUMNS (…)) alias` of JSON_TABLE.
-    fn json_table(&mut self) -> SqlResult<TableRef> {
-        let (document, rows) = self.enclosed(|p| {
-            let document = Box::new(p.expr()?);
+    /// Parses `(document, path COLUMNS (…)) alias` after JSON_TABLE.
+    fn parse_json_table(&mut self) -> SqlResult<TableRef> {
+        let (document, rows) = self.in_parens(|p| {
+            let document = Box::new(p.parse_expr()?);
             p.expect_op(",")?;
-            Ok((document, p.json_rows()?))
+            Ok((document, p.parse_json_table_columns()?))
         })?;
-        let alias = self.table_alias()?.ok_or_else(SqlError::tf_must_have_alias)?;
+        let alias = self.parse_table_alias()?.ok_or_else(SqlError::tf_must_have_alias)?;
         Ok(TableRef::JsonTable { document, rows, alias })
     }
 
-    fn json_rows(&mut self) -> SqlResult<JsonRows> {
-        let path = self.literal()?;
+    fn parse_json_table_columns(&mut self) -> SqlResult<JsonTableSpec> {
+        let path = self.parse_string_with_introducer()?;
         self.expect_word("COLUMNS")?;
-        Ok(JsonRows { path, columns: self.parenthesized(|p| p.nested(Self::json_column))? })
+        Ok(JsonTableSpec { path, columns: self.parse_paren_list(|p| p.nested(Self::parse_json_column))? })
     }
 
-    fn json_column(&mut self) -> SqlResult<JsonColumn> {
-        if self.is_word("NESTED") && (self.is_word_at(1, "PATH") || matches!(self.peek_ahead(1), Tok::Str(_)))
+    fn parse_json_column(&mut self) -> SqlResult<JsonTableColumn> {
+        if self.is_word("NESTED")
+            && (self.is_word_at(1, "PATH") || matches!(self.peek_ahead(1), TokenKind::Str(_)))
         {
-            self.behind().skip_word("PATH");
-            return self.json_rows().map(JsonColumn::Nested);
+            self.skip_token().skip_word("PATH");
+            return self.parse_json_table_columns().map(JsonTableColumn::Nested);
         }
-        let name = self.identifier()?;
+        let name = self.parse_identifier()?;
         if self.skip_word("FOR ORDINALITY") {
-            return Ok(JsonColumn::Number(name));
+            return Ok(JsonTableColumn::Ordinality(name));
         }
-        let ty = self.whole_type()?;
-        let (exists, path) = (self.skip_word("EXISTS"), self.following("PATH", Self::literal)?);
+        let ty = self.parse_type_with_collation()?;
+        let (exists, path) =
+            (self.skip_word("EXISTS"), self.parse_after_keyword("PATH", Self::parse_string_with_introducer)?);
         if exists {
-            return Ok(JsonColumn::Exists { name, ty, path });
+            return Ok(JsonTableColumn::Exists { name, ty, path });
         }
-        let (mut on_empty, mut on_error) = (Instead::Null, Instead::Null);
+        let (mut on_empty, mut on_error) = (JsonTableFallback::Null, JsonTableFallback::Null);
         while let Some(word) = self.skip_any(&["NULL", "DEFAULT", "ERROR"]) {
-            let instead = match word {
-                "NULL" => Instead::Null,
-                "ERROR" => Instead::Error,
-                _ if matches!(self.peek(), Tok::Str(_) | Tok::Introducer(_)) => {
-                    Instead::Default(self.literal()?)
+            let fallback = match word {
+                "NULL" => JsonTableFallback::Null,
+                "ERROR" => JsonTableFallback::Error,
+                _ if matches!(self.peek(), TokenKind::Str(_) | TokenKind::Introducer(_)) => {
+                    JsonTableFallback::Default(self.parse_string_with_introducer()?)
                 }
                 _ => {
-                    let what = "non-string DEFAULT value for a column in a JSON_TABLE expression";
-                    return Err(SqlError::unsupported(what));
+                    let construct = "non-string DEFAULT value for a column in a JSON_TABLE expression";
+                    return Err(SqlError::unsupported(construct));
                 }
             };
-            match self.following("ON", |p| p.expect_any(&["EMPTY", "ERROR"]))? {
-                "EMPTY" => on_empty = instead,
-                _ => on_error = instead,
+            match self.parse_after_keyword("ON", |p| p.expect_any(&["EMPTY", "ERROR"]))? {
+                "EMPTY" => on_empty = fallback,
+                _ => on_error = fallback,
             }
         }
-        Ok(JsonColumn::Value { name, ty, path, on_empty, on_error })
+        Ok(JsonTableColumn::Value { name, ty, path, on_empty, on_error })
     }
 
-    fn table_factor(&mut self) -> SqlResult<TableRef> {
+    fn parse_table_factor(&mut self) -> SqlResult<TableRef> {
         if self.is_word("JSON_TABLE") && self.is_op_at(1, "(") {
-            return self.behind().json_table();
+            return self.skip_token().parse_json_table();
         }
-        // `{ OJ a LEFT JOIN b ON … }` of ODBC.
+        // The ODBC escape `{ OJ a LEFT JOIN b ON … }`.
         if self.is_op("{") && self.is_word_at(1, "OJ") {
-            let inner = self.behind().behind().nested(Self::table_refs)?;
+            let inner = self.skip_token().skip_token().nested(Self::parse_table_refs)?;
             self.expect_op("}")?;
             return Ok(inner);
         }
         let lateral = self.skip_word("LATERAL");
         if self.at_query() {
-            let query = self.inner_query()?;
-            let alias = self.table_alias()?.ok_or_else(SqlError::derived_must_have_alias)?;
-            let columns = self.optional_list(Self::identifier)?;
+            let query = self.parse_subquery()?;
+            let alias = self.parse_table_alias()?.ok_or_else(SqlError::derived_must_have_alias)?;
+            let columns = self.parse_optional_paren_list(Self::parse_identifier)?;
             return Ok(TableRef::Derived { query, alias, columns, lateral });
         }
         if self.is_op("(") {
-            return self.enclosed(|p| match p.nested(Self::table_refs)? {
-                // Those stand in parentheses only beside others.
+            return self.in_parens(|p| match p.nested(Self::parse_table_refs)? {
+                // A derived table or JSON_TABLE cannot be parenthesized on its own.
                 TableRef::Derived { .. } | TableRef::JsonTable { .. } => Err(p.unexpected()),
                 tables => Ok(tables),
             });
         }
-        let (name, partitions) = (self.name()?, self.partitions()?);
-        Ok(TableRef::Table { name, partitions, alias: self.table_alias()?, hints: self.index_hints()? })
+        let (name, partitions) = (self.parse_qualified_name()?, self.parse_partition_selection()?);
+        Ok(TableRef::Table {
+            name,
+            partitions,
+            alias: self.parse_table_alias()?,
+            hints: self.parse_index_hints()?,
+        })
     }
 
-    /// `PARTITION (…)`, which may be left out.
-    pub(crate) fn partitions(&mut self) -> SqlResult<Vec<String>> {
-        Ok(self.after("PARTITION", |p| p.parenthesized(Self::identifier))?.unwrap_or_default())
+    /// Parses an optional `PARTITION (…)` after a table name.
+    pub(crate) fn parse_partition_selection(&mut self) -> SqlResult<Vec<String>> {
+        Ok(self
+            .parse_if_keyword("PARTITION", |p| p.parse_paren_list(Self::parse_identifier))?
+            .unwrap_or_default())
     }
 
-    pub(super) fn table_alias(&mut self) -> SqlResult<Option<String>> {
+    pub(super) fn parse_table_alias(&mut self) -> SqlResult<Option<String>> {
         if self.skip_word("AS") {
-            return Ok(Some(self.identifier_or_string()?));
+            return Ok(Some(self.parse_identifier_or_string()?));
         }
         Ok(self.try_identifier())
     }
 
-    fn index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {
+    fn parse_index_hints(&mut self) -> SqlResult<Vec<IndexHint>> {
         let mut hints = Vec::new();
         while self.is_any_at(1, &["INDEX", "KEY"])
             && let Some(word) = self.skip_any(&["USE", "FORCE", "IGNORE"])
@@ -403,9 +429,9 @@ impl Parser<'_> {
             let mut words = format!("{word} INDEX");
             self.advance();
             if self.skip_word("FOR") {
-                let what = self.expect_any(&["JOIN", "ORDER", "GROUP"])?;
-                words.push_str(&format!(" FOR {what}"));
-                if what != "JOIN" {
+                let construct = self.expect_any(&["JOIN", "ORDER", "GROUP"])?;
+                words.push_str(&format!(" FOR {construct}"));
+                if construct != "JOIN" {
                     self.expect_word("BY")?;
                     words.push_str(" BY");
                 }
@@ -413,36 +439,37 @@ impl Parser<'_> {
             self.expect_op("(")?;
             let mut indexes = Vec::new();
             while !self.skip_op(")") {
-                indexes.push(self.identifier_after_point()?);
+                indexes.push(self.parse_any_identifier()?);
                 self.skip_op(",");
             }
-            hints.push(IndexHint { words, indexes });
+            hints.push(IndexHint { keywords: words, indexes });
         }
         Ok(hints)
     }
 }
 
-fn another_table(tables: usize) -> SqlResult<usize> {
-    if tables < MAX_TABLES { Ok(tables + 1) } else { Err(SqlError::too_many_tables()) }
+fn increment_table_count(tables: usize) -> SqlResult<usize> {
+    if tables < MAX_JOIN_TABLES { Ok(tables + 1) } else { Err(SqlError::too_many_tables()) }
 }
 
-/// `a JOIN b JOIN c ON …` is `(a JOIN b) JOIN c ON …`: joins with the first of the tables on the right.
-fn join_first(left: TableRef, right: TableRef, depth: usize) -> TableRef {
+/// Joins `left` with the leftmost table of `right`, so that `a JOIN b JOIN c ON …` means `(a JOIN b) JOIN c
+/// ON …`.
+fn join_with_leftmost(left: TableRef, right: TableRef, depth: usize) -> TableRef {
     match right {
         TableRef::Join { left: first, right, kind, condition } if depth > 0 => {
-            join(join_first(left, *first, depth - 1), *right, kind, condition)
+            new_join(join_with_leftmost(left, *first, depth - 1), *right, kind, condition)
         }
-        right => join(left, right, JoinKind::Inner, JoinCondition::None),
+        right => new_join(left, right, JoinKind::Inner, JoinCondition::None),
     }
 }
 
-fn join(left: TableRef, right: TableRef, kind: JoinKind, condition: JoinCondition) -> TableRef {
+fn new_join(left: TableRef, right: TableRef, kind: JoinKind, condition: JoinCondition) -> TableRef {
     TableRef::Join { left: Box::new(left), right: Box::new(right), kind, condition }
 }
 
 /// A locking clause after parentheses applies to the query within them.
-fn lock_within(mut body: &mut Body, locking: &Locking) {
-    while let Body::Nested(inner) = body {
+fn push_down_locking(mut body: &mut QueryBody, locking: &LockingClause) {
+    while let QueryBody::Nested(inner) = body {
         inner.locking.get_or_insert_with(|| locking.clone());
         body = &mut inner.body;
     }

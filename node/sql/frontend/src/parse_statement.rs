@@ -1,25 +1,27 @@
-//! Statements other than queries, changes, DDL and SHOW: transactions, SET, and what is accepted without
-//! effect.
+//! Dispatches on a statement's first keyword, and parses transaction control, SET and other utility
+//! statements.
 
 use std::sync::Arc;
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::plan::{
-    self, Ddl, DiagnosticItem, ExplainForm, IsolationLevel, Scope, Show, Transaction,
+    self, Ddl, DiagnosticItem, ExplainFormat, IsolationLevel, Show, Transaction, VariableScope,
 };
-use node_sql_catalog::program::Program;
-use node_sql_catalog::xa::{Joining, PART_BYTES_MAX, Xa, Xid};
+use node_sql_catalog::stored_program::StoredProgram;
+use node_sql_catalog::xa::{MAX_XID_PART_BYTES, XaStartMode, XaStatement, Xid};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::ast::{CollationSpec, Expr, ExprKind, Into, SetPart, ShowStatement, ShowWhat, Statement};
+use super::ast::{
+    CollationSpec, Expr, ExprKind, IntoTarget, SetAssignment, ShowKind, ShowStatement, Statement,
+};
 use super::binder::canonical_database;
 use super::columns::check_database_name;
-use super::lexer::Tok;
+use super::lexer::TokenKind;
 use super::parse_program::parse_program;
 use super::parser::Parser;
 use super::program_rules::ProgramKind;
 
-/// What SIGNAL says of a condition, and GET DIAGNOSTICS asks.
+/// The condition information items of SIGNAL and GET DIAGNOSTICS.
 pub(super) const CONDITION_ITEMS: &[&str] = &[
     "CLASS_ORIGIN",
     "SUBCLASS_ORIGIN",
@@ -36,8 +38,9 @@ pub(super) const CONDITION_ITEMS: &[&str] = &[
     "RETURNED_SQLSTATE",
 ];
 
-/// Statements about a server of one machine, its replication, plugins and files: what they begin with, and what has to follow.
-const OF_SERVER: &[(&str, &[&str])] = &[
+/// Unsupported statements that administer a standalone server's replication, plugins and files. Each entry
+/// has the first keyword and the keywords that may follow it.
+const UNSUPPORTED_ADMIN_STATEMENTS: &[(&str, &[&str])] = &[
     ("BINLOG", &[]),
     ("CACHE", &["INDEX"]),
     ("CHANGE", &["MASTER", "REPLICATION"]),
@@ -55,95 +58,100 @@ const OF_SERVER: &[(&str, &[&str])] = &[
 ];
 
 impl Parser<'_> {
-    /// One statement.
-    pub(crate) fn statement(&mut self) -> SqlResult<Statement> {
+    pub(crate) fn parse_any_statement(&mut self) -> SqlResult<Statement> {
         if self.is_op("(") {
-            return Ok(Statement::Query(Box::new(self.query()?)));
+            return Ok(Statement::Query(Box::new(self.parse_query()?)));
         }
-        let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
+        let TokenKind::Word(word) = self.peek() else { return Err(self.unexpected()) };
         let word = word.to_ascii_uppercase();
-        self.refuse_of_server(&word)?;
+        self.reject_unsupported_admin(&word)?;
         match word.as_str() {
             "SELECT" | "VALUES" | "TABLE" | "WITH" | "UPDATE" | "DELETE" => {
-                let with = self.with()?;
+                let with = self.parse_with_clause()?;
                 if self.skip_word("UPDATE") {
-                    self.update(with)
+                    self.parse_update(with)
                 } else if self.skip_word("DELETE") {
-                    self.delete(with)
+                    self.parse_delete(with)
                 } else {
-                    Ok(Statement::Query(Box::new(self.query_after(with)?)))
+                    Ok(Statement::Query(Box::new(self.parse_query_after_with(with)?)))
                 }
             }
-            // There is none that runs, as a warning says.
+            // Replication is never running, so this only produces a warning.
             "STOP" if self.is_any_at(1, &["REPLICA", "SLAVE"]) => {
                 self.skip_rest();
-                let needs = vec![Privileges::SUPER.and(Privileges::REPLICATION_SLAVE_ADMIN)];
-                Ok(Statement::Restricted { needs, statement: Box::new(plan::Statement::Nothing.into()) })
+                let required = vec![Privileges::SUPER.union(Privileges::REPLICATION_SLAVE_ADMIN)];
+                Ok(Statement::Restricted { required, statement: Box::new(plan::Statement::NoOp.into()) })
             }
-            "SIGNAL" | "RESIGNAL" => Ok(plan::Statement::Program(Arc::new(self.signal_alone()?)).into()),
-            _ => self.command(&word),
+            "SIGNAL" | "RESIGNAL" => {
+                Ok(plan::Statement::Program(Arc::new(self.parse_standalone_signal()?)).into())
+            }
+            _ => self.parse_command(&word),
         }
     }
 
-    /// A statement that its first word tells apart.
-    fn command(&mut self, word: &str) -> SqlResult<Statement> {
+    /// Parses a statement that is identified by its first keyword.
+    fn parse_command(&mut self, word: &str) -> SqlResult<Statement> {
         let before = self.position();
         self.advance();
         match word {
-            "INSERT" | "REPLACE" => self.insert(word == "REPLACE"),
-            "CREATE" => self.create(),
-            "ALTER" => self.alter(),
-            "DROP" => self.drop(),
+            "INSERT" | "REPLACE" => self.parse_insert(word == "REPLACE"),
+            "CREATE" => self.parse_create(),
+            "ALTER" => self.parse_alter(),
+            "DROP" => self.parse_drop(),
             "TRUNCATE" => {
                 self.skip_word("TABLE");
-                Ok(Ddl::Truncate(self.table_name()?).into())
+                Ok(Ddl::Truncate(self.parse_table_name()?).into())
             }
-            "RENAME" => self.rename(),
-            "EXPLAIN" | "DESCRIBE" | "DESC" => self.explain(),
-            "SET" => self.set(),
-            "SHOW" => self.show(),
-            "PREPARE" => self.prepare(),
-            "DEALLOCATE" => self.deallocate(),
-            "DO" => self.list(Self::expr).map(Statement::Do),
-            "ANALYZE" | "CHECK" | "OPTIMIZE" | "REPAIR" => self.maintenance(word),
+            "RENAME" => self.parse_rename(),
+            "EXPLAIN" | "DESCRIBE" | "DESC" => self.parse_explain(),
+            "SET" => self.parse_set(),
+            "SHOW" => self.parse_show(),
+            "PREPARE" => self.parse_prepare(),
+            "DEALLOCATE" => self.parse_deallocate(),
+            "DO" => self.parse_list(Self::parse_expr).map(Statement::Do),
+            "ANALYZE" | "CHECK" | "OPTIMIZE" | "REPAIR" => self.parse_table_maintenance(word),
             "USE" => {
-                let name = canonical_database(&self.identifier()?);
+                let name = canonical_database(&self.parse_identifier()?);
                 check_database_name(&name)?;
                 Ok(plan::Statement::Use(name).into())
             }
             "EXECUTE" => {
-                let name = self.identifier()?.to_ascii_lowercase();
-                let using = self.list_after("USING", Self::user_variable)?;
+                let name = self.parse_identifier()?.to_ascii_lowercase();
+                let using = self.parse_list_if_keyword("USING", Self::parse_user_variable)?;
                 Ok(plan::Statement::Execute { name, using }.into())
             }
             "KILL" => {
                 let connection = self.skip_any(&["CONNECTION", "QUERY"]) != Some("QUERY");
-                Ok(Statement::Kill { connection, id: self.expr()? })
+                Ok(Statement::Kill { connection, id: self.parse_expr()? })
             }
             "BEGIN" | "START" | "COMMIT" | "ROLLBACK" | "SAVEPOINT" | "RELEASE" => {
-                Ok(plan::Statement::Transaction(self.transaction(word)?).into())
+                Ok(plan::Statement::Transaction(self.parse_transaction(word)?).into())
             }
-            "GRANT" | "REVOKE" => self.grant(word == "REVOKE"),
-            "LOCK" => self.lock(),
-            "UNLOCK" => self.unlock(),
-            "FLUSH" => self.flush(),
-            "RESET" | "PURGE" => self.reset(word),
+            "GRANT" | "REVOKE" => self.parse_grant(word == "REVOKE"),
+            "LOCK" => self.parse_lock(),
+            "UNLOCK" => self.parse_unlock(),
+            "FLUSH" => self.parse_flush(),
+            "RESET" | "PURGE" => self.parse_reset_or_purge(word),
             "CALL" => {
-                let name = self.name()?;
-                let arguments = if self.is_op("(") { self.possibly_none(Self::expr)? } else { Vec::new() };
+                let name = self.parse_qualified_name()?;
+                let arguments = if self.is_op("(") {
+                    self.parse_paren_list_or_empty(Self::parse_expr)?
+                } else {
+                    Vec::new()
+                };
                 Ok(Statement::Call(name, arguments))
             }
-            "GET" => self.diagnostics(),
-            "LOAD" => self.load(),
-            "XA" => Ok(plan::Statement::Xa(self.xa()?).into()),
+            "GET" => self.parse_get_diagnostics(),
+            "LOAD" => self.parse_load_data(),
+            "XA" => Ok(plan::Statement::Xa(self.parse_xa()?).into()),
             "CHECKSUM" => {
                 self.expect_any(&["TABLE", "TABLES"])?;
-                let tables = self.list(Self::name)?;
+                let tables = self.parse_list(Self::parse_qualified_name)?;
                 let quick = self.skip_any(&["QUICK", "EXTENDED"]) == Some("QUICK");
                 Ok(Statement::Checksum { tables, quick })
             }
-            "HELP" => Ok(plan::Statement::Show(Show::Help(self.identifier_or_string()?)).into()),
-            "HANDLER" => self.handler(),
+            "HELP" => Ok(plan::Statement::Show(Show::Help(self.parse_identifier_or_string()?)).into()),
+            "HANDLER" => self.parse_handler(),
             _ => {
                 self.rewind(before);
                 Err(self.unexpected())
@@ -151,42 +159,45 @@ impl Parser<'_> {
         }
     }
 
-    /// Refuses the statements of [`OF_SERVER`].
-    fn refuse_of_server(&mut self, word: &str) -> SqlResult<()> {
-        let Some((_, more)) = OF_SERVER.iter().find(|(first, _)| *first == word) else { return Ok(()) };
+    /// Fails if the statement is one of [`UNSUPPORTED_ADMIN_STATEMENTS`].
+    fn reject_unsupported_admin(&mut self, word: &str) -> SqlResult<()> {
+        let Some((_, second_words)) = UNSUPPORTED_ADMIN_STATEMENTS.iter().find(|(first, _)| *first == word)
+        else {
+            return Ok(());
+        };
         let before = self.position();
-        let ends = self.behind().at_end();
-        Err(match self.skip_any(more) {
-            None if more.is_empty() && (ends || !matches!(word, "SHUTDOWN" | "RESTART")) => {
+        let ends = self.skip_token().at_end();
+        Err(match self.skip_any(second_words) {
+            None if second_words.is_empty() && (ends || !matches!(word, "SHUTDOWN" | "RESTART")) => {
                 SqlError::unsupported(word)
             }
-            None if more.is_empty() => self.unexpected(),
+            None if second_words.is_empty() => self.unexpected(),
             None => {
                 self.rewind(before);
                 return Ok(());
             }
             Some("REPLICA" | "SLAVE") if word == "START" => SqlError::bad_replica(),
-            Some(what) => SqlError::unsupported(format!("{word} {what}")),
+            Some(kind) => SqlError::unsupported(format!("{word} {kind}")),
         })
     }
 
-    /// SIGNAL or RESIGNAL outside of a program is one of its own.
-    fn signal_alone(&mut self) -> SqlResult<Program> {
-        let sql_mode = if self.mode.no_backslash { "NO_BACKSLASH_ESCAPES" } else { "" };
+    /// Parses SIGNAL or RESIGNAL outside a stored program, as a program of one statement.
+    fn parse_standalone_signal(&mut self) -> SqlResult<StoredProgram> {
+        let sql_mode = if self.mode.no_backslash_escapes { "NO_BACKSLASH_ESCAPES" } else { "" };
         let start = self.start();
         self.skip_rest();
         parse_program(&self.text[start..self.end()], sql_mode, None, &[], ProgramKind::Statement)
     }
 
-    /// What follows GET.
-    fn diagnostics(&mut self) -> SqlResult<Statement> {
+    /// Parses the rest of GET DIAGNOSTICS.
+    fn parse_get_diagnostics(&mut self) -> SqlResult<Statement> {
         let stacked = self.skip_any(&["CURRENT", "STACKED"]) == Some("STACKED");
         self.expect_word("DIAGNOSTICS")?;
-        let condition = self.after("CONDITION", Self::plain_value)?;
-        let items = self.list(|p| {
+        let condition = self.parse_if_keyword("CONDITION", Self::parse_simple_value)?;
+        let items = self.parse_list(|p| {
             let into = match p.peek() {
-                Tok::UserVar(_) => Into::User(p.user_variable()?),
-                _ => Into::Local(Vec::new(), p.identifier()?),
+                TokenKind::UserVar(_) => IntoTarget::User(p.parse_user_variable()?),
+                _ => IntoTarget::Local(Vec::new(), p.parse_identifier()?),
             };
             p.expect_op("=")?;
             let item = match p.expect_any(if condition.is_some() {
@@ -199,70 +210,76 @@ impl Parser<'_> {
                 "MESSAGE_TEXT" => DiagnosticItem::Message,
                 "MYSQL_ERRNO" => DiagnosticItem::Code,
                 "RETURNED_SQLSTATE" => DiagnosticItem::SqlState,
-                name => DiagnosticItem::Given(name),
+                name => DiagnosticItem::ConditionItem(name),
             };
             Ok((into, item))
         })?;
         Ok(Statement::Diagnostics { stacked, condition, items })
     }
 
-    fn rename(&mut self) -> SqlResult<Statement> {
+    fn parse_rename(&mut self) -> SqlResult<Statement> {
         if self.skip_word("USER") {
-            return self.rename_accounts();
+            return self.parse_rename_accounts();
         }
         self.expect_any(&["TABLE", "TABLES"])?;
-        let pairs = self.list(|p| Ok((p.table_name()?, p.following("TO", Self::table_name)?)))?;
+        let pairs = self.parse_list(|p| {
+            Ok((p.parse_table_name()?, p.parse_after_keyword("TO", Self::parse_table_name)?))
+        })?;
         Ok(Ddl::Rename(pairs).into())
     }
 
-    fn explain(&mut self) -> SqlResult<Statement> {
+    fn parse_explain(&mut self) -> SqlResult<Statement> {
         let analyze = self.skip_word("ANALYZE");
-        let mut form = if analyze { ExplainForm::Analyze } else { ExplainForm::Traditional };
+        let mut form = if analyze { ExplainFormat::Analyze } else { ExplainFormat::Traditional };
         if self.skip_word("FORMAT") {
             self.expect_op("=")?;
-            let name = self.identifier_or_string()?;
+            let name = self.parse_identifier_or_string()?;
             form = match name.to_ascii_uppercase().as_str() {
                 "TREE" if analyze => form,
                 "TRADITIONAL" | "JSON" if analyze => {
                     return Err(SqlError::unsupported(format!("EXPLAIN ANALYZE with FORMAT={name}")));
                 }
                 "TRADITIONAL" => form,
-                "JSON" => ExplainForm::Json,
-                "TREE" => ExplainForm::Tree,
+                "JSON" => ExplainFormat::Json,
+                "TREE" => ExplainFormat::Tree,
                 _ => return Err(SqlError::unknown_explain_format(&name)),
             };
         }
         let statement = ["SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "TABLE"];
         if self.is_any(&statement) || self.is_op("(") {
-            return Ok(Statement::Explain(form, Box::new(self.nested(Self::statement)?)));
+            return Ok(Statement::Explain(form, Box::new(self.nested(Self::parse_any_statement)?)));
         }
-        let what = ShowWhat::Columns(self.name()?, false);
+        let kind = ShowKind::Columns(self.parse_qualified_name()?, false);
         let like = match self.peek() {
-            Tok::Str(_) => Some(self.string()?),
+            TokenKind::Str(_) => Some(self.parse_string()?),
             _ => self.try_identifier(),
         };
-        Ok(Statement::Show(ShowStatement { what, like, filter: None }))
+        Ok(Statement::Show(ShowStatement { kind, like, filter: None }))
     }
 
-    fn prepare(&mut self) -> SqlResult<Statement> {
-        let name = self.identifier()?.to_ascii_lowercase();
+    fn parse_prepare(&mut self) -> SqlResult<Statement> {
+        let name = self.parse_identifier()?.to_ascii_lowercase();
         self.expect_word("FROM")?;
-        self.refuse_if(!matches!(self.peek(), Tok::Str(_) | Tok::UserVar(_)))?;
-        Ok(Statement::Prepare(name, self.expr()?))
+        self.reject_if(!matches!(self.peek(), TokenKind::Str(_) | TokenKind::UserVar(_)))?;
+        Ok(Statement::Prepare(name, self.parse_expr()?))
     }
 
-    /// `PREPARE name` after DEALLOCATE or DROP.
-    pub(crate) fn deallocate(&mut self) -> SqlResult<Statement> {
-        let name = self.following("PREPARE", Self::identifier)?;
+    /// Parses `PREPARE name` after DEALLOCATE or DROP.
+    pub(crate) fn parse_deallocate(&mut self) -> SqlResult<Statement> {
+        let name = self.parse_after_keyword("PREPARE", Self::parse_identifier)?;
         Ok(plan::Statement::Deallocate(name.to_ascii_lowercase()).into())
     }
 
-    /// What follows the first word.
-    fn transaction(&mut self, word: &str) -> SqlResult<Transaction> {
+    /// Parses the rest of a transaction control statement that starts with `word`.
+    fn parse_transaction(&mut self, word: &str) -> SqlResult<Transaction> {
         match word {
-            "START" => return self.following("TRANSACTION", Self::start_transaction),
-            "SAVEPOINT" => return self.identifier().map(Transaction::Savepoint),
-            "RELEASE" => return self.following("SAVEPOINT", Self::identifier).map(Transaction::Release),
+            "START" => return self.parse_after_keyword("TRANSACTION", Self::parse_start_transaction),
+            "SAVEPOINT" => return self.parse_identifier().map(Transaction::Savepoint),
+            "RELEASE" => {
+                return self
+                    .parse_after_keyword("SAVEPOINT", Self::parse_identifier)
+                    .map(Transaction::Release);
+            }
             _ => {}
         }
         self.skip_word("WORK");
@@ -271,7 +288,7 @@ impl Parser<'_> {
         }
         if word == "ROLLBACK" && self.skip_word("TO") {
             self.skip_word("SAVEPOINT");
-            return Ok(Transaction::RollbackTo(self.identifier()?));
+            return Ok(Transaction::RollbackTo(self.parse_identifier()?));
         }
         // `[AND [NO] CHAIN] [[NO] RELEASE]`
         let mut chain = false;
@@ -286,53 +303,61 @@ impl Parser<'_> {
         })
     }
 
-    /// What follows XA.
-    fn xa(&mut self) -> SqlResult<Xa> {
+    /// Parses the rest of an XA statement.
+    fn parse_xa(&mut self) -> SqlResult<XaStatement> {
         let words = ["START", "BEGIN", "END", "PREPARE", "COMMIT", "ROLLBACK", "RECOVER"];
         let word = self.expect_any(&words)?;
         if word == "RECOVER" {
-            return Ok(Xa::Recover { hex: self.skip_word("CONVERT XID") });
+            return Ok(XaStatement::Recover { hex: self.skip_word("CONVERT XID") });
         }
-        let xid = self.xid()?;
+        let xid = self.parse_xid()?;
         Ok(match word {
-            "END" => Xa::End { xid, suspend: self.skip_any(&["SUSPEND FOR MIGRATE", "SUSPEND"]).is_some() },
-            "PREPARE" => Xa::Prepare(xid),
-            "COMMIT" => Xa::Commit { xid, one_phase: self.skip_word("ONE PHASE") },
-            "ROLLBACK" => Xa::Rollback(xid),
+            "END" => XaStatement::End {
+                xid,
+                suspend: self.skip_any(&["SUSPEND FOR MIGRATE", "SUSPEND"]).is_some(),
+            },
+            "PREPARE" => XaStatement::Prepare(xid),
+            "COMMIT" => XaStatement::Commit { xid, one_phase: self.skip_word("ONE PHASE") },
+            "ROLLBACK" => XaStatement::Rollback(xid),
             _ => {
-                let joining = self.one_of(&[("JOIN", Joining::Join), ("RESUME", Joining::Resume)]);
-                Xa::Start(xid, joining.unwrap_or(Joining::New))
+                let joining =
+                    self.skip_one_of(&[("JOIN", XaStartMode::Join), ("RESUME", XaStartMode::Resume)]);
+                XaStatement::Start(xid, joining.unwrap_or(XaStartMode::New))
             }
         })
     }
 
-    /// `'global'[, 'branch'[, format]]`
-    fn xid(&mut self) -> SqlResult<Xid> {
+    /// Parses an XA transaction ID: `'global'[, 'branch'[, format]]`.
+    fn parse_xid(&mut self) -> SqlResult<Xid> {
         let part = |p: &mut Self| {
             let bytes = match p.peek() {
-                Tok::Str(text) => text.clone().into_bytes(),
-                Tok::Bytes(bytes) => bytes.clone(),
+                TokenKind::Str(text) => text.clone().into_bytes(),
+                TokenKind::Bytes(bytes) => bytes.clone(),
                 _ => return Err(p.unexpected()),
             };
-            p.refuse_if(bytes.len() > PART_BYTES_MAX)?;
+            p.reject_if(bytes.len() > MAX_XID_PART_BYTES)?;
             p.advance();
             Ok(bytes)
         };
         let global = part(self)?;
         let branch = if self.skip_op(",") { part(self)? } else { Vec::new() };
-        let format = if self.skip_op(",") { self.unsigned()? } else { 1 };
-        Ok(Xid { format: u32::try_from(format).map_err(|_| self.unexpected())?, global, branch })
+        let format = if self.skip_op(",") { self.parse_unsigned()? } else { 1 };
+        Ok(Xid {
+            format_id: u32::try_from(format).map_err(|_| self.unexpected())?,
+            gtrid: global,
+            bqual: branch,
+        })
     }
 
-    fn start_transaction(&mut self) -> SqlResult<Transaction> {
+    fn parse_start_transaction(&mut self) -> SqlResult<Transaction> {
         let (mut read_only, mut consistent_snapshot) = (None, false);
         if !self.at_end() {
-            self.list(|p| {
+            self.parse_list(|p| {
                 if p.skip_word("WITH CONSISTENT SNAPSHOT") {
                     consistent_snapshot = true;
                 } else {
-                    p.refuse_if(read_only.is_some())?;
-                    read_only = Some(p.read_only()?);
+                    p.reject_if(read_only.is_some())?;
+                    read_only = Some(p.parse_access_mode()?);
                 }
                 Ok(())
             })?;
@@ -340,19 +365,19 @@ impl Parser<'_> {
         Ok(Transaction::Begin { read_only, consistent_snapshot })
     }
 
-    /// `READ ONLY` or `READ WRITE`.
-    fn read_only(&mut self) -> SqlResult<bool> {
+    /// Parses `READ ONLY` (true) or `READ WRITE` (false).
+    fn parse_access_mode(&mut self) -> SqlResult<bool> {
         self.expect_one_of(&[("READ ONLY", true), ("READ WRITE", false)])
     }
 
-    fn maintenance(&mut self, word: &str) -> SqlResult<Statement> {
+    fn parse_table_maintenance(&mut self, word: &str) -> SqlResult<Statement> {
         self.skip_any(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
         self.expect_any(&["TABLE", "TABLES"])?;
-        let mut tables = self.list(Self::name)?;
+        let mut tables = self.parse_list(Self::parse_qualified_name)?;
         let drops = self.skip_word("DROP HISTOGRAM ON");
         if word == "ANALYZE" && tables.len() == 1 && (drops || self.skip_word("UPDATE HISTOGRAM ON")) {
-            let columns = self.list(Self::identifier)?;
-            let buckets = self.after("WITH", Self::unsigned)?.unwrap_or(100);
+            let columns = self.parse_list(Self::parse_identifier)?;
+            let buckets = self.parse_if_keyword("WITH", Self::parse_unsigned)?.unwrap_or(100);
             if !(1..=1024).contains(&buckets) {
                 let text = format!("Number of buckets value is out of range in 'ANALYZE TABLE': {buckets}");
                 return Err(SqlError::new(1690, text));
@@ -365,38 +390,38 @@ impl Parser<'_> {
         Ok(Statement::TableMaintenance { operation: word.to_ascii_lowercase(), tables, partitions: None })
     }
 
-    fn set(&mut self) -> SqlResult<Statement> {
-        if let Some(scope) = self.one_of(&[
+    fn parse_set(&mut self) -> SqlResult<Statement> {
+        if let Some(scope) = self.skip_one_of(&[
             ("TRANSACTION", None),
-            ("GLOBAL TRANSACTION", Some(Scope::Global)),
-            ("SESSION TRANSACTION", Some(Scope::Session)),
-            ("LOCAL TRANSACTION", Some(Scope::Session)),
+            ("GLOBAL TRANSACTION", Some(VariableScope::Global)),
+            ("SESSION TRANSACTION", Some(VariableScope::Session)),
+            ("LOCAL TRANSACTION", Some(VariableScope::Session)),
         ]) {
-            return self.set_transaction(scope);
+            return self.parse_set_transaction(scope);
         }
         if self.skip_word("PASSWORD") {
-            return self.set_password();
+            return self.parse_set_password();
         }
         if self.skip_word("DEFAULT ROLE") {
-            return self.set_default_role();
+            return self.parse_set_default_role();
         }
         if self.skip_word("ROLE") {
-            return Ok(plan::Statement::SetRole(self.role_choice()?).into());
+            return Ok(plan::Statement::SetRole(self.parse_role_selection()?).into());
         }
-        let (mut scope, mut persists_only) = (Scope::Session, false);
-        let set = Statement::Set(self.list(|p| {
-            let at = usize::from(*p.peek() == Tok::AtAt);
+        let (mut scope, mut persists_only) = (VariableScope::Session, false);
+        let set = Statement::Set(self.parse_list(|p| {
+            let at = usize::from(*p.peek() == TokenKind::AtAt);
             persists_only |= p.is_word_at(at, "PERSIST_ONLY") && !p.is_op_at(at + 1, "=");
-            p.set_part(&mut scope)
+            p.parse_set_assignment(&mut scope)
         })?);
         if !persists_only {
             return Ok(set);
         }
-        let needs = vec![Privileges::SYSTEM_VARIABLES_ADMIN, Privileges::PERSIST_RO_VARIABLES_ADMIN];
-        Ok(Statement::Restricted { needs, statement: Box::new(set) })
+        let required = vec![Privileges::SYSTEM_VARIABLES_ADMIN, Privileges::PERSIST_RO_VARIABLES_ADMIN];
+        Ok(Statement::Restricted { required, statement: Box::new(set) })
     }
 
-    fn set_transaction(&mut self, scope: Option<Scope>) -> SqlResult<Statement> {
+    fn parse_set_transaction(&mut self, scope: Option<VariableScope>) -> SqlResult<Statement> {
         const LEVELS: [(&str, IsolationLevel); 4] = [
             ("READ UNCOMMITTED", IsolationLevel::ReadUncommitted),
             ("READ COMMITTED", IsolationLevel::ReadCommitted),
@@ -404,60 +429,68 @@ impl Parser<'_> {
             ("SERIALIZABLE", IsolationLevel::Serializable),
         ];
         let (mut isolation, mut read_only) = (None, None);
-        self.list(|p| {
+        self.parse_list(|p| {
             if isolation.is_none() && p.skip_word("ISOLATION LEVEL") {
                 isolation = Some(p.expect_one_of(&LEVELS)?);
             } else {
-                p.refuse_if(read_only.is_some())?;
-                read_only = Some(p.read_only()?);
+                p.reject_if(read_only.is_some())?;
+                read_only = Some(p.parse_access_mode()?);
             }
             Ok(())
         })?;
         Ok(plan::Statement::Transaction(Transaction::Set { scope, isolation, read_only }).into())
     }
 
-    fn set_part(&mut self, scope: &mut Scope) -> SqlResult<SetPart> {
+    fn parse_set_assignment(&mut self, scope: &mut VariableScope) -> SqlResult<SetAssignment> {
         let names = self.skip_word("NAMES");
         if names || self.skip_word("CHARACTER SET") || self.skip_word("CHARSET") {
             let mut spec = CollationSpec::default();
             if !self.skip_word("DEFAULT") {
-                spec.charset = Some(self.identifier_or_string()?);
-                spec.collation =
-                    if names { self.after("COLLATE", Self::identifier_or_string)? } else { None };
+                spec.charset = Some(self.parse_identifier_or_string()?);
+                spec.collation = if names {
+                    self.parse_if_keyword("COLLATE", Self::parse_identifier_or_string)?
+                } else {
+                    None
+                };
             }
-            return Ok(SetPart::Names(spec, names));
+            return Ok(SetAssignment::Names(spec, names));
         }
-        if let Tok::UserVar(_) = self.peek() {
-            let name = self.user_variable()?;
-            self.assign_op()?;
-            return Ok(SetPart::User(name, self.expr()?));
+        if let TokenKind::UserVar(_) = self.peek() {
+            let name = self.parse_user_variable()?;
+            self.expect_assignment_op()?;
+            return Ok(SetAssignment::User(name, self.parse_expr()?));
         }
-        let name = if *self.peek() == Tok::AtAt {
-            let (own, name) = self.behind().system_variable()?;
-            *scope = own.unwrap_or(Scope::Session);
+        let name = if *self.peek() == TokenKind::AtAt {
+            let (own, name) = self.skip_token().parse_system_variable()?;
+            *scope = own.unwrap_or(VariableScope::Session);
             name
         } else {
             let assigned = self.is_op_at(1, "=") || self.is_op_at(1, ":=");
             if !assigned
                 && let Some(word) = self.skip_any(&["GLOBAL", "SESSION", "LOCAL", "PERSIST", "PERSIST_ONLY"])
             {
-                *scope = if matches!(word, "SESSION" | "LOCAL") { Scope::Session } else { Scope::Global };
+                *scope = if matches!(word, "SESSION" | "LOCAL") {
+                    VariableScope::Session
+                } else {
+                    VariableScope::Global
+                };
             }
-            let mut name = self.identifier()?;
+            let mut name = self.parse_identifier()?;
             while self.skip_op(".") {
-                name = format!("{name}.{}", self.identifier_after_point()?);
+                name = format!("{name}.{}", self.parse_any_identifier()?);
             }
             name.to_ascii_lowercase()
         };
-        self.assign_op()?;
-        Ok(SetPart::System(*scope, name, self.set_value()?))
+        self.expect_assignment_op()?;
+        Ok(SetAssignment::System(*scope, name, self.parse_set_value()?))
     }
 
-    /// The value of a system variable: an expression, or a bare word (`ON`, `utf8mb4`, `binary`).
-    fn set_value(&mut self) -> SqlResult<Option<Expr>> {
+    /// Parses the value of a system variable: an expression, or a bare word such as `ON` or `utf8mb4`.
+    /// Returns `None` for DEFAULT.
+    fn parse_set_value(&mut self) -> SqlResult<Option<Expr>> {
         let start = self.start();
-        if let Tok::Word(word) = self.peek()
-            && matches!(self.peek_ahead(1), Tok::End | Tok::Op("," | ";"))
+        if let TokenKind::Word(word) = self.peek()
+            && matches!(self.peek_ahead(1), TokenKind::End | TokenKind::Op("," | ";"))
         {
             if self.skip_word("DEFAULT") {
                 return Ok(None);
@@ -467,6 +500,6 @@ impl Parser<'_> {
                 return Ok(Some(Expr { kind: ExprKind::Str(word.clone()), start, end: self.end() }));
             }
         }
-        self.expr().map(Some)
+        self.parse_expr().map(Some)
     }
 }

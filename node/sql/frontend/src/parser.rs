@@ -1,36 +1,37 @@
-//! The parser's core: a cursor over tokens, names, and the table of reserved words.
+//! The core of the recursive descent parser: the token cursor, combinators and identifiers.
 
 use node_sql_catalog::plan::{self, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::keywords::{FUNCTION_TOKENS, is_reserved};
 
-use super::ast::{Name, Statement};
+use super::ast::{QualifiedName, Statement};
 use super::columns::check_table_name;
-use super::deep::with_room;
-use super::deprecated::warnings;
-use super::lexer::{LexMode, Tok, Token, narrow, readable, syntax_error, tokens};
+use super::deprecations::deprecation_warnings;
+use super::lexer::{
+    LexMode, Token, TokenKind, replace_non_bmp, syntax_error, tokenize, tokenize_until_error,
+};
+use super::stack_guard::with_stack;
 
-/// Most nested expressions and queries of a statement: whoever goes through them needs that much stack, and SQLite takes
+/// The maximum nesting of expressions and queries in a statement. It bounds stack use, and SQLite accepts
 /// little more.
-const MAX_DEPTH: usize = 500;
+const MAX_NESTING_DEPTH: usize = 500;
 
-/// How high an expression may be: in `a + b + c` each operator stands on those to its left. About where MySQL's own stack
-/// ends.
-pub(crate) const MAX_HEIGHT: usize = 4_000;
+/// The maximum height of an expression tree; each operator in `a + b + c` adds a level. MySQL runs out of
+/// stack at about this height.
+pub(crate) const MAX_EXPRESSION_HEIGHT: usize = 4_000;
 
-/// Most queries that UNION and the like put together.
-pub(crate) const MAX_QUERIES: usize = 5_000;
+/// The maximum number of queries combined by UNION, INTERSECT and EXCEPT.
+pub(crate) const MAX_SET_OPERANDS: usize = 5_000;
 
-/// Most tables of a join.
-pub(crate) const MAX_TABLES: usize = 61;
+pub(crate) const MAX_JOIN_TABLES: usize = 61;
 
-/// What reads a part of a statement.
-pub(crate) trait Parse<'a, T>: FnOnce(&mut Parser<'a>) -> SqlResult<T> {}
-impl<'a, T, F: FnOnce(&mut Parser<'a>) -> SqlResult<T>> Parse<'a, T> for F {}
+/// A function that parses one part of a statement.
+pub(crate) trait ParseFn<'a, T>: FnOnce(&mut Parser<'a>) -> SqlResult<T> {}
+impl<'a, T, F: FnOnce(&mut Parser<'a>) -> SqlResult<T>> ParseFn<'a, T> for F {}
 
-/// The same for each item of a list.
-pub(crate) trait ParseEach<'a, T>: FnMut(&mut Parser<'a>) -> SqlResult<T> {}
-impl<'a, T, F: FnMut(&mut Parser<'a>) -> SqlResult<T>> ParseEach<'a, T> for F {}
+/// A function that parses one list item, and is called for each of them.
+pub(crate) trait ParseItemFn<'a, T>: FnMut(&mut Parser<'a>) -> SqlResult<T> {}
+impl<'a, T, F: FnMut(&mut Parser<'a>) -> SqlResult<T>> ParseItemFn<'a, T> for F {}
 
 /// A cursor over the tokens of one statement.
 #[derive(Default)]
@@ -40,62 +41,63 @@ pub(crate) struct Parser<'a> {
     tokens: &'a [Token],
     at: usize,
     depth: usize,
-    /// Of the expression that is being read.
+    /// The height of the expression tree being parsed.
     height: usize,
-    /// How many `?` have been read.
+    /// The number of `?` placeholders parsed so far.
     parameters: usize,
-    /// The variable of each `:=`.
+    /// The target variable of each `:=` parsed so far.
     assigned: Vec<String>,
     /// Warnings about optimizer hints.
     pub(crate) hint_warnings: Vec<SqlError>,
-    /// The column that is being defined, for errors of its type.
-    pub(crate) defines: String,
+    /// The name of the column being defined, for error messages about its type.
+    pub(crate) current_column: String,
 }
 
-/// Parses one statement; also gives the number of its parameters.
+/// Parses one statement, and returns it with its number of parameters.
 pub(crate) fn parse(text: &str, mode: LexMode) -> SqlResult<(Statement, usize)> {
     parse_statement(text, mode).map(|parsed| (parsed.statement, parsed.parameters))
 }
 
-/// A statement, and what the parser has noticed in it.
-pub(crate) struct Parsed {
+/// A syntax tree, with the parameters, warnings and variable assignments found while parsing.
+pub(crate) struct ParsedStatement {
     pub(crate) statement: Statement,
     pub(crate) parameters: usize,
     pub(crate) warnings: Vec<SqlError>,
-    /// The user variables that its expressions assign, each once.
+    /// The user variables that the statement's expressions assign, without duplicates.
     pub(crate) assigned: Vec<String>,
 }
 
-pub(crate) fn parse_statement(text: &str, mode: LexMode) -> SqlResult<Parsed> {
-    let tokens = tokens(text, mode).map_err(|unreadable| mistake_before(text, mode).unwrap_or(unreadable))?;
+pub(crate) fn parse_statement(text: &str, mode: LexMode) -> SqlResult<ParsedStatement> {
+    let tokens = tokenize(text, mode)
+        .map_err(|lexer_error| syntax_error_before_lexer_error(text, mode).unwrap_or(lexer_error))?;
     let mut parser = Parser::new(text, mode, &tokens);
-    if parser.peek() == &Tok::End {
-        // What is nothing but a comment is a statement that does nothing.
+    if parser.peek() == &TokenKind::End {
+        // A statement that contains only a comment is a no-op.
         return match text.trim() {
             "" => Err(SqlError::empty_query()),
             _ => {
-                let statement = plan::Statement::Nothing.into();
-                Ok(Parsed { statement, parameters: 0, warnings: Vec::new(), assigned: Vec::new() })
+                let statement = plan::Statement::NoOp.into();
+                Ok(ParsedStatement { statement, parameters: 0, warnings: Vec::new(), assigned: Vec::new() })
             }
         };
     }
-    let statement = parser.statement()?;
+    let statement = parser.parse_any_statement()?;
     parser.skip_op(";");
-    parser.refuse_if(parser.peek() != &Tok::End)?;
+    parser.reject_if(parser.peek() != &TokenKind::End)?;
     let Parser { parameters, mut assigned, hint_warnings, .. } = parser;
     assigned.sort_unstable();
     assigned.dedup();
-    let mut warnings = warnings(text, mode, &tokens);
+    let mut warnings = deprecation_warnings(text, mode, &tokens);
     warnings.extend(hint_warnings);
-    Ok(Parsed { statement, parameters, warnings, assigned })
+    Ok(ParsedStatement { statement, parameters, warnings, assigned })
 }
 
-/// What is wrong before the first place that nobody can read: the first mistake is the one that is named.
-fn mistake_before(text: &str, mode: LexMode) -> Option<SqlError> {
-    let tokens = readable(text, mode);
+/// Returns a syntax error that precedes the first lexical error, because MySQL reports whichever comes first.
+fn syntax_error_before_lexer_error(text: &str, mode: LexMode) -> Option<SqlError> {
+    let tokens = tokenize_until_error(text, mode);
     let mut parser = Parser::new(text, mode, &tokens);
-    let mistake = parser.statement().err();
-    mistake.filter(|_| parser.peek() != &Tok::End)
+    let error = parser.parse_any_statement().err();
+    error.filter(|_| parser.peek() != &TokenKind::End)
 }
 
 pub(crate) fn is_function_token(word: &str) -> bool {
@@ -106,82 +108,82 @@ impl<'a> Parser<'a> {
     pub(crate) fn new(text: &'a str, mode: LexMode, tokens: &'a [Token]) -> Self {
         Self { text, mode, tokens, ..Self::default() }
     }
-    /// Reads something, and says whether it assigns variables.
-    pub(crate) fn assigning<T>(&mut self, read: impl Parse<'a, T>) -> SqlResult<(T, bool)> {
+    /// Runs `read`, and also returns whether the parsed text assigns user variables.
+    pub(crate) fn track_assignments<T>(&mut self, read: impl ParseFn<'a, T>) -> SqlResult<(T, bool)> {
         let before = self.assigned.len();
         let item = read(self)?;
         Ok((item, self.assigned.len() > before))
     }
-    pub(crate) fn note_assignment(&mut self, name: &str) {
+    pub(crate) fn record_assignment(&mut self, name: &str) {
         self.assigned.push(name.to_ascii_lowercase());
     }
-    pub(crate) fn peek(&self) -> &'a Tok {
+    pub(crate) fn peek(&self) -> &'a TokenKind {
         &self.tokens[self.at].tok
     }
-    pub(crate) fn peek_ahead(&self, ahead: usize) -> &'a Tok {
+    pub(crate) fn peek_ahead(&self, ahead: usize) -> &'a TokenKind {
         &self.tokens[(self.at + ahead).min(self.tokens.len() - 1)].tok
     }
-    pub(crate) fn advance(&mut self) -> &'a Tok {
+    pub(crate) fn advance(&mut self) -> &'a TokenKind {
         let tok = self.peek();
         self.at = (self.at + 1).min(self.tokens.len() - 1);
         tok
     }
-    /// The same parser behind the next token.
-    pub(crate) fn behind(&mut self) -> &mut Self {
+    /// Consumes one token and returns the parser, for chaining.
+    pub(crate) fn skip_token(&mut self) -> &mut Self {
         self.advance();
         self
     }
-    /// Where the next token begins.
+    /// Returns the byte offset of the next token.
     pub(crate) fn start(&self) -> usize {
         self.tokens[self.at].start
     }
-    /// Where the last token ended.
+    /// Returns the byte offset at which the previous token ended.
     pub(crate) fn end(&self) -> usize {
         if self.at == 0 { 0 } else { self.tokens[self.at - 1].end }
     }
-    /// A place to come back to with [`Self::rewind`].
+    /// Returns the current position, for backtracking with [`Self::rewind`].
     pub(crate) fn position(&self) -> (usize, usize) {
         (self.at, self.parameters)
     }
     pub(crate) fn rewind(&mut self, position: (usize, usize)) {
         (self.at, self.parameters) = position;
     }
-    /// 1064 at the next token.
+    /// Builds a syntax error (1064) at the next token.
     pub(crate) fn unexpected(&self) -> SqlError {
         syntax_error(self.text, self.start())
     }
-    /// The same where something is not as it has to be.
-    pub(crate) fn refuse_if(&self, wrong: bool) -> SqlResult<()> {
-        if wrong { Err(self.unexpected()) } else { Ok(()) }
+    /// Fails with a syntax error at the next token if `condition` is true.
+    pub(crate) fn reject_if(&self, condition: bool) -> SqlResult<()> {
+        if condition { Err(self.unexpected()) } else { Ok(()) }
     }
-    /// Whether the statement ends here.
+    /// Returns whether the next token ends the statement.
     pub(crate) fn at_end(&self) -> bool {
-        matches!(self.peek(), Tok::End | Tok::Op(";"))
+        matches!(self.peek(), TokenKind::End | TokenKind::Op(";"))
     }
-    /// Runs a parser one level deeper.
-    pub(crate) fn nested<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
-        if self.depth >= MAX_DEPTH {
+    /// Runs `parse` one nesting level deeper, enforcing the depth limit.
+    pub(crate) fn nested<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
+        if self.depth >= MAX_NESTING_DEPTH {
             return Err(SqlError::nested_too_deeply());
         }
         self.depth += 1;
-        let result = with_room(|| parse(self));
+        let result = with_stack(|| parse(self));
         self.depth -= 1;
         result
     }
-    /// Reads a part of an expression that stands beside others: the highest of them counts.
-    pub(crate) fn beside<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
+    /// Parses one of several sibling subexpressions. The tallest of them determines the tree's height.
+    pub(crate) fn parse_sibling<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
         let others = std::mem::take(&mut self.height);
         let result = parse(self);
         self.height = self.height.max(others);
         result
     }
-    /// So many operators stand on what has been read.
-    pub(crate) fn stack(&mut self, operators: usize) -> SqlResult<()> {
+    /// Adds levels to the height of the current expression, and fails if it exceeds the limit.
+    pub(crate) fn add_height(&mut self, operators: usize) -> SqlResult<()> {
         self.height += operators;
-        if self.height > MAX_HEIGHT { Err(SqlError::nested_too_deeply()) } else { Ok(()) }
+        if self.height > MAX_EXPRESSION_HEIGHT { Err(SqlError::nested_too_deeply()) } else { Ok(()) }
     }
     pub(crate) fn is_word_at(&self, ahead: usize, word: &str) -> bool {
-        matches!(self.peek_ahead(ahead), Tok::Word(w) if w.eq_ignore_ascii_case(word))
+        matches!(self.peek_ahead(ahead), TokenKind::Word(w) if w.eq_ignore_ascii_case(word))
     }
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.is_word_at(0, word)
@@ -192,54 +194,62 @@ impl<'a> Parser<'a> {
     pub(crate) fn is_any(&self, words: &[&str]) -> bool {
         self.is_any_at(0, words)
     }
-    /// Skips a word, or several with a blank between each two, if all of them are here in this order.
+    /// Consumes a keyword, or a space-separated sequence of keywords, if all of it is next.
     pub(crate) fn skip_word(&mut self, words: &str) -> bool {
         let begins = |word: &str| word.as_bytes()[0].eq_ignore_ascii_case(&words.as_bytes()[0]);
-        // Most of what is asked for is not here.
-        let found = matches!(self.peek(), Tok::Word(word) if begins(word))
+        // Check the first letter first, because most calls do not match.
+        let found = matches!(self.peek(), TokenKind::Word(word) if begins(word))
             && words.split(' ').enumerate().all(|(n, word)| self.is_word_at(n, word));
         if found {
             self.at += words.split(' ').count();
         }
         found
     }
-    /// Skips one of the words and says which.
+    /// Consumes the first of the keywords that matches, and returns it.
     pub(crate) fn skip_any(&mut self, words: &[&'static str]) -> Option<&'static str> {
         words.iter().copied().find(|w| self.skip_word(w))
     }
     pub(crate) fn expect_any(&mut self, words: &[&'static str]) -> SqlResult<&'static str> {
         self.skip_any(words).ok_or_else(|| self.unexpected())
     }
-    /// What the words stand for that are here.
-    pub(crate) fn one_of<T: Clone>(&mut self, all: &[(&str, T)]) -> Option<T> {
+    /// Consumes the first keyword sequence that matches, and returns the value paired with it.
+    pub(crate) fn skip_one_of<T: Clone>(&mut self, all: &[(&str, T)]) -> Option<T> {
         all.iter().find(|(words, _)| self.skip_word(words)).map(|(_, meaning)| meaning.clone())
     }
-    /// The same where one of them has to be.
+    /// Like [`Self::skip_one_of`], but fails with a syntax error if nothing matches.
     pub(crate) fn expect_one_of<T: Clone>(&mut self, all: &[(&str, T)]) -> SqlResult<T> {
-        self.one_of(all).ok_or_else(|| self.unexpected())
+        self.skip_one_of(all).ok_or_else(|| self.unexpected())
     }
     pub(crate) fn expect_word(&mut self, words: &str) -> SqlResult<()> {
         let missing = words.split(' ').any(|word| !self.skip_word(word));
-        self.refuse_if(missing)
+        self.reject_if(missing)
     }
-    /// What follows a word, if that is here.
-    pub(crate) fn after<T>(&mut self, word: &str, parse: impl Parse<'a, T>) -> SqlResult<Option<T>> {
+    /// If the keyword is next, consumes it and runs `parse`.
+    pub(crate) fn parse_if_keyword<T>(
+        &mut self,
+        word: &str,
+        parse: impl ParseFn<'a, T>,
+    ) -> SqlResult<Option<T>> {
         if self.skip_word(word) { parse(self).map(Some) } else { Ok(None) }
     }
-    /// What follows a word that has to be here.
-    pub(crate) fn following<T>(&mut self, word: &str, parse: impl Parse<'a, T>) -> SqlResult<T> {
+    /// Consumes a required keyword, then runs `parse`.
+    pub(crate) fn parse_after_keyword<T>(&mut self, word: &str, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
         self.expect_word(word)?;
         parse(self)
     }
-    /// `WORD item, item, …`, which may be left out.
-    pub(crate) fn list_after<T>(&mut self, word: &str, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
-        if self.skip_word(word) { self.list(item) } else { Ok(Vec::new()) }
+    /// Parses an optional `WORD item, item, …`.
+    pub(crate) fn parse_list_if_keyword<T>(
+        &mut self,
+        word: &str,
+        item: impl ParseItemFn<'a, T>,
+    ) -> SqlResult<Vec<T>> {
+        if self.skip_word(word) { self.parse_list(item) } else { Ok(Vec::new()) }
     }
     pub(crate) fn is_op(&self, op: &str) -> bool {
         self.is_op_at(0, op)
     }
     pub(crate) fn is_op_at(&self, ahead: usize, op: &str) -> bool {
-        matches!(self.peek_ahead(ahead), Tok::Op(o) if *o == op)
+        matches!(self.peek_ahead(ahead), TokenKind::Op(o) if *o == op)
     }
     pub(crate) fn skip_op(&mut self, op: &str) -> bool {
         let found = self.is_op(op);
@@ -251,120 +261,127 @@ impl<'a> Parser<'a> {
     pub(crate) fn expect_op(&mut self, op: &str) -> SqlResult<()> {
         if self.skip_op(op) { Ok(()) } else { Err(self.unexpected()) }
     }
-    /// `item, item, …`
-    pub(crate) fn list<T>(&mut self, mut item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
+    /// Parses `item, item, …`.
+    pub(crate) fn parse_list<T>(&mut self, mut item: impl ParseItemFn<'a, T>) -> SqlResult<Vec<T>> {
         let mut all = vec![item(self)?];
         while self.skip_op(",") {
             all.push(item(self)?);
         }
         Ok(all)
     }
-    /// `( … )`
-    pub(crate) fn enclosed<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<T> {
+    /// Runs `parse` between a pair of parentheses.
+    pub(crate) fn in_parens<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<T> {
         self.expect_op("(")?;
         let inner = parse(self)?;
         self.expect_op(")")?;
         Ok(inner)
     }
-    /// `( item, item, … )`
-    pub(crate) fn parenthesized<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
-        self.enclosed(|p| p.list(item))
+    /// Parses `( item, item, … )`.
+    pub(crate) fn parse_paren_list<T>(&mut self, item: impl ParseItemFn<'a, T>) -> SqlResult<Vec<T>> {
+        self.in_parens(|p| p.parse_list(item))
     }
-    /// `( item, item, … )` or `()`.
-    pub(crate) fn possibly_none<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
-        self.enclosed(|p| if p.is_op(")") { Ok(Vec::new()) } else { p.list(item) })
+    /// Parses `( item, item, … )` or `()`.
+    pub(crate) fn parse_paren_list_or_empty<T>(
+        &mut self,
+        item: impl ParseItemFn<'a, T>,
+    ) -> SqlResult<Vec<T>> {
+        self.in_parens(|p| if p.is_op(")") { Ok(Vec::new()) } else { p.parse_list(item) })
     }
-    /// `( item, item, … )`, which may be left out.
-    pub(crate) fn optional_list<T>(&mut self, item: impl ParseEach<'a, T>) -> SqlResult<Vec<T>> {
-        if self.is_op("(") { self.parenthesized(item) } else { Ok(Vec::new()) }
+    /// Parses `( item, item, … )` if a parenthesis is next.
+    pub(crate) fn parse_optional_paren_list<T>(
+        &mut self,
+        item: impl ParseItemFn<'a, T>,
+    ) -> SqlResult<Vec<T>> {
+        if self.is_op("(") { self.parse_paren_list(item) } else { Ok(Vec::new()) }
     }
-    /// A name or any word, if there is one.
+    /// Consumes an identifier or reserved word, if one is next.
     fn try_word(&mut self) -> Option<String> {
-        let (Tok::Word(name) | Tok::Quoted(name)) = self.peek() else { return None };
+        let (TokenKind::Word(name) | TokenKind::Quoted(name)) = self.peek() else { return None };
         self.advance();
         Some(name.clone())
     }
-    /// A name that is here, if there is one.
+    /// Consumes an identifier, if one is next.
     pub(crate) fn try_identifier(&mut self) -> Option<String> {
-        let reserved = matches!(self.peek(), Tok::Word(word) if is_reserved(word));
+        let reserved = matches!(self.peek(), TokenKind::Word(word) if is_reserved(word));
         if reserved { None } else { self.try_word() }
     }
-    /// A name.
-    pub(crate) fn identifier(&mut self) -> SqlResult<String> {
+    pub(crate) fn parse_identifier(&mut self) -> SqlResult<String> {
         self.try_identifier().ok_or_else(|| self.unexpected())
     }
-    /// A name after a point, where reserved words are allowed.
-    pub(crate) fn identifier_after_point(&mut self) -> SqlResult<String> {
+    /// Parses an identifier in a position where reserved words are allowed, such as after a dot.
+    pub(crate) fn parse_any_identifier(&mut self) -> SqlResult<String> {
         self.try_word().ok_or_else(|| self.unexpected())
     }
-    /// A name or a string (aliases, character sets, user names).
-    pub(crate) fn identifier_or_string(&mut self) -> SqlResult<String> {
+    /// Parses an identifier or a string, as allowed for aliases, character sets and user names.
+    pub(crate) fn parse_identifier_or_string(&mut self) -> SqlResult<String> {
         match self.peek() {
-            Tok::Str(_) => self.string(),
+            TokenKind::Str(_) => self.parse_string(),
             // `binary` is a character set and a reserved word.
             _ if self.skip_word("BINARY") => Ok("binary".to_owned()),
-            _ => self.identifier(),
+            _ => self.parse_identifier(),
         }
     }
-    /// Whether the word that is here would be a function if its parenthesis did not stand apart.
-    pub(crate) fn is_apart(&self, word: &str) -> bool {
+    /// Returns whether the next word is a built-in function name that counts as an identifier, because no
+    /// parenthesis directly follows it.
+    pub(crate) fn has_space_before_paren(&self, word: &str) -> bool {
         let next = self.text.as_bytes().get(self.start() + word.len());
         !self.mode.ignore_space && next != Some(&b'(') && is_function_token(word)
     }
-    /// `[database.]name`.
-    pub(crate) fn name(&mut self) -> SqlResult<Name> {
-        if let Tok::Word(word) = self.peek() {
-            self.refuse_if(self.is_op_at(1, "(") && is_function_token(word) && !self.is_apart(word))?;
+    /// Parses `[database.]name`.
+    pub(crate) fn parse_qualified_name(&mut self) -> SqlResult<QualifiedName> {
+        if let TokenKind::Word(word) = self.peek() {
+            self.reject_if(
+                self.is_op_at(1, "(") && is_function_token(word) && !self.has_space_before_paren(word),
+            )?;
         }
-        let first = self.identifier()?;
+        let first = self.parse_identifier()?;
         if self.skip_op(".") {
             if first.is_empty() {
                 return Err(SqlError::wrong_db_name(&first));
             }
-            let name = self.identifier_after_point()?;
-            return Ok(Name { database: Some(first), name });
+            let name = self.parse_any_identifier()?;
+            return Ok(QualifiedName { database: Some(first), name });
         }
-        Ok(Name { database: None, name: first })
+        Ok(QualifiedName { database: None, name: first })
     }
-    pub(crate) fn table_name(&mut self) -> SqlResult<TableName> {
-        let (database, table) = self.name()?.apart();
+    pub(crate) fn parse_table_name(&mut self) -> SqlResult<TableName> {
+        let (database, table) = self.parse_qualified_name()?.into_parts();
         check_table_name(&table)?;
         Ok(TableName { database, table })
     }
-    /// `[[database.]table.]column`: the qualifier and the column.
-    pub(crate) fn column_name(&mut self) -> SqlResult<(Vec<String>, String)> {
-        let mut name = self.identifier()?;
+    /// Parses `[[database.]table.]column`, and returns the qualifier and the column name.
+    pub(crate) fn parse_column_name(&mut self) -> SqlResult<(Vec<String>, String)> {
+        let mut name = self.parse_identifier()?;
         let mut qualifier = Vec::new();
         while self.skip_op(".") {
-            qualifier.push(std::mem::replace(&mut name, self.identifier_after_point()?));
+            qualifier.push(std::mem::replace(&mut name, self.parse_any_identifier()?));
         }
         Ok((qualifier, name))
     }
-    /// `@name`, in lower case.
-    pub(crate) fn user_variable(&mut self) -> SqlResult<String> {
-        let Tok::UserVar(name) = self.peek() else { return Err(self.unexpected()) };
+    /// Parses `@name`, and returns the name in lower case.
+    pub(crate) fn parse_user_variable(&mut self) -> SqlResult<String> {
+        let TokenKind::UserVar(name) = self.peek() else { return Err(self.unexpected()) };
         self.advance();
         Ok(name.to_ascii_lowercase())
     }
-    /// What is read, as it is written.
-    pub(crate) fn written<T>(&mut self, parse: impl Parse<'a, T>) -> SqlResult<&'a str> {
+    /// Runs `parse`, and returns the source text that it consumed.
+    pub(crate) fn capture_source<T>(&mut self, parse: impl ParseFn<'a, T>) -> SqlResult<&'a str> {
         let start = self.start();
         parse(self)?;
         Ok(&self.text[start..self.end()])
     }
-    /// A string.
-    pub(crate) fn string(&mut self) -> SqlResult<String> {
-        let Tok::Str(text) = self.peek() else { return Err(self.unexpected()) };
+    pub(crate) fn parse_string(&mut self) -> SqlResult<String> {
+        let TokenKind::Str(text) = self.peek() else { return Err(self.unexpected()) };
         self.advance();
         Ok(text.clone())
     }
-    /// What is said of a table, column and so on.
-    pub(crate) fn comment(&mut self) -> SqlResult<String> {
-        self.string().map(narrow)
+    /// Parses the string of a COMMENT clause.
+    pub(crate) fn parse_comment(&mut self) -> SqlResult<String> {
+        self.parse_string().map(replace_non_bmp)
     }
-    /// A number without sign or point.
-    pub(crate) fn unsigned(&mut self) -> SqlResult<u64> {
-        let Tok::Int(digits) = self.peek() else { return Err(self.unexpected()) };
+    /// Parses an unsigned integer literal.
+    pub(crate) fn parse_unsigned(&mut self) -> SqlResult<u64> {
+        let TokenKind::Int(digits) = self.peek() else { return Err(self.unexpected()) };
         let value = digits.parse().map_err(|_| self.unexpected())?;
         self.advance();
         Ok(value)
@@ -375,12 +392,12 @@ impl<'a> Parser<'a> {
             self.advance();
         }
     }
-    /// The same where the statement has others in it.
-    pub(crate) fn skip_all(&mut self) {
+    /// Skips all remaining tokens, including the semicolons inside a program body.
+    pub(crate) fn skip_to_end_of_input(&mut self) {
         self.at = self.tokens.len() - 1;
     }
-    /// The number of the next `?`.
-    pub(crate) fn parameter(&mut self) -> usize {
+    /// Allocates the index of the next `?` placeholder.
+    pub(crate) fn next_parameter_index(&mut self) -> usize {
         self.parameters += 1;
         self.parameters - 1
     }

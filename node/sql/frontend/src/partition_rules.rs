@@ -1,4 +1,4 @@
-//! What the rules for partitioning need to know about a partitioning expression.
+//! Extracts the properties of a partitioning expression that are needed to validate it.
 
 use node_sql_types::error::SqlResult;
 
@@ -7,15 +7,15 @@ use super::parse_expression_text;
 
 #[derive(Debug, Default)]
 pub struct PartitionExpression {
-    /// The whole expression is one column.
+    /// Whether the expression is a single column.
     pub is_column: bool,
-    /// Each mention of a column, and whether it is the argument of UNIX_TIMESTAMP.
+    /// Each column reference, and whether it is the argument of UNIX_TIMESTAMP.
     pub columns: Vec<(String, bool)>,
 }
 
-pub fn partition_expression(text: &str) -> SqlResult<PartitionExpression> {
+pub fn analyze_partition_expression(text: &str) -> SqlResult<PartitionExpression> {
     let expr = parse_expression_text(text)?;
-    let parts = expr.flattened();
+    let parts = expr.subexpressions();
     let is_argument = |column: &Expr| {
         parts.iter().any(|part| {
             matches!(&part.kind, ExprKind::Function(call)

@@ -1,139 +1,169 @@
-//! Expressions as MySQL writes them in definitions and views: names quoted, functions by one name each, every operation in
-//! parentheses, NOT as far inside as it goes.
+//! Prints expressions in the canonical form that MySQL uses in table and view definitions: identifiers are
+//! quoted, function synonyms are normalized, every operation is parenthesized, and NOT is pushed inwards.
 
-use node_sql_catalog::fulltext::Mode;
-use node_sql_types::literals::{lower_hex, quoted};
+use node_sql_catalog::fulltext::SearchMode;
+use node_sql_types::literals::{lower_hex, quote_identifier};
 use node_sql_types::types::ColumnType;
 
-use super::ast::{BinaryOp, Call, Expr, ExprKind, Query};
-use super::table_rules::is_truth;
+use super::ast::{BinaryOp, Expr, ExprKind, FunctionCall, Query};
+use super::table_rules::is_boolean_expr;
 
-/// An expression of a definition. What has no place in one stays as it is written.
-pub fn shown_expression(text: &str) -> String {
-    super::parse_expression_text(text).ok().and_then(|expr| print(&expr)).unwrap_or_else(|| text.to_owned())
+/// Returns the canonical text of an expression in a table definition, or the original text if it cannot be
+/// printed.
+pub fn canonical_expression_text(text: &str) -> String {
+    super::parse_expression_text(text)
+        .ok()
+        .and_then(|expr| print_definition_expr(&expr))
+        .unwrap_or_else(|| text.to_owned())
 }
 
-/// `None` for what no definition has: subqueries, aggregates, variables.
-pub(super) fn print(expr: &Expr) -> Option<String> {
-    Definition.expr(expr)
+/// Prints an expression of a table definition. Returns `None` if it contains a subquery, aggregate or
+/// variable.
+pub(super) fn print_definition_expr(expr: &Expr) -> Option<String> {
+    DefinitionPrinter.print_expr(expr)
 }
 
-/// Columns of one table, and texts that say their character set.
-struct Definition;
+/// Prints expressions in table definitions, with unqualified columns and with character set introducers on
+/// strings.
+struct DefinitionPrinter;
 
-impl Print for Definition {
-    fn column(&self, _: &[String], name: &str) -> Option<String> {
-        Some(quoted(name))
+impl ExprPrinter for DefinitionPrinter {
+    fn print_column(&self, _: &[String], name: &str) -> Option<String> {
+        Some(quote_identifier(name))
     }
-    fn text(&self, text: &str) -> String {
-        format!("_utf8mb4{}", string(text))
+    fn print_string(&self, text: &str) -> String {
+        format!("_utf8mb4{}", quote_string(text))
     }
-    fn function(&mut self, call: &Call) -> Option<String> {
+    fn print_function(&mut self, call: &FunctionCall) -> Option<String> {
         let plain = !call.distinct && !call.star && call.order_by.is_empty();
         if !plain || call.over.is_some() || call.database.is_some() {
             return None;
         }
-        self.native_call(call)
+        self.print_builtin_call(call)
     }
 }
 
-/// Writes expressions. What implements it says how names, texts and queries look where they stand; `None`: there are none.
-pub(super) trait Print {
-    fn column(&self, qualifier: &[String], name: &str) -> Option<String>;
-    fn text(&self, text: &str) -> String {
-        string(text)
+/// Prints expressions in canonical form. Implementations define how columns, strings and subqueries appear.
+/// Methods return `None` for constructs that cannot be printed.
+pub(super) trait ExprPrinter {
+    fn print_column(&self, qualifier: &[String], name: &str) -> Option<String>;
+    fn print_string(&self, text: &str) -> String {
+        quote_string(text)
     }
-    fn subquery(&mut self, _: &Query) -> Option<String> {
+    fn print_subquery(&mut self, _: &Query) -> Option<String> {
         None
     }
-    fn function(&mut self, call: &Call) -> Option<String> {
-        self.native_call(call)
+    fn print_function(&mut self, call: &FunctionCall) -> Option<String> {
+        self.print_builtin_call(call)
     }
 
-    fn expr(&mut self, expr: &Expr) -> Option<String> {
+    fn print_expr(&mut self, expr: &Expr) -> Option<String> {
         Some(match &expr.kind {
             ExprKind::Null => "NULL".to_owned(),
             ExprKind::Bool(value) => value.to_string(),
             ExprKind::Int(value) => value.to_string(),
             ExprKind::Decimal(digits) => digits.clone(),
             ExprKind::Double(value) => format!("{value:e}"),
-            ExprKind::Str(text) => self.text(text),
+            ExprKind::Str(text) => self.print_string(text),
             ExprKind::Bytes(bytes) => format!("0x{}", lower_hex(bytes)),
-            ExprKind::Temporal(ty, text) => format!("{}{}", temporal_name(ty), string(text)),
-            ExprKind::Column { qualifier, name } => self.column(qualifier, name)?,
-            ExprKind::Not(inner) => self.not(inner)?,
-            ExprKind::Negate(inner) => format!("-({})", self.expr(inner)?),
-            ExprKind::BitNot(inner) => format!("~({})", self.expr(inner)?),
+            ExprKind::Temporal(ty, text) => format!("{}{}", temporal_keyword(ty), quote_string(text)),
+            ExprKind::Column { qualifier, name } => self.print_column(qualifier, name)?,
+            ExprKind::Not(inner) => self.print_negated(inner)?,
+            ExprKind::Negate(inner) => format!("-({})", self.print_expr(inner)?),
+            ExprKind::BitNot(inner) => format!("~({})", self.print_expr(inner)?),
             ExprKind::Binary(op @ (BinaryOp::And | BinaryOp::Or), ..) => {
-                let word = format!(" {} ", operator(*op));
-                format!("({})", joined(expr.parts(*op), &word, |part| self.truth(part))?)
+                let word = format!(" {} ", operator_symbol(*op));
+                format!("({})", try_join(expr.split_operands(*op), &word, |part| self.print_condition(part))?)
             }
-            ExprKind::Binary(op, left, right) => self.binary(*op, left, right)?,
-            ExprKind::IsNull(inner, not) => self.is_null(inner, *not)?,
-            ExprKind::IsBool(inner, None, not) => self.is_null(inner, *not)?,
+            ExprKind::Binary(op, left, right) => self.print_binary(*op, left, right)?,
+            ExprKind::IsNull(inner, not) => self.print_is_null(inner, *not)?,
+            ExprKind::IsBool(inner, None, not) => self.print_is_null(inner, *not)?,
             ExprKind::IsBool(inner, Some(is), not) => {
-                format!("({} is {}{is})", self.truth(inner)?, not_if(*not))
+                format!("({} is {}{is})", self.print_condition(inner)?, not_if(*not))
             }
             ExprKind::In(value, items, not) => match items.as_slice() {
                 [only] => {
-                    self.binary(if *not { BinaryOp::NotEqual } else { BinaryOp::Equal }, value, only)?
+                    self.print_binary(if *not { BinaryOp::NotEqual } else { BinaryOp::Equal }, value, only)?
                 }
-                _ => format!("({} {}in ({}))", self.expr(value)?, not_if(*not), self.list(items)?),
+                _ => {
+                    format!("({} {}in ({}))", self.print_expr(value)?, not_if(*not), self.print_list(items)?)
+                }
             },
             ExprKind::Between(value, low, high, not) => {
-                let (low, high) = (self.expr(low)?, self.expr(high)?);
-                format!("({} {}between {low} and {high})", self.expr(value)?, not_if(*not))
+                let (low, high) = (self.print_expr(low)?, self.print_expr(high)?);
+                format!("({} {}between {low} and {high})", self.print_expr(value)?, not_if(*not))
             }
             ExprKind::Like { value, pattern, escape, not } => {
-                let escape = self.clause("escape", escape.as_deref())?;
-                negated(format!("({} like {}{escape})", self.expr(value)?, self.expr(pattern)?), *not)
+                let escape = self.print_optional_clause("escape", escape.as_deref())?;
+                negated(
+                    format!("({} like {}{escape})", self.print_expr(value)?, self.print_expr(pattern)?),
+                    *not,
+                )
             }
-            ExprKind::Regexp(value, pattern, not) => {
-                negated(format!("regexp_like({},{})", self.expr(value)?, self.expr(pattern)?), *not)
-            }
+            ExprKind::Regexp(value, pattern, not) => negated(
+                format!("regexp_like({},{})", self.print_expr(value)?, self.print_expr(pattern)?),
+                *not,
+            ),
             ExprKind::Case { operand, whens, otherwise } => {
-                let operand = joined(operand, "", |operand| Some(format!(" {}", self.expr(operand)?)))?;
-                let whens = joined(whens, "", |(when, then)| {
-                    Some(self.clause("when", Some(when))? + &self.clause("then", Some(then))?)
+                let operand =
+                    try_join(operand, "", |operand| Some(format!(" {}", self.print_expr(operand)?)))?;
+                let whens = try_join(whens, "", |(when, then)| {
+                    Some(
+                        self.print_optional_clause("when", Some(when))?
+                            + &self.print_optional_clause("then", Some(then))?,
+                    )
                 })?;
-                format!("(case{operand}{whens}{} end)", self.clause("else", otherwise.as_deref())?)
+                format!(
+                    "(case{operand}{whens}{} end)",
+                    self.print_optional_clause("else", otherwise.as_deref())?
+                )
             }
-            ExprKind::Cast(inner, ty) => format!("cast({} as {})", self.expr(inner)?, cast_name(ty)?),
+            ExprKind::Cast(inner, ty) => {
+                format!("cast({} as {})", self.print_expr(inner)?, cast_type_name(ty)?)
+            }
             ExprKind::CastArray(inner, ty) => {
-                let name = cast_name(ty)?;
+                let name = cast_type_name(ty)?;
                 let name = name.split_once(" charset ").map_or(&*name, |(name, _)| name);
-                format!("cast({} as {name} array)", self.expr(inner)?)
+                format!("cast({} as {name} array)", self.print_expr(inner)?)
             }
             ExprKind::Using(inner, charset) => match charset.as_str() {
-                "binary" => format!("cast({} as char charset binary)", self.expr(inner)?),
-                _ => format!("convert({} using {charset})", self.expr(inner)?),
+                "binary" => format!("cast({} as char charset binary)", self.print_expr(inner)?),
+                _ => format!("convert({} using {charset})", self.print_expr(inner)?),
             },
             ExprKind::Introduced(inner, charset) => match &inner.kind {
-                ExprKind::Str(text) => format!("_{charset}{}", string(text)),
-                _ => format!("_{charset} {}", self.expr(inner)?),
+                ExprKind::Str(text) => format!("_{charset}{}", quote_string(text)),
+                _ => format!("_{charset} {}", self.print_expr(inner)?),
             },
-            ExprKind::Collate(inner, name) => format!("({} collate {name})", self.expr(inner)?),
+            ExprKind::Collate(inner, name) => format!("({} collate {name})", self.print_expr(inner)?),
             ExprKind::DateAdd(base, interval, minus) => {
                 let (sign, unit) = (if *minus { '-' } else { '+' }, interval.unit.to_ascii_lowercase());
-                format!("({} {sign} interval {} {unit})", self.expr(base)?, self.expr(&interval.amount)?)
+                format!(
+                    "({} {sign} interval {} {unit})",
+                    self.print_expr(base)?,
+                    self.print_expr(&interval.amount)?
+                )
             }
-            ExprKind::Function(call) => self.function(call)?,
-            ExprKind::Exists(query) => format!("exists({})", self.subquery(query)?),
-            ExprKind::Subquery(query) => format!("({})", self.subquery(query)?),
+            ExprKind::Function(call) => self.print_function(call)?,
+            ExprKind::Exists(query) => format!("exists({})", self.print_subquery(query)?),
+            ExprKind::Subquery(query) => format!("({})", self.print_subquery(query)?),
             ExprKind::InQuery(value, query, not) => {
-                format!("{} {}in ({})", self.expr(value)?, not_if(*not), self.subquery(query)?)
+                format!("{} {}in ({})", self.print_expr(value)?, not_if(*not), self.print_subquery(query)?)
             }
-            ExprKind::Quantified(op, value, all, query) => self.quantified(*op, value, *all, query)?,
-            ExprKind::Row(items) => format!("({})", self.list(items)?),
+            ExprKind::Quantified(op, value, all, query) => self.print_quantified(*op, value, *all, query)?,
+            ExprKind::Row(items) => format!("({})", self.print_list(items)?),
             ExprKind::Match(columns, against, mode) => {
-                let how = match mode {
-                    Mode::Natural => "",
-                    Mode::Expanded => " with query expansion",
-                    Mode::Boolean => " in boolean mode",
+                let modifier = match mode {
+                    SearchMode::Natural => "",
+                    SearchMode::Expanded => " with query expansion",
+                    SearchMode::Boolean => " in boolean mode",
                 };
-                format!("(match {} against ({}{how}))", self.list(columns)?, self.expr(against)?)
+                format!(
+                    "(match {} against ({}{modifier}))",
+                    self.print_list(columns)?,
+                    self.print_expr(against)?
+                )
             }
-            ExprKind::Default(Some(column)) => format!("default({})", quoted(column)),
+            ExprKind::Default(Some(column)) => format!("default({})", quote_identifier(column)),
             ExprKind::Default(None)
             | ExprKind::Param(_)
             | ExprKind::UserVar(_)
@@ -143,115 +173,124 @@ pub(super) trait Print {
         })
     }
 
-    fn list(&mut self, exprs: &[Expr]) -> Option<String> {
-        joined(exprs, ",", |expr| self.expr(expr))
+    fn print_list(&mut self, exprs: &[Expr]) -> Option<String> {
+        try_join(exprs, ",", |expr| self.print_expr(expr))
     }
 
-    /// ` word expression`, if there is one.
-    fn clause(&mut self, word: &str, expr: Option<&Expr>) -> Option<String> {
-        joined(expr, "", |expr| Some(format!(" {word} {}", self.expr(expr)?)))
+    /// Prints ` keyword expression`, or nothing if there is no expression.
+    fn print_optional_clause(&mut self, word: &str, expr: Option<&Expr>) -> Option<String> {
+        try_join(expr, "", |expr| Some(format!(" {word} {}", self.print_expr(expr)?)))
     }
 
-    /// An expression where only its being true counts.
-    fn truth(&mut self, expr: &Expr) -> Option<String> {
-        let text = self.expr(expr)?;
-        Some(if is_truth(expr) { text } else { format!("(0 <> {text})") })
+    /// Prints an expression in a boolean context, comparing it with 0 if it is not a predicate.
+    fn print_condition(&mut self, expr: &Expr) -> Option<String> {
+        let text = self.print_expr(expr)?;
+        Some(if is_boolean_expr(expr) { text } else { format!("(0 <> {text})") })
     }
 
-    /// NOT of an expression: of what is within, where that says the same.
-    fn not(&mut self, inner: &Expr) -> Option<String> {
+    /// Prints the negation of an expression, pushing NOT inwards where that is equivalent.
+    fn print_negated(&mut self, inner: &Expr) -> Option<String> {
         let mut other = inner.clone();
-        if let Some(not) = other.kind.negation() {
+        if let Some(not) = other.kind.negation_flag_mut() {
             *not = !*not;
-            return self.expr(&other);
+            return self.print_expr(&other);
         }
         Some(match &inner.kind {
             ExprKind::Binary(op @ (BinaryOp::And | BinaryOp::Or), ..) => {
                 let word = if *op == BinaryOp::And { " or " } else { " and " };
-                format!("({})", joined(inner.parts(*op), word, |part| self.not(part))?)
+                format!("({})", try_join(inner.split_operands(*op), word, |part| self.print_negated(part))?)
             }
             ExprKind::Binary(BinaryOp::Xor, left, right) => {
-                format!("({} xor {})", self.not(left)?, self.truth(right)?)
+                format!("({} xor {})", self.print_negated(left)?, self.print_condition(right)?)
             }
-            ExprKind::Binary(op, left, right) if opposite(*op).is_some() => {
-                self.binary(opposite(*op)?, left, right)?
+            ExprKind::Binary(op, left, right) if negate_comparison(*op).is_some() => {
+                self.print_binary(negate_comparison(*op)?, left, right)?
             }
-            ExprKind::Not(inner) => self.truth(inner)?,
-            ExprKind::Exists(_) => format!("(not {})", self.expr(inner)?),
-            ExprKind::InQuery(value, query, true) => self.quantified(BinaryOp::Equal, value, false, query)?,
+            ExprKind::Not(inner) => self.print_condition(inner)?,
+            ExprKind::Exists(_) => format!("(not {})", self.print_expr(inner)?),
+            ExprKind::InQuery(value, query, true) => {
+                self.print_quantified(BinaryOp::Equal, value, false, query)?
+            }
             ExprKind::Quantified(op, value, all, query)
-                if opposite(*op).is_some() && (*op, *all) != (BinaryOp::Equal, false) =>
+                if negate_comparison(*op).is_some() && (*op, *all) != (BinaryOp::Equal, false) =>
             {
-                self.quantified(opposite(*op)?, value, !all, query)?
+                self.print_quantified(negate_comparison(*op)?, value, !all, query)?
             }
             ExprKind::Function(call) if call.name == "isnull" && call.args.len() == 1 => {
-                self.is_null(&call.args[0], true)?
+                self.print_is_null(&call.args[0], true)?
             }
-            _ if is_truth(inner) => format!("(not({}))", self.expr(inner)?),
-            _ => format!("(0 = {})", self.expr(inner)?),
+            _ if is_boolean_expr(inner) => format!("(not({}))", self.print_expr(inner)?),
+            _ => format!("(0 = {})", self.print_expr(inner)?),
         })
     }
 
-    fn binary(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> Option<String> {
+    fn print_binary(&mut self, op: BinaryOp, left: &Expr, right: &Expr) -> Option<String> {
         Some(match (op, &left.kind, &right.kind) {
-            (BinaryOp::Xor, ..) => format!("({} xor {})", self.truth(left)?, self.truth(right)?),
-            (BinaryOp::Concat, ..) => format!("concat({},{})", self.expr(left)?, self.expr(right)?),
-            // Of rows each column with its own.
+            (BinaryOp::Xor, ..) => {
+                format!("({} xor {})", self.print_condition(left)?, self.print_condition(right)?)
+            }
+            (BinaryOp::Concat, ..) => {
+                format!("concat({},{})", self.print_expr(left)?, self.print_expr(right)?)
+            }
+            // Rows are compared column by column.
             (BinaryOp::Equal | BinaryOp::NotEqual, ExprKind::Row(lefts), ExprKind::Row(rights)) => {
                 let word = if op == BinaryOp::Equal { " and " } else { " or " };
-                format!("({})", joined(lefts.iter().zip(rights), word, |(a, b)| self.binary(op, a, b))?)
+                format!(
+                    "({})",
+                    try_join(lefts.iter().zip(rights), word, |(a, b)| self.print_binary(op, a, b))?
+                )
             }
-            _ => format!("({} {} {})", self.expr(left)?, operator(op), self.expr(right)?),
+            _ => format!("({} {} {})", self.print_expr(left)?, operator_symbol(op), self.print_expr(right)?),
         })
     }
 
-    fn is_null(&mut self, value: &Expr, not: bool) -> Option<String> {
-        Some(format!("({} is {}null)", self.expr(value)?, not_if(not)))
+    fn print_is_null(&mut self, value: &Expr, not: bool) -> Option<String> {
+        Some(format!("({} is {}null)", self.print_expr(value)?, not_if(not)))
     }
 
-    fn quantified(&mut self, op: BinaryOp, value: &Expr, all: bool, query: &Query) -> Option<String> {
-        let how = match (op, all) {
+    fn print_quantified(&mut self, op: BinaryOp, value: &Expr, all: bool, query: &Query) -> Option<String> {
+        let modifier = match (op, all) {
             (BinaryOp::Equal, false) => "in".to_owned(),
             (BinaryOp::NotEqual, true) => "not in".to_owned(),
-            (op, all) => format!("{} {}", operator(op), if all { "all" } else { "any" }),
+            (op, all) => format!("{} {}", operator_symbol(op), if all { "all" } else { "any" }),
         };
-        Some(format!("{} {how} ({})", self.expr(value)?, self.subquery(query)?))
+        Some(format!("{} {modifier} ({})", self.print_expr(value)?, self.print_subquery(query)?))
     }
 
-    /// A function of MySQL's own with nothing but its arguments.
-    fn native_call(&mut self, call: &Call) -> Option<String> {
+    /// Prints a call of a built-in function that has no DISTINCT, ORDER BY or OVER.
+    fn print_builtin_call(&mut self, call: &FunctionCall) -> Option<String> {
         match (call.name.as_str(), call.args.as_slice()) {
-            ("json_value", _) => self.json_value(call),
+            ("json_value", _) => self.print_json_value(call),
             ("member_of", [array, value]) => {
-                Some(format!("{} member of ({})", self.expr(value)?, self.expr(array)?))
+                Some(format!("{} member of ({})", self.print_expr(value)?, self.print_expr(array)?))
             }
             (_, args) => {
-                let args = args.iter().map(|arg| self.expr(arg)).collect::<Option<Vec<_>>>()?;
-                function_text(call, &args)
+                let args = args.iter().map(|arg| self.print_expr(arg)).collect::<Option<Vec<_>>>()?;
+                format_call(call, &args)
             }
         }
     }
 
-    fn json_value(&mut self, call: &Call) -> Option<String> {
+    fn print_json_value(&mut self, call: &FunctionCall) -> Option<String> {
         let (call, ty) = match call.args.as_slice() {
             [Expr { kind: ExprKind::Cast(inner, ty), .. }] => match &inner.kind {
-                ExprKind::Function(call) => (&**call, cast_name(ty)?),
+                ExprKind::Function(call) => (&**call, cast_type_name(ty)?),
                 _ => return None,
             },
             _ => (call, "char(512)".to_owned()),
         };
         let [document, path] = call.args.as_slice() else { return None };
-        Some(format!("json_value({}, {} returning {ty})", self.expr(document)?, self.expr(path)?))
+        Some(format!("json_value({}, {} returning {ty})", self.print_expr(document)?, self.print_expr(path)?))
     }
 }
 
-/// The texts of all with something between them; `None` if one has none.
-pub(super) fn joined<T>(
+/// Prints each item and joins the results. Returns `None` if any item cannot be printed.
+pub(super) fn try_join<T>(
     all: impl IntoIterator<Item = T>,
-    between: &str,
+    separator: &str,
     text: impl FnMut(T) -> Option<String>,
 ) -> Option<String> {
-    Some(all.into_iter().map(text).collect::<Option<Vec<_>>>()?.join(between))
+    Some(all.into_iter().map(text).collect::<Option<Vec<_>>>()?.join(separator))
 }
 
 fn not_if(not: bool) -> &'static str {
@@ -262,7 +301,7 @@ fn negated(text: String, not: bool) -> String {
     if not { format!("(not({text}))") } else { text }
 }
 
-pub(super) fn string(text: &str) -> String {
+pub(super) fn quote_string(text: &str) -> String {
     let mut quoted = "'".to_owned();
     for c in text.chars() {
         match c {
@@ -278,7 +317,7 @@ pub(super) fn string(text: &str) -> String {
     quoted + "'"
 }
 
-pub(super) fn operator(op: BinaryOp) -> &'static str {
+pub(super) fn operator_symbol(op: BinaryOp) -> &'static str {
     match op {
         BinaryOp::Or => "or",
         BinaryOp::Xor => "xor",
@@ -305,8 +344,8 @@ pub(super) fn operator(op: BinaryOp) -> &'static str {
     }
 }
 
-/// What NOT makes of a comparison.
-pub(super) fn opposite(op: BinaryOp) -> Option<BinaryOp> {
+/// Returns the comparison operator that is equivalent to the negation of `op`.
+pub(super) fn negate_comparison(op: BinaryOp) -> Option<BinaryOp> {
     Some(match op {
         BinaryOp::Equal => BinaryOp::NotEqual,
         BinaryOp::NotEqual => BinaryOp::Equal,
@@ -318,7 +357,7 @@ pub(super) fn opposite(op: BinaryOp) -> Option<BinaryOp> {
     })
 }
 
-fn temporal_name(ty: &ColumnType) -> &'static str {
+fn temporal_keyword(ty: &ColumnType) -> &'static str {
     match ty {
         ColumnType::Date => "DATE",
         ColumnType::Time(_) => "TIME",
@@ -326,7 +365,7 @@ fn temporal_name(ty: &ColumnType) -> &'static str {
     }
 }
 
-pub(super) fn cast_name(ty: &ColumnType) -> Option<String> {
+pub(super) fn cast_type_name(ty: &ColumnType) -> Option<String> {
     Some(match ty {
         ColumnType::Int { unsigned: true, .. } => "unsigned".to_owned(),
         ColumnType::Int { .. } => "signed".to_owned(),
@@ -355,8 +394,8 @@ pub(super) fn cast_name(ty: &ColumnType) -> Option<String> {
     })
 }
 
-/// A call with the texts of its arguments.
-pub(super) fn function_text(call: &Call, args: &[String]) -> Option<String> {
+/// Formats a built-in function call from its printed arguments.
+pub(super) fn format_call(call: &FunctionCall, args: &[String]) -> Option<String> {
     let unit = call.keyword.as_deref();
     Some(match (call.name.as_str(), args, unit) {
         ("extract", [value], Some(unit)) => format!("extract({} from {value})", unit.to_lowercase()),
@@ -366,9 +405,9 @@ pub(super) fn function_text(call: &Call, args: &[String]) -> Option<String> {
         ("timestampdiff", [from, to], Some(unit)) => format!("timestampdiff({unit},{from},{to})"),
         ("trim", [text], None) => format!("trim({text})"),
         ("trim", [text], Some(side)) => format!("trim({} from {text})", side.to_lowercase()),
-        ("trim", [what, text], side) => {
+        ("trim", [removed, text], side) => {
             let side = side.map_or(String::new(), |side| format!("{} ", side.to_lowercase()));
-            format!("trim({side}{what} from {text})")
+            format!("trim({side}{removed} from {text})")
         }
         ("get_format", [format], Some(kind)) => format!("get_format({kind}, {format})"),
         ("char", _, Some(_)) => format!("char({})", args.join(",")),
@@ -385,12 +424,12 @@ pub(super) fn function_text(call: &Call, args: &[String]) -> Option<String> {
         ("date", [value], _) => format!("cast({value} as date)"),
         ("time", [value], _) => format!("cast({value} as time)"),
         ("timestamp", [value], _) => format!("cast({value} as datetime)"),
-        (name, _, _) => format!("{}({})", one_name(name), args.join(",")),
+        (name, _, _) => format!("{}({})", canonical_function_name(name), args.join(",")),
     })
 }
 
-/// The name that MySQL has for a function with several.
-fn one_name(name: &str) -> &str {
+/// Maps a function synonym to the name that MySQL prints.
+fn canonical_function_name(name: &str) -> &str {
     match name {
         "ceil" => "ceiling",
         "power" => "pow",

@@ -1,9 +1,10 @@
-//! Whether a statement is allowed. This is decided during translation, so a cached plan needs no further check: GRANT and
-//! REVOKE change the catalog's version, which invalidates every plan.
+//! Privilege checks. They run during translation, so a cached plan needs no further check: GRANT and REVOKE
+//! change the catalog version, which invalidates every plan.
 //!
-//! Nothing is allowed by default. `statements` and `accounts` name what each kind of statement requires, in matches without a
-//! wildcard arm. `access` checks every table, column and function that a statement uses, directly or through views.
-//! `system_tables/privileges.txt` names what each system table requires. `compat/privileges` compares all of it with MySQL.
+//! Nothing is allowed by default. `statements` and `accounts` list what each kind of statement requires, in
+//! matches without a wildcard arm. `access` checks every table, column and function that a statement uses,
+//! directly or through views. `system_tables/privileges.txt` lists what each system table requires.
+//! `compat/privileges` compares the results with MySQL.
 
 mod access;
 mod accounts;
@@ -12,86 +13,104 @@ mod variables;
 
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{Account, Privileges, Rights, Who};
+use node_sql_catalog::accounts::{Account, AccountName, EffectivePrivileges, Privileges};
 use node_sql_catalog::plan::TableName;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use crate::binder::Binder;
 use crate::system_tables;
-pub(crate) use access::{Accesses, ColumnSource, Usage};
+pub(crate) use access::{AccessSet, ColumnSource, TableUsage};
 
 /// The account whose privileges a statement, or the query of a view, runs with.
 #[derive(Clone)]
-pub(crate) struct Actor {
-    account: Who,
-    rights: Arc<Rights>,
-    /// As errors name it: `'bob'@'localhost'`.
+pub(crate) struct Principal {
+    account: AccountName,
+    privileges: Arc<EffectivePrivileges>,
+    /// The account as it appears in error messages: `'bob'@'localhost'`.
     name: String,
 }
 
-impl Actor {
-    fn table_denied(&self, command: &str, table: &str) -> SqlError {
+impl Principal {
+    fn table_denied_error(&self, command: &str, table: &str) -> SqlError {
         SqlError::command_denied(command, &self.name, table)
     }
 
-    fn database_denied(&self, database: &str) -> SqlError {
+    fn database_denied_error(&self, database: &str) -> SqlError {
         SqlError::database_denied(&self.name, database)
     }
 
     /// Requires any one of these global privileges.
-    fn server(&self, any: Privileges) -> SqlResult<()> {
-        if self.rights.on_server().has_any(any) {
+    fn require_global(&self, any: Privileges) -> SqlResult<()> {
+        if self.privileges.global().intersects(any) {
             return Ok(());
         }
         let names: Vec<&str> = any.names().collect();
         Err(SqlError::specific_access_denied_error(names.join(" or ")))
     }
 
-    fn database(&self, privilege: Privileges, database: &str) -> SqlResult<()> {
-        let allowed = self.rights.on_database(database).has(privilege);
-        if allowed { Ok(()) } else { Err(self.database_denied(database)) }
+    fn require_on_database(&self, privilege: Privileges, database: &str) -> SqlResult<()> {
+        let allowed = self.privileges.on_database(database).contains(privilege);
+        if allowed { Ok(()) } else { Err(self.database_denied_error(database)) }
     }
 
     /// Requires some privilege on the database or on an object in it.
-    fn in_database(&self, database: &str) -> SqlResult<()> {
-        if self.rights.uses_database(database) { Ok(()) } else { Err(self.database_denied(database)) }
+    fn require_any_in_database(&self, database: &str) -> SqlResult<()> {
+        if self.privileges.can_use_database(database) {
+            Ok(())
+        } else {
+            Err(self.database_denied_error(database))
+        }
     }
 
-    fn list_tables(&self, database: &str) -> SqlResult<()> {
-        if self.rights.lists_tables(database) { Ok(()) } else { Err(self.database_denied(database)) }
+    fn require_list_tables(&self, database: &str) -> SqlResult<()> {
+        if self.privileges.can_list_tables(database) {
+            Ok(())
+        } else {
+            Err(self.database_denied_error(database))
+        }
     }
 
     /// Requires all of these privileges on the whole table.
-    fn table(&self, privileges: Privileges, name: &TableName) -> SqlResult<()> {
-        let name = defined_name(name);
-        self.refuse_missing(privileges, self.rights.on_table(&name.database, &name.table), &name.table)
+    fn require_on_table(&self, privileges: Privileges, name: &TableName) -> SqlResult<()> {
+        let name = canonical_table_name(name);
+        self.require_granted(privileges, self.privileges.on_table(&name.database, &name.table), &name.table)
     }
 
     /// Requires each of these privileges on the table or on at least one of its columns.
-    fn some_column(&self, privileges: Privileges, name: &TableName) -> SqlResult<()> {
-        let name = defined_name(name);
-        self.refuse_missing(privileges, self.rights.on_some_column(&name.database, &name.table), &name.table)
+    fn require_on_any_column(&self, privileges: Privileges, name: &TableName) -> SqlResult<()> {
+        let name = canonical_table_name(name);
+        self.require_granted(
+            privileges,
+            self.privileges.on_any_column(&name.database, &name.table),
+            &name.table,
+        )
     }
 
-    fn refuse_missing(&self, required: Privileges, granted: Privileges, table: &str) -> SqlResult<()> {
-        if granted.has(required) {
+    fn require_granted(&self, required: Privileges, granted: Privileges, table: &str) -> SqlResult<()> {
+        if granted.contains(required) {
             return Ok(());
         }
         let missing: Vec<&str> = required.without(granted).names().collect();
-        Err(self.table_denied(&missing.join(", "), table))
+        Err(self.table_denied_error(&missing.join(", "), table))
     }
 
     /// SHOW COLUMNS, SHOW INDEX and CHECK TABLE require SELECT on the database, or any grant on the table itself.
-    fn inspect(&self, name: &TableName) -> SqlResult<()> {
-        let TableName { database, table } = &defined_name(name);
+    fn require_inspect_table(&self, name: &TableName) -> SqlResult<()> {
+        let TableName { database, table } = &canonical_table_name(name);
         let allowed = system_tables::is_public(database, table)
-            || self.rights.on_database(database).has(Privileges::SELECT)
-            || self.rights.has_table_grant(database, table);
-        if allowed { Ok(()) } else { Err(self.table_denied("SELECT", table)) }
+            || self.privileges.on_database(database).contains(Privileges::SELECT)
+            || self.privileges.has_table_grant(database, table);
+        if allowed { Ok(()) } else { Err(self.table_denied_error("SELECT", table)) }
     }
 
-    fn routine(&self, privilege: Privileges, database: &str, name: &str, function: bool) -> SqlResult<()> {
-        if self.rights.on_routine(database, name, function).has(privilege) {
+    fn require_on_routine(
+        &self,
+        privilege: Privileges,
+        database: &str,
+        name: &str,
+        function: bool,
+    ) -> SqlResult<()> {
+        if self.privileges.on_routine(database, name, function).contains(privilege) {
             return Ok(());
         }
         let command = match privilege {
@@ -103,60 +122,63 @@ impl Actor {
     }
 }
 
-/// System tables are found in any letter case, but grants apply to the name that they are defined with.
-fn defined_name(name: &TableName) -> TableName {
+/// Returns the name under which a table's grants are stored. This differs for system tables, whose lookup is
+/// case-insensitive.
+fn canonical_table_name(name: &TableName) -> TableName {
     system_tables::table(&name.database, &name.table)
-        .map_or_else(|| name.clone(), |table| TableName::of(&table))
+        .map_or_else(|| name.clone(), |table| TableName::from_table(&table))
 }
 
 impl Binder<'_> {
-    /// The session's account, or the definer of the program or view that is being translated.
-    fn actor(&self) -> SqlResult<Actor> {
+    /// Returns the session's account, or the definer of the stored program or view being translated.
+    fn current_principal(&self) -> SqlResult<Principal> {
         if let Some(definer) = &self.definer {
-            return self.definer_actor(definer);
+            return self.definer_principal(definer);
         }
         let session = self.ctx.session;
-        let rights = self.ctx.catalog.rights(&session.account, &session.roles)?;
-        Ok(Actor { account: session.account.clone(), rights, name: session.who() })
+        let privileges = self.ctx.catalog.effective_privileges(&session.account, &session.roles)?;
+        Ok(Principal { account: session.account.clone(), privileges, name: session.account_for_errors() })
     }
 
-    /// A definer has its default roles.
-    fn definer_actor(&self, definer: &Who) -> SqlResult<Actor> {
+    /// Returns a definer as a principal, with its default roles active.
+    fn definer_principal(&self, definer: &AccountName) -> SqlResult<Principal> {
         let accounts = self.ctx.catalog.accounts()?;
         let Some(Account { default_roles, .. }) = accounts.get(definer) else {
             return Err(SqlError::unknown_definer(definer.grantee()));
         };
-        let rights = self.ctx.catalog.rights(definer, default_roles)?;
-        Ok(Actor { account: definer.clone(), rights, name: definer.grantee() })
+        let privileges = self.ctx.catalog.effective_privileges(definer, default_roles)?;
+        Ok(Principal { account: definer.clone(), privileges, name: definer.grantee() })
     }
 
-    /// Refuses a table on which the account has no privilege, before any other error reveals its columns or its absence.
-    pub(crate) fn refuse_hidden_table(&self, command: &str, database: &str, table: &str) -> SqlResult<()> {
+    /// Rejects a table on which the account has no privilege, before another error can reveal its columns or
+    /// whether it exists.
+    pub(crate) fn check_table_visible(&self, command: &str, database: &str, table: &str) -> SqlResult<()> {
         if self.view_depth > 0 || self.accesses.is_muted() || self.is_temporary(database, table) {
             return Ok(());
         }
-        let actor = self.actor()?;
-        if actor.rights.is_all() || system_tables::is_public(database, table) {
+        let principal = self.current_principal()?;
+        if principal.privileges.is_superuser() || system_tables::is_public(database, table) {
             return Ok(());
         }
-        let name = defined_name(&TableName { database: database.to_owned(), table: table.to_owned() });
-        match actor.rights.sees_table(&name.database, &name.table) {
+        let name =
+            canonical_table_name(&TableName { database: database.to_owned(), table: table.to_owned() });
+        match principal.privileges.can_see_table(&name.database, &name.table) {
             true => Ok(()),
-            false => Err(actor.table_denied(command, table)),
+            false => Err(principal.table_denied_error(command, table)),
         }
     }
 
-    /// The same for a stored function, whether or not it exists.
-    pub(crate) fn refuse_hidden_function(&self, database: &str, name: &str) -> SqlResult<()> {
+    /// Requires EXECUTE on a stored function, before another error can reveal whether it exists.
+    pub(crate) fn check_function_visible(&self, database: &str, name: &str) -> SqlResult<()> {
         match self.view_depth > 0 || self.accesses.is_muted() {
             true => Ok(()),
-            false => self.actor()?.routine(Privileges::EXECUTE, database, name, true),
+            false => self.current_principal()?.require_on_routine(Privileges::EXECUTE, database, name, true),
         }
     }
 
-    /// A session needs no privilege on its own temporary tables.
+    /// Returns whether the table is one of the session's temporary tables, which need no privileges.
     fn is_temporary(&self, database: &str, table: &str) -> bool {
-        let own = &self.ctx.session.temporary;
+        let own = &self.ctx.session.temporary_tables;
         !own.is_empty()
             && own.contains_key(&(database.to_owned(), table.to_owned()))
             && system_tables::table(database, table).is_none()

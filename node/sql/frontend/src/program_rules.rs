@@ -1,34 +1,34 @@
-//! What a stored program may not do: MySQL says so when the program is made.
+//! Restrictions on stored programs, which MySQL enforces when a program is created.
 
-use node_sql_catalog::catalog::{Event, TableDef, Trigger};
+use node_sql_catalog::catalog::{TableDef, Trigger, TriggerEvent};
 use node_sql_catalog::plan::{self, Ddl, Transaction};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::ast::{SetPart, Statement};
-use super::lexer::{LexMode, Tok, Token, tokens};
+use super::ast::{SetAssignment, Statement};
+use super::lexer::{LexMode, Token, TokenKind, tokenize};
 
-/// What a program is the body of.
+/// The kind of stored program that a body belongs to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProgramKind {
     Procedure,
     Function,
     Trigger,
-    /// A statement of programs that stands alone.
+    /// A program statement, such as SIGNAL, that is run outside any stored program.
     #[default]
     Statement,
 }
 
-/// Labels in reach, and whether each is a loop's.
+/// The labels in scope, and whether each one labels a loop.
 #[derive(Default)]
-pub(super) struct Labels(Vec<(String, bool)>);
+pub(super) struct LabelStack(Vec<(String, bool)>);
 
-impl Labels {
-    pub(super) fn enter(&mut self, label: Option<&String>, of_loop: bool) -> SqlResult<()> {
+impl LabelStack {
+    pub(super) fn enter(&mut self, label: Option<&String>, is_loop: bool) -> SqlResult<()> {
         let Some(label) = label else { return Ok(()) };
         if self.0.iter().any(|(other, _)| other == label) {
             return Err(SqlError::sp_label_redefine(label));
         }
-        self.0.push((label.clone(), of_loop));
+        self.0.push((label.clone(), is_loop));
         Ok(())
     }
     pub(super) fn leave(&mut self, label: Option<&String>) {
@@ -36,17 +36,17 @@ impl Labels {
             self.0.pop();
         }
     }
-    /// The label of LEAVE or ITERATE.
-    pub(super) fn check(&self, word: &str, label: &str) -> SqlResult<()> {
-        match self.0.iter().any(|(other, of_loop)| other == label && (word == "LEAVE" || *of_loop)) {
+    /// Checks that the label of LEAVE or ITERATE is in scope. ITERATE requires a loop.
+    pub(super) fn check_jump_target(&self, word: &str, label: &str) -> SqlResult<()> {
+        match self.0.iter().any(|(other, is_loop)| other == label && (word == "LEAVE" || *is_loop)) {
             true => Ok(()),
             false => Err(SqlError::sp_lilabel_mismatch(word, label)),
         }
     }
 }
 
-/// One thing of a kind has one name in a block, or a routine.
-pub(super) fn declared_once<'n>(
+/// Fails with `code` if a variable, parameter, cursor or condition is declared twice in the same scope.
+pub(super) fn check_unique_declaration<'n>(
     code: u16,
     kind: &str,
     name: &str,
@@ -58,26 +58,30 @@ pub(super) fn declared_once<'n>(
     }
 }
 
-/// What a trigger says of the rows that it has: an INSERT has no old one, a DELETE no new one, and only a trigger before the
-/// event changes the new one.
-pub(super) fn check_trigger_rows(trigger: &Trigger, sql_mode: &str, table: &TableDef) -> SqlResult<()> {
+/// Checks a trigger's use of OLD and NEW: an INSERT trigger has no OLD row, a DELETE trigger has no NEW row,
+/// and only a BEFORE trigger may assign to NEW.
+pub(super) fn check_trigger_row_references(
+    trigger: &Trigger,
+    sql_mode: &str,
+    table: &TableDef,
+) -> SqlResult<()> {
     let (missing, event) = match trigger.event {
-        Event::Insert => ("OLD", "INSERT"),
-        Event::Update => ("", ""),
-        Event::Delete => ("NEW", "DELETE"),
+        TriggerEvent::Insert => ("OLD", "INSERT"),
+        TriggerEvent::Update => ("", ""),
+        TriggerEvent::Delete => ("NEW", "DELETE"),
     };
-    let all = tokens(&trigger.body, LexMode::of(sql_mode))?;
+    let all = tokenize(&trigger.body, LexMode::from_sql_mode(sql_mode))?;
     let word = |at: usize| match all.get(at).map(|token| &token.tok) {
-        Some(Tok::Word(word)) => word.to_ascii_uppercase(),
+        Some(TokenKind::Word(word)) => word.to_ascii_uppercase(),
         _ => String::new(),
     };
-    let is_op = |at: usize, ops: &[&str]| matches!(all.get(at), Some(Token { tok: Tok::Op(op), .. }) if ops.contains(op));
-    // Within `SET a = 1, b = 2`.
-    let mut sets = false;
+    let is_op = |at: usize, ops: &[&str]| matches!(all.get(at), Some(Token { tok: TokenKind::Op(op), .. }) if ops.contains(op));
+    // Whether the scan is inside a statement such as `SET a = 1, b = 2`.
+    let mut in_set = false;
     for at in 0..all.len() {
         let begins =
             at == 0 || is_op(at - 1, &[";"]) || ["BEGIN", "THEN", "ELSE", "DO"].contains(&&*word(at - 1));
-        sets = begins && word(at) == "SET" || sets && !is_op(at, &[";"]);
+        in_set = begins && word(at) == "SET" || in_set && !is_op(at, &[";"]);
         let row = word(at);
         if !matches!(row.as_str(), "OLD" | "NEW") || !is_op(at + 1, &["."]) || at > 0 && is_op(at - 1, &["."])
         {
@@ -86,24 +90,30 @@ pub(super) fn check_trigger_rows(trigger: &Trigger, sql_mode: &str, table: &Tabl
         if row == missing {
             return Err(SqlError::trg_no_such_row_in_trg(&row, event));
         }
-        if let Some(Tok::Word(column) | Tok::Quoted(column)) = all.get(at + 2).map(|token| &token.tok)
+        if let Some(TokenKind::Word(column) | TokenKind::Quoted(column)) =
+            all.get(at + 2).map(|token| &token.tok)
             && table.column(column).is_none()
         {
             return Err(SqlError::unknown_column(column, &row));
         }
-        let target = sets && (is_op(at - 1, &[","]) || word(at - 1) == "SET") && is_op(at + 3, &["=", ":="]);
+        let target =
+            in_set && (is_op(at - 1, &[","]) || word(at - 1) == "SET") && is_op(at + 3, &["=", ":="]);
         if target && (row == "OLD" || !trigger.before) {
-            let of = if row == "OLD" { "" } else { "after " };
-            return Err(SqlError::trg_cant_change_row(&row, of));
+            let timing = if row == "OLD" { "" } else { "after " };
+            return Err(SqlError::trg_cant_change_row(&row, timing));
         }
     }
     Ok(())
 }
 
-/// Whether a program of the kind may have the statement, which begins with `word`.
-pub(super) fn check_statement(kind: ProgramKind, word: &str, statement: &Statement) -> SqlResult<()> {
+/// Checks that this kind of program may contain the statement, whose first keyword is `word`.
+pub(super) fn check_allowed_in_program(
+    kind: ProgramKind,
+    word: &str,
+    statement: &Statement,
+) -> SqlResult<()> {
     let routine = |function: bool| if function { "FUNCTION" } else { "PROCEDURE" };
-    if let Statement::Ready(ready) = statement
+    if let Statement::Preplanned(ready) = statement
         && let plan::Statement::Ddl(Ddl::DropRoutine { function, .. } | Ddl::AlterRoutine { function, .. }) =
             **ready
     {
@@ -117,17 +127,21 @@ pub(super) fn check_statement(kind: ProgramKind, word: &str, statement: &Stateme
         Statement::Event { event, .. } if event.body.is_some() => Err(SqlError::event_recursion_forbidden()),
         _ if word == "LOAD" => Err(SqlError::sp_badstatement("LOAD DATA")),
         _ if matches!(word, "USE" | "LOCK" | "UNLOCK" | "CHECK") => Err(SqlError::sp_badstatement(word)),
-        _ if kind == ProgramKind::Function => check_within("function", word, statement),
-        _ if kind == ProgramKind::Trigger => check_within("trigger", word, statement),
+        _ if kind == ProgramKind::Function => {
+            check_allowed_in_function_or_trigger("function", word, statement)
+        }
+        _ if kind == ProgramKind::Trigger => check_allowed_in_function_or_trigger("trigger", word, statement),
         _ => Ok(()),
     }
 }
 
-/// Functions and triggers are a part of a statement.
-fn check_within(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> {
-    let not_allowed = |what: &str| Err(SqlError::not_within(what));
+/// Rejects statements that return a result set, commit or use dynamic SQL, because functions and triggers run
+/// inside another statement.
+fn check_allowed_in_function_or_trigger(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> {
+    let not_allowed = |construct: &str| Err(SqlError::not_allowed_in_function_or_trigger(construct));
     let results = || Err(SqlError::sp_no_retset(kind));
-    let autocommit = |part: &SetPart| matches!(part, SetPart::System(_, name, _) if name == "autocommit");
+    let autocommit =
+        |part: &SetAssignment| matches!(part, SetAssignment::System(_, name, _) if name == "autocommit");
     match statement {
         _ if matches!(word, "FLUSH" | "RESET") => not_allowed(word),
         _ if word == "CHECKSUM" => results(),
@@ -147,7 +161,7 @@ fn check_within(kind: &str, word: &str, statement: &Statement) -> SqlResult<()> 
         | Statement::CreateView(_)
         | Statement::ChangeIndex(..)
         | Statement::AlterTable(..) => Err(SqlError::commit_not_allowed_in_sf_or_trg()),
-        Statement::Ready(ready) => match &**ready {
+        Statement::Preplanned(ready) => match &**ready {
             plan::Statement::Ddl(Ddl::DropTable { temporary: true, .. }) => Ok(()),
             plan::Statement::Execute { .. } | plan::Statement::Deallocate(_) => not_allowed("Dynamic SQL"),
             plan::Statement::Transaction(

@@ -1,4 +1,4 @@
-//! Names in reach of an expression.
+//! Name resolution scopes: the tables, columns and aliases that an expression can reference.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,53 +9,53 @@ use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, ColumnType, flags};
 
 use super::ast::{Expr, Window};
-use super::select::Depends;
-use super::sql::{Sql, quote, sql};
-use super::typed::{Node, Typed, coercibility_of};
-use super::typing::text_length;
+use super::select::ColumnDependencies;
+use super::sql::{Sql, quote_identifier, sql};
+use super::type_rules::max_char_length;
+use super::typed_expr::{TypedExpr, TypedNode, column_coercibility};
 
-/// A stored table whose rows are changed through a table in reach: that one itself, or one that a view shows.
+/// A stored table that can be modified through a table in scope: the table itself, or one that underlies a
+/// view.
 #[derive(Clone, Debug)]
-pub(crate) struct Base {
+pub(crate) struct BaseTable {
     pub table: Arc<TableDef>,
-    /// The key of its row.
+    /// The SQL of the current row's key.
     pub(crate) key: Sql,
 }
 
-/// What the SQL of a column in reach is.
+/// Where the SQL of a column in scope comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// A column of a stored table as it is.
+pub(crate) enum ColumnOrigin {
+    /// A direct reference to a stored table's column.
     Stored,
-    /// A column of a derived table as it is.
+    /// A direct reference to a derived table's column.
     Derived,
-    /// Anything else.
+    /// Any other expression.
     Computed,
 }
 
-/// A column in reach.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeColumn {
     pub(crate) name: String,
     pub(crate) ty: ColumnType,
     pub(crate) nullable: bool,
     pub(crate) sql: Sql,
-    pub(crate) source: Source,
-    /// `*` does not show it.
+    pub(crate) source: ColumnOrigin,
+    /// Whether the column is omitted from `*`.
     pub(crate) invisible: bool,
     pub(crate) coercibility: Coercibility,
     /// See [`ColumnMeta::stored_type`].
     pub(crate) stored_type: Option<ColumnType>,
     /// See [`ColumnMeta::length`].
     pub(crate) length: Option<u32>,
-    /// Of a view's column that is a table's as it is: the flags that clients are told of that.
+    /// For a view column that maps directly to a table column: the protocol flags of that column.
     pub(crate) origin_flags: Option<u16>,
-    /// Which of the table's bases has it, and its ordinal there.
+    /// The index of the column's base table in `bases`, and its ordinal in that table.
     pub(crate) base: Option<(usize, usize)>,
 }
 
 impl ScopeColumn {
-    pub(crate) fn new(name: &str, ty: ColumnType, sql: Sql, source: Source) -> Self {
+    pub(crate) fn new(name: &str, ty: ColumnType, sql: Sql, source: ColumnOrigin) -> Self {
         Self {
             name: name.to_owned(),
             ty,
@@ -72,63 +72,63 @@ impl ScopeColumn {
     }
 }
 
-/// A column of a scope: its table there, and its place in that.
-pub(crate) type Place = (usize, usize);
+/// Identifies a column in a scope as `(table index, column index)`.
+pub(crate) type ColumnRef = (usize, usize);
 
-/// A column that a clause of a grouped query names outside of aggregates.
+/// A reference to a column outside any aggregate, recorded for the GROUP BY checks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seen {
-    pub(crate) column: Place,
-    /// The clause, and the number of the expression in it.
+pub(crate) struct ColumnUse {
+    pub(crate) column: ColumnRef,
+    /// The clause that contains the reference. `item_number` is the position of the expression in that
+    /// clause.
     pub(crate) clause: &'static str,
-    pub(crate) number: usize,
-    /// In a subquery there.
-    pub(crate) within: bool,
+    pub(crate) item_number: usize,
+    /// Whether the reference is inside a subquery of that clause.
+    pub(crate) in_subquery: bool,
 }
 
-/// A table in reach.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ScopeTable {
-    /// Its alias or name.
+    /// The table's alias, or its name if it has none.
     pub(crate) alias: String,
-    /// Its database, if it was named without alias.
+    /// The table's database, unless the table has an alias.
     pub(crate) database: Option<String>,
-    /// Its alias in SQLite's SQL.
+    /// The table's alias in the generated SQLite SQL.
     pub(crate) sql: String,
-    /// What is changed through it.
-    pub(crate) bases: Vec<Base>,
-    /// The view that it is, if the statement changes it.
+    /// The stored tables that DML on this table modifies.
+    pub(crate) bases: Vec<BaseTable>,
+    /// The view's definition, if this is a view that the statement modifies.
     pub(crate) view: Option<Arc<TableDef>>,
-    /// Views whose CHECK OPTION holds for what is written through it.
-    pub(crate) checked: Vec<Arc<TableDef>>,
+    /// The views whose CHECK OPTION applies to rows written through this table.
+    pub(crate) check_option_views: Vec<Arc<TableDef>>,
     pub(crate) columns: Vec<ScopeColumn>,
     pub table: Option<Arc<TableDef>>,
-    /// The common table expression that it is, by its name in SQLite's SQL.
-    pub(crate) named_query: Option<String>,
-    /// The names of its columns are shown as they are defined, not as they are written.
-    pub(crate) defined_names: bool,
-    /// Those of its partitions that are named.
+    /// For a common table expression: its name in the generated SQL.
+    pub(crate) cte_name: Option<String>,
+    /// Whether result columns use the declared column names instead of the spelling in the query.
+    pub(crate) uses_declared_names: bool,
+    /// The partitions listed in the PARTITION clause.
     pub(crate) partitions: Vec<String>,
-    /// Database and name of a table or view, for which there are rights.
+    /// The database and name of the table or view, for privilege checks.
     pub(crate) source: Option<(String, String)>,
-    /// Of a derived table or view: which of its columns have one value wherever others have.
-    pub(crate) depends: Depends,
+    /// For a derived table or view: the functional dependencies among its columns.
+    pub(crate) dependencies: ColumnDependencies,
 }
 
 impl ScopeTable {
-    /// A stored table.
+    /// Creates the scope entry for a stored table.
     pub(crate) fn stored(table: &Arc<TableDef>, alias: &str, sql: &str, named_database: bool) -> Self {
         let columns = table.columns.iter().enumerate().map(|(ordinal, column)| ScopeColumn {
             nullable: column.nullable,
             invisible: column.invisible,
-            // Those that are computed have another character set in MySQL.
+            // Columns of system tables have a different character set in MySQL, so make them coercible.
             coercibility: if table.id == 0 { Coercibility::Sysconst } else { Coercibility::Implicit },
             base: (table.id != 0).then_some((0, ordinal)),
             ..ScopeColumn::new(
                 &column.name,
                 column.ty.clone(),
-                sql!("{}.{}", sql, quote(&column.name)),
-                Source::Stored,
+                sql!("{}.{}", sql, quote_identifier(&column.name)),
+                ColumnOrigin::Stored,
             )
         });
         Self {
@@ -137,33 +137,36 @@ impl ScopeTable {
             sql: sql.to_owned(),
             bases: match table.id {
                 0 => Vec::new(),
-                _ => vec![Base { table: table.clone(), key: sql!("{}._k", sql) }],
+                _ => vec![BaseTable { table: table.clone(), key: sql!("{}._k", sql) }],
             },
             columns: columns.collect(),
             table: Some(table.clone()),
-            defined_names: crate::system_tables::is_view(table),
+            uses_declared_names: crate::system_tables::is_view(table),
             source: Some((table.database.clone(), table.name.clone())),
             ..Self::default()
         }
     }
-    /// A column as an expression.
-    pub(crate) fn column(&self, ordinal: usize) -> Typed {
+    /// Returns a column as a typed expression.
+    pub(crate) fn column(&self, ordinal: usize) -> TypedExpr {
         let column = &self.columns[ordinal];
         let sql = column.sql.clone();
         let node = match (&self.table, column.source) {
-            (Some(table), Source::Stored) => Node::Stored(sql, Box::new(self.meta(table, ordinal))),
-            (_, Source::Computed) => Node::Computed(sql),
-            _ => Node::Derived(sql),
+            (Some(table), ColumnOrigin::Stored) => {
+                TypedNode::TableColumn(sql, Box::new(self.column_metadata(table, ordinal)))
+            }
+            (_, ColumnOrigin::Computed) => TypedNode::Computed(sql),
+            _ => TypedNode::DerivedColumn(sql),
         };
-        Typed {
+        TypedExpr {
             nullable: column.nullable,
-            length: column.length.or_else(|| column.stored_type.as_ref().map(text_length)),
+            length: column.length.or_else(|| column.stored_type.as_ref().map(max_char_length)),
             stored_type: column.stored_type.clone(),
-            ..Typed::of(node, column.ty.clone()).with_coercibility(column.coercibility)
+            ..TypedExpr::from_node(node, column.ty.clone()).with_coercibility(column.coercibility)
         }
     }
-    /// Tells the client where a column of a derived table or view is from: by a view's keys it edits rows.
-    pub(crate) fn name_origin(&self, ordinal: usize, meta: &mut ColumnMeta) {
+    /// Sets the origin of a derived table's or view's column in the result metadata. Clients use a view's key
+    /// flags to edit its rows.
+    pub(crate) fn set_origin_metadata(&self, ordinal: usize, meta: &mut ColumnMeta) {
         let column = &self.columns[ordinal];
         if !meta.table.is_empty() {
             return;
@@ -175,152 +178,163 @@ impl ScopeTable {
             meta.flags = own & !flags::NOT_NULL | meta.flags & flags::NOT_NULL;
         }
     }
-    /// What the client is told of a column of a stored table.
-    fn meta(&self, table: &TableDef, ordinal: usize) -> ColumnMeta {
+    /// Returns the result metadata of a stored table's column.
+    fn column_metadata(&self, table: &TableDef, ordinal: usize) -> ColumnMeta {
         let column = &self.columns[ordinal];
-        let shown = crate::system_tables::shown_type(table, ordinal);
+        let result_type = crate::system_tables::result_type_override(table, ordinal);
         ColumnMeta {
-            // Of a view: a query that puts its rows into a table has them as they are defined.
-            stored_type: shown
-                .filter(|ty| self.defined_names && **ty != ColumnType::Null)
+            // When a system view's rows are materialized, the column has its declared type.
+            stored_type: result_type
+                .filter(|ty| self.uses_declared_names && **ty != ColumnType::Null)
                 .map(|_| column.ty.clone()),
             org_name: column.name.clone(),
             table: self.alias.clone(),
             org_table: table.name.clone(),
             database: table.database.clone(),
             flags: table.column_flags(ordinal),
-            ..ColumnMeta::expression(column.name.clone(), shown.unwrap_or(&column.ty).clone())
+            ..ColumnMeta::expression(column.name.clone(), result_type.unwrap_or(&column.ty).clone())
         }
     }
-    /// A derived table whose columns are `c0`, `c1`, … in SQLite's SQL.
+    /// Creates the scope entry for a derived table, whose columns are `c0`, `c1`, … in the generated SQL.
     pub(crate) fn derived(alias: &str, sql: &str, metas: &[ColumnMeta]) -> Self {
         let columns = metas.iter().enumerate().map(|(n, meta)| ScopeColumn {
             nullable: meta.flags & flags::NOT_NULL == 0,
-            coercibility: coercibility_of(meta),
+            coercibility: column_coercibility(meta),
             stored_type: meta.stored_type.clone(),
-            // Of others a table's column says it.
+            // For other types, the length follows from the column type.
             length: meta.length.filter(|_| meta.stored_type == Some(ColumnType::INT)),
-            ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), Source::Derived)
+            ..ScopeColumn::new(&meta.name, meta.ty.clone(), sql!("{}.c{}", sql, n), ColumnOrigin::Derived)
         });
         Self { alias: alias.to_owned(), sql: sql.to_owned(), columns: columns.collect(), ..Self::default() }
     }
 }
 
-/// How names of select items are found.
+/// Whether, and with what priority, select-list aliases are used in name resolution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum AliasUse {
-    /// Not at all (select items, WHERE, ON).
+pub(crate) enum AliasLookup {
+    /// Aliases are not visible (select list, WHERE, ON).
     #[default]
     No,
-    /// After the columns of the tables (GROUP BY).
+    /// Table columns take precedence over aliases (GROUP BY).
     AfterColumns,
-    /// Before them (HAVING, ORDER BY).
+    /// Aliases take precedence over table columns (HAVING, ORDER BY).
     BeforeColumns,
 }
 
-/// What one SELECT can see.
+/// The names that one SELECT can reference, and the state of binding it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     pub tables: Vec<ScopeTable>,
-    /// The columns that `*` gives and that have names without a table's, as `(table, column)`: of those that USING and
-    /// NATURAL join there is one.
-    pub(crate) shown: Vec<Place>,
+    /// The columns that `*` expands to and that unqualified names resolve to. A pair joined by USING or
+    /// NATURAL appears once.
+    pub(crate) visible_columns: Vec<ColumnRef>,
     pub(crate) aliases: Vec<(String, Expr)>,
-    /// The names of all items of the list, also of those that have not been read yet.
-    pub(crate) ahead: Vec<String>,
-    pub(crate) alias_use: AliasUse,
-    /// MySQL's name of the clause, for errors.
-    pub(crate) place: &'static str,
-    /// Places in `tables` of what the statement changes: it is read for update.
-    pub(crate) changed: Vec<usize>,
-    /// The same for all of them.
-    pub(crate) changes_all: bool,
-    /// `UPDATE` or `DELETE`, if these tables are what it names.
+    /// The aliases of all select items, including those that have not been bound yet.
+    pub(crate) all_aliases: Vec<String>,
+    pub(crate) alias_lookup: AliasLookup,
+    /// MySQL's name for the clause being bound, as used in error messages.
+    pub(crate) clause: &'static str,
+    /// The indexes in `tables` of the tables that the statement modifies, which are read for update.
+    pub(crate) targets: Vec<usize>,
+    /// Whether every table is treated as a target of the statement.
+    pub(crate) all_are_targets: bool,
+    /// `UPDATE` or `DELETE`, if this is the top-level scope of such a statement.
     pub(crate) statement: &'static str,
-    /// How many tables, and shown columns, the ON that is being read cannot name: those before its own join.
-    pub(crate) beyond: (usize, usize),
-    /// It has aggregates.
-    pub(crate) aggregates: bool,
-    /// The number of the expression that is being translated, in its clause.
-    pub(crate) number: usize,
-    pub(crate) seen: Vec<Seen>,
-    /// GROUP BY has these, beside columns.
-    pub(crate) grouped: Vec<Sql>,
-    /// Columns with several values in a group, of which the first is shown.
-    pub(crate) arbitrary: Vec<Place>,
-    /// Those of WINDOW.
+    /// The number of leading tables and visible columns that the current ON clause cannot reference, because
+    /// they precede its join.
+    pub(crate) hidden_prefix: (usize, usize),
+    pub(crate) has_aggregates: bool,
+    /// The position, within its clause, of the expression being bound.
+    pub(crate) item_number: usize,
+    pub(crate) column_uses: Vec<ColumnUse>,
+    /// The GROUP BY terms that are not plain columns.
+    pub(crate) group_expressions: Vec<Sql>,
+    /// Columns that can have several values in a group. The first row's value is returned.
+    pub(crate) nondeterministic_columns: Vec<ColumnRef>,
+    /// The windows defined in the WINDOW clause.
     pub(crate) windows: Vec<(String, Window)>,
-    /// The clause of a window that is being read, for errors.
+    /// The name of the window clause being bound, for error messages.
     pub(crate) window_clause: Option<&'static str>,
 }
 
 impl Scope {
     pub(crate) fn new() -> Self {
-        Self { place: "field list", ..Self::default() }
+        Self { clause: "field list", ..Self::default() }
     }
 
-    /// One more table.
     pub(crate) fn push(&mut self, table: ScopeTable) {
         let at = self.tables.len();
-        self.shown.extend((0..table.columns.len()).map(|column| (at, column)));
+        self.visible_columns.extend((0..table.columns.len()).map(|column| (at, column)));
         self.tables.push(table);
     }
 
-    /// A column is named: in a clause whose values are a group's, it must have one there.
-    pub(crate) fn see(&mut self, column: Place, within: bool) {
-        if matches!(self.place, "field list" | "having clause" | "order clause") {
-            self.seen.push(Seen { column, clause: self.place, number: self.number, within });
+    /// Records a column reference in a clause that is evaluated once for each group.
+    pub(crate) fn record_column_use(&mut self, column: ColumnRef, in_subquery: bool) {
+        if matches!(self.clause, "field list" | "having clause" | "order clause") {
+            self.column_uses.push(ColumnUse {
+                column,
+                clause: self.clause,
+                item_number: self.item_number,
+                in_subquery,
+            });
         }
     }
 
-    /// What `*` or `table.*` shows.
-    pub(crate) fn shown_by(&self, qualifier: &[String]) -> Vec<Place> {
+    /// Returns the columns that `*` or `table.*` expands to.
+    pub(crate) fn expand_star(&self, qualifier: &[String]) -> Vec<ColumnRef> {
         let tables = self.tables.iter().enumerate().filter(|(_, table)| table_matches(table, qualifier));
-        let places: Vec<Place> = match qualifier {
-            [] => self.shown.clone(),
+        let column_refs: Vec<ColumnRef> = match qualifier {
+            [] => self.visible_columns.clone(),
             _ => tables.flat_map(|(t, table)| (0..table.columns.len()).map(move |c| (t, c))).collect(),
         };
-        places.into_iter().filter(|(table, column)| !self.tables[*table].columns[*column].invisible).collect()
+        column_refs
+            .into_iter()
+            .filter(|(table, column)| !self.tables[*table].columns[*column].invisible)
+            .collect()
     }
 
-    /// The name of a column.
-    pub(crate) fn name_of(&self, (table, column): (usize, usize)) -> &str {
+    pub(crate) fn column_name(&self, (table, column): (usize, usize)) -> &str {
         &self.tables[table].columns[column].name
     }
 
-    /// The place of a column, `(table, column)`.
+    /// Resolves a column name in this scope. Fails if it is ambiguous.
     pub(crate) fn find_column(&self, qualifier: &[String], name: &str) -> SqlResult<Option<(usize, usize)>> {
         if qualifier.is_empty() {
-            return self.find_shown(self.beyond.1..self.shown.len(), name);
+            return self.find_unqualified_column(self.hidden_prefix.1..self.visible_columns.len(), name);
         }
         let mut found = None;
-        let reached = self.tables.iter().enumerate().skip(self.beyond.0);
-        for (at, table) in reached.filter(|(_, t)| table_matches(t, qualifier)) {
+        let candidates = self.tables.iter().enumerate().skip(self.hidden_prefix.0);
+        for (at, table) in candidates.filter(|(_, t)| table_matches(t, qualifier)) {
             let Some(column) = table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name)) else {
                 continue;
             };
             if found.replace((at, column)).is_some() {
-                return Err(SqlError::ambiguous_column(full_name(qualifier, name), self.place));
+                return Err(SqlError::ambiguous_column(qualified_name(qualifier, name), self.clause));
             }
         }
         Ok(found)
     }
 
-    /// The same for a name without a table's, among some of the columns that are shown.
-    pub(crate) fn find_shown(&self, among: Range<usize>, name: &str) -> SqlResult<Option<(usize, usize)>> {
-        let mut found =
-            self.shown[among].iter().filter(|place| self.name_of(**place).eq_ignore_ascii_case(name));
+    /// Resolves an unqualified column name within a range of the visible columns.
+    pub(crate) fn find_unqualified_column(
+        &self,
+        range: Range<usize>,
+        name: &str,
+    ) -> SqlResult<Option<(usize, usize)>> {
+        let mut found = self.visible_columns[range]
+            .iter()
+            .filter(|column_ref| self.column_name(**column_ref).eq_ignore_ascii_case(name));
         match (found.next(), found.next()) {
-            (Some(_), Some(_)) => Err(SqlError::ambiguous_column(name, self.place)),
+            (Some(_), Some(_)) => Err(SqlError::ambiguous_column(name, self.clause)),
             (only, _) => Ok(only.copied()),
         }
     }
 }
 
-/// True if the qualifier of a column means this table.
+/// Returns whether a column's qualifier refers to this table.
 pub(crate) fn table_matches(table: &ScopeTable, qualifier: &[String]) -> bool {
-    let computed = table.table.as_ref().is_some_and(|t| t.id == 0);
-    let same = |a: &str, b: &str| if computed { a.eq_ignore_ascii_case(b) } else { a == b };
+    let is_system_table = table.table.as_ref().is_some_and(|t| t.id == 0);
+    let same = |a: &str, b: &str| if is_system_table { a.eq_ignore_ascii_case(b) } else { a == b };
     match qualifier {
         [] => true,
         [name] => same(&table.alias, name),
@@ -332,7 +346,7 @@ pub(crate) fn table_matches(table: &ScopeTable, qualifier: &[String]) -> bool {
     }
 }
 
-/// A column's name as it is written.
-pub(crate) fn full_name(qualifier: &[String], name: &str) -> String {
+/// Joins a qualifier and a column name with dots.
+pub(crate) fn qualified_name(qualifier: &[String], name: &str) -> String {
     qualifier.iter().map(|part| format!("{part}.")).collect::<String>() + name
 }

@@ -1,44 +1,46 @@
-//! SQLite's SQL as a tree. Its text is written once, when a query is finished, and what is bound gets its number then.
+//! A tree of SQLite SQL fragments. The text is rendered once, when a query is finished, and bind parameters
+//! are numbered at that point.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use node_sql_catalog::plan::Bind;
+use node_sql_catalog::plan::BindSource;
 use node_sql_types::literals::lower_hex;
 
-/// Small pieces become parts of what they are put into.
-const SMALL: usize = 4;
+/// A fragment with at most this many parts is copied into its parent instead of being referenced.
+const MAX_INLINED_PARTS: usize = 4;
 
-/// A piece of SQLite's SQL.
+/// A fragment of SQLite SQL that is cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Sql(Arc<Tree>);
+pub(crate) struct Sql(Arc<SqlTree>);
 
 #[derive(Debug, Default)]
-struct Tree {
-    parts: Vec<Part>,
-    /// About as many as its text will have.
+struct SqlTree {
+    parts: Vec<SqlPart>,
+    /// The approximate length of the rendered text.
     bytes: usize,
-    /// A COLLATE stands somewhere in it, which to SQLite counts for all of it.
-    collates: bool,
+    /// Whether the fragment contains a COLLATE, which SQLite applies to the whole expression.
+    has_collate: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Part {
+enum SqlPart {
     Text(Cow<'static, str>),
     /// ` COLLATE name`
     Collate(&'static str),
-    Bind(Arc<Bind>),
-    /// No text of its own: here a text has to be a number, and is none.
-    NoNumber(Arc<str>),
+    Bind(Arc<BindSource>),
+    /// A marker that renders nothing. It records a string literal that is used as a number but is not a valid
+    /// one.
+    InvalidNumber(Arc<str>),
     Sql(Sql),
 }
 
-/// SQL as a template, each of whose `{}` stands for a part.
+/// Builds SQL from a template, substituting one argument for each `{}`.
 macro_rules! sql {
     ($template:literal $(,)?) => { $crate::sql::Sql::text($template) };
     ($template:literal, $($part:expr),+ $(,)?) => {
-        $crate::sql::Sql::of($template, [$($crate::sql::Sql::from($part)),+])
+        $crate::sql::Sql::from_template($template, [$($crate::sql::Sql::from($part)),+])
     };
 }
 pub(crate) use sql;
@@ -51,175 +53,177 @@ impl PartialEq for Sql {
 
 impl Default for Sql {
     fn default() -> Self {
-        Tree::default().done()
+        SqlTree::default().finish()
     }
 }
 
-impl Tree {
-    fn text(&mut self, text: impl Into<Cow<'static, str>>) {
+impl SqlTree {
+    fn push_text(&mut self, text: impl Into<Cow<'static, str>>) {
         let text = text.into();
         if !text.is_empty() {
             self.bytes = self.bytes.saturating_add(text.len());
-            self.parts.push(Part::Text(text));
+            self.parts.push(SqlPart::Text(text));
         }
     }
-    fn add(&mut self, part: Sql) {
+    fn push_sql(&mut self, part: Sql) {
         let tree = &part.0;
         self.bytes = self.bytes.saturating_add(tree.bytes);
-        self.collates |= tree.collates;
-        match tree.parts.len() <= SMALL {
+        self.has_collate |= tree.has_collate;
+        match tree.parts.len() <= MAX_INLINED_PARTS {
             true => self.parts.extend_from_slice(&tree.parts),
-            false => self.parts.push(Part::Sql(part)),
+            false => self.parts.push(SqlPart::Sql(part)),
         }
     }
-    fn done(self) -> Sql {
+    fn finish(self) -> Sql {
         Sql(Arc::new(self))
     }
 }
 
 impl Sql {
     pub(crate) fn text(text: impl Into<Cow<'static, str>>) -> Self {
-        let mut tree = Tree::default();
-        tree.text(text);
-        tree.done()
+        let mut tree = SqlTree::default();
+        tree.push_text(text);
+        tree.finish()
     }
     pub(crate) fn null() -> Self {
         Self::text("NULL")
     }
-    pub(crate) fn of<const N: usize>(template: &'static str, parts: [Self; N]) -> Self {
-        let mut tree = Tree::default();
+    pub(crate) fn from_template<const N: usize>(template: &'static str, parts: [Self; N]) -> Self {
+        let mut tree = SqlTree::default();
         let mut texts = template.split("{}");
-        tree.text(texts.next().unwrap_or_default());
+        tree.push_text(texts.next().unwrap_or_default());
         for (part, text) in parts.into_iter().zip(&mut texts) {
-            tree.add(part);
-            tree.text(text);
+            tree.push_sql(part);
+            tree.push_text(text);
         }
-        debug_assert!(texts.next().is_none(), "{template} has more places than parts");
-        tree.done()
+        debug_assert!(texts.next().is_none(), "SQL template {template} has more placeholders than arguments");
+        tree.finish()
     }
-    /// ` WORD clause`, if there is one.
+    /// Returns ` WORD clause`, or nothing if the clause is missing or empty.
     pub(crate) fn clause(word: &'static str, clause: Option<&Self>) -> Self {
         clause.filter(|sql| !sql.is_empty()).map(|sql| sql!(" {} {}", word, sql)).unwrap_or_default()
     }
-    pub(crate) fn bound(bind: Bind) -> Self {
-        Self::shared(Arc::new(bind))
+    pub(crate) fn from_bind(bind: BindSource) -> Self {
+        Self::from_shared_bind(Arc::new(bind))
     }
-    pub(crate) fn shared(bind: Arc<Bind>) -> Self {
-        let parts = vec![Part::Bind(bind)];
-        Tree { parts, bytes: 4, collates: false }.done()
+    pub(crate) fn from_shared_bind(bind: Arc<BindSource>) -> Self {
+        let parts = vec![SqlPart::Bind(bind)];
+        SqlTree { parts, bytes: 4, has_collate: false }.finish()
     }
-    /// ` COLLATE name`
+    /// Returns ` COLLATE name`.
     pub(crate) fn collation(name: &'static str) -> Self {
-        Tree { parts: vec![Part::Collate(name)], bytes: name.len() + 9, collates: true }.done()
+        SqlTree { parts: vec![SqlPart::Collate(name)], bytes: name.len() + 9, has_collate: true }.finish()
     }
-    /// The same SQL, with a note that this text had to be a number and is none.
-    pub(crate) fn with_no_number(self, text: &str) -> Self {
-        let mut tree = Tree { parts: vec![Part::NoNumber(text.into())], ..Tree::default() };
-        tree.add(self);
-        tree.done()
+    /// Marks the SQL as using `text` as a number although it is not a valid one.
+    pub(crate) fn with_invalid_number(self, text: &str) -> Self {
+        let mut tree = SqlTree { parts: vec![SqlPart::InvalidNumber(text.into())], ..SqlTree::default() };
+        tree.push_sql(self);
+        tree.finish()
     }
-    pub(crate) fn join(parts: impl IntoIterator<Item = Self>, between: &'static str) -> Self {
-        let mut tree = Tree::default();
+    pub(crate) fn join(parts: impl IntoIterator<Item = Self>, separator: &'static str) -> Self {
+        let mut tree = SqlTree::default();
         for (n, part) in parts.into_iter().enumerate() {
             if n > 0 {
-                tree.text(between);
+                tree.push_text(separator);
             }
-            tree.add(part);
+            tree.push_sql(part);
         }
-        tree.done()
+        tree.finish()
     }
-    /// `(… COLLATE name)`
+    /// Returns `(… COLLATE name)`.
     pub(crate) fn collate(&self, name: &'static str) -> Self {
         sql!("({}{})", self, Self::collation(name))
     }
-    /// The collation that SQLite takes for all of it, if that is the last thing said.
-    pub(crate) fn last_collation(&self) -> Option<&'static str> {
+    /// Returns the collation if the fragment ends with a COLLATE, which then applies to all of it.
+    pub(crate) fn trailing_collation(&self) -> Option<&'static str> {
         match self.0.parts.as_slice() {
-            [.., Part::Collate(name), Part::Text(end)] if end == ")" => Some(name),
-            [Part::Sql(only)] => only.last_collation(),
+            [.., SqlPart::Collate(name), SqlPart::Text(end)] if end == ")" => Some(name),
+            [SqlPart::Sql(only)] => only.trailing_collation(),
             _ => None,
         }
     }
-    pub(crate) fn collates(&self) -> bool {
-        self.0.collates
+    pub(crate) fn has_collate(&self) -> bool {
+        self.0.has_collate
     }
     pub(crate) fn is_empty(&self) -> bool {
         self.0.parts.is_empty()
     }
-    /// Whether it is nothing but a value that is bound.
-    pub(crate) fn is_bound(&self) -> bool {
-        matches!(self.0.parts.as_slice(), [Part::Bind(_)])
+    /// Returns whether the fragment is exactly one bind parameter.
+    pub(crate) fn is_single_bind(&self) -> bool {
+        matches!(self.0.parts.as_slice(), [SqlPart::Bind(_)])
     }
-    /// About how long its text will be.
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns the approximate length of the rendered text, in bytes.
+    pub(crate) fn estimated_len(&self) -> usize {
         self.0.bytes
     }
-    /// `parameters_max`: further values are asked for. See [`node_sql_catalog::plan::PARAMETERS_MAX`].
-    pub(crate) fn write(&self, parameters_max: usize) -> Written {
-        let mut writer = Writer { parameters_max, ..Writer::default() };
-        writer.written.text.reserve(self.bytes());
-        writer.add(self);
-        writer.written
+    /// Renders the text and collects the bind values. Values beyond `parameters_max` are fetched by a
+    /// function call; see [`node_sql_catalog::plan::PARAMETERS_MAX`].
+    pub(crate) fn render(&self, parameters_max: usize) -> RenderedSql {
+        let mut writer = SqlRenderer { parameters_max, ..SqlRenderer::default() };
+        writer.output.text.reserve(self.estimated_len());
+        writer.write_sql(self);
+        writer.output
     }
 }
 
-/// The text of SQL and what is bound to its parameters.
+/// SQL text and the values of its bind parameters.
 #[derive(Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct RenderedSql {
     pub(crate) text: String,
-    pub(crate) binds: Vec<Bind>,
-    /// The first text that had to be a number and is none.
-    pub(crate) no_number: Option<Arc<str>>,
+    pub(crate) binds: Vec<BindSource>,
+    /// The first string literal that is used as a number but is not a valid one.
+    pub(crate) invalid_number: Option<Arc<str>>,
 }
 
 #[derive(Default)]
-struct Writer {
-    written: Written,
+struct SqlRenderer {
+    output: RenderedSql,
     parameters_max: usize,
-    /// The places of constants; of clients' parameters; and of all others, of which there are few.
-    constants: HashMap<*const Bind, usize>,
+    /// The bind index of each constant. The next fields hold those of client parameters, and of the few
+    /// remaining binds.
+    constants: HashMap<*const BindSource, usize>,
     parameters: HashMap<usize, usize>,
     others: Vec<usize>,
 }
 
-impl Writer {
-    fn add(&mut self, sql: &Sql) {
+impl SqlRenderer {
+    fn write_sql(&mut self, sql: &Sql) {
         for part in &sql.0.parts {
             match part {
-                Part::Text(text) => self.written.text.push_str(text),
-                Part::Collate(name) => {
-                    self.written.text.push_str(" COLLATE ");
-                    self.written.text.push_str(name);
+                SqlPart::Text(text) => self.output.text.push_str(text),
+                SqlPart::Collate(name) => {
+                    self.output.text.push_str(" COLLATE ");
+                    self.output.text.push_str(name);
                 }
-                Part::Bind(bind) => self.bind(bind),
-                Part::NoNumber(text) => {
-                    self.written.no_number.get_or_insert_with(|| text.clone());
+                SqlPart::Bind(bind) => self.write_bind(bind),
+                SqlPart::InvalidNumber(text) => {
+                    self.output.invalid_number.get_or_insert_with(|| text.clone());
                 }
-                Part::Sql(sql) => self.add(sql),
+                SqlPart::Sql(sql) => self.write_sql(sql),
             }
         }
     }
-    fn bind(&mut self, bind: &Arc<Bind>) {
-        let next = self.written.binds.len();
-        let place = match &**bind {
-            Bind::Constant(_) => *self.constants.entry(Arc::as_ptr(bind)).or_insert(next),
-            Bind::Parameter(number) => *self.parameters.entry(*number).or_insert(next),
-            other => match self.others.iter().find(|place| self.written.binds[**place] == *other) {
-                Some(place) => *place,
+    fn write_bind(&mut self, bind: &Arc<BindSource>) {
+        let next = self.output.binds.len();
+        let index = match &**bind {
+            BindSource::Constant(_) => *self.constants.entry(Arc::as_ptr(bind)).or_insert(next),
+            BindSource::Parameter(number) => *self.parameters.entry(*number).or_insert(next),
+            other => match self.others.iter().find(|index| self.output.binds[**index] == *other) {
+                Some(index) => *index,
                 None => {
                     self.others.push(next);
                     next
                 }
             },
         };
-        if place == next {
-            self.written.binds.push((**bind).clone());
+        if index == next {
+            self.output.binds.push((**bind).clone());
         }
-        let text = match place.checked_sub(self.parameters_max) {
-            None => format!("?{}", place + 1),
-            Some(beyond) => format!("bound_value({beyond})"),
+        let text = match index.checked_sub(self.parameters_max) {
+            None => format!("?{}", index + 1),
+            Some(overflow_index) => format!("bound_value({overflow_index})"),
         };
-        self.written.text.push_str(&text);
+        self.output.text.push_str(&text);
     }
 }
 
@@ -258,15 +262,15 @@ macro_rules! from_numbers {
 }
 from_numbers!(u8 u16 u32 u64 usize i32 i64 i128);
 
-/// A quoted identifier of SQLite.
-pub(crate) fn quote(name: &str) -> String {
+/// Quotes an identifier for SQLite.
+pub(crate) fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// A quoted string of SQLite, for names of functions' options.
+/// Quotes a string literal for SQLite, such as an option passed to an internal function.
 pub(crate) fn quote_text(text: &str) -> String {
     if text.contains('\0') {
-        // SQLite's statements end there.
+        // A NUL byte would terminate the SQLite statement.
         return format!("CAST(x'{}' AS TEXT)", lower_hex(text.as_bytes()));
     }
     format!("'{}'", text.replace('\'', "''"))
@@ -278,23 +282,27 @@ mod tests {
     use node_sql_types::types::Value;
 
     #[test]
-    fn parameters_are_numbered_as_they_come_and_equal_ones_have_one_number() {
-        let (first, second) = (Sql::bound(Bind::Parameter(0)), Sql::bound(Bind::Parameter(1)));
-        let constant = Sql::bound(Bind::Constant(Value::Int(7)));
+    fn parameters_are_numbered_in_order_and_deduplicated() {
+        let (first, second) =
+            (Sql::from_bind(BindSource::Parameter(0)), Sql::from_bind(BindSource::Parameter(1)));
+        let constant = Sql::from_bind(BindSource::Constant(Value::Int(7)));
         let all =
             sql!("{} = {} OR {} = {}", &second, &constant, sql!("f({},{})", &first, &second), &constant);
-        let written = all.write(10);
-        assert_eq!(written.text, "?1 = ?2 OR f(?3,?1) = ?2");
-        assert_eq!(written.binds, [Bind::Parameter(1), Bind::Constant(Value::Int(7)), Bind::Parameter(0)]);
-        assert_eq!(all.write(1).text, "?1 = bound_value(0) OR f(bound_value(1),?1) = bound_value(0)");
+        let output = all.render(10);
+        assert_eq!(output.text, "?1 = ?2 OR f(?3,?1) = ?2");
+        assert_eq!(
+            output.binds,
+            [BindSource::Parameter(1), BindSource::Constant(Value::Int(7)), BindSource::Parameter(0)]
+        );
+        assert_eq!(all.render(1).text, "?1 = bound_value(0) OR f(bound_value(1),?1) = bound_value(0)");
     }
 
     #[test]
-    fn the_last_collation_counts_for_all() {
+    fn trailing_collate_applies_to_whole_expression() {
         let name = sql!("t0.c1").collate("nocase");
-        assert_eq!(name.last_collation(), Some("nocase"));
-        assert_eq!(sql!("max({}{})", sql!("t0.c1"), Sql::collation("dec")).last_collation(), Some("dec"));
+        assert_eq!(name.trailing_collation(), Some("nocase"));
+        assert_eq!(sql!("max({}{})", sql!("t0.c1"), Sql::collation("dec")).trailing_collation(), Some("dec"));
         let within = sql!("length({})", name);
-        assert_eq!((within.last_collation(), within.collates()), (None, true));
+        assert_eq!((within.trailing_collation(), within.has_collate()), (None, true));
     }
 }

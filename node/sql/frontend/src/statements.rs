@@ -1,155 +1,166 @@
-//! Statements as a whole.
+//! The binder's entry point, which dispatches on the kind of statement.
 
-use node_sql_catalog::accounts::Who;
-use node_sql_catalog::catalog::{Routine, Trigger, check_length};
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::catalog::{Routine, Trigger, check_identifier_length};
 use node_sql_catalog::plan::{
-    AccountChange, AlterAction, Bind, Call, Ddl, Diagnostics, Explained, Lock, Measured, Page, Query,
-    RoleChoice, SetItem, SetValue, Show, Statement, TableName, Target,
+    AccountChange, AlterAction, AssignmentTarget, BindSource, CallStatement, Ddl, ExplainStatement,
+    GetDiagnostics, InstrumentationChange, LockStatement, Query, ResultPage, RoleSelection, SetItem,
+    SetValue, Show, Statement, TableName,
 };
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
 use super::ast::{
-    AlterItem, Body, CollationSpec, Expr, ExprKind, Into, Item, Limit, Name, Query as AstQuery, Select,
-    SetPart, Statement as Ast,
+    AlterItem, CollationSpec, Expr, ExprKind, IntoTarget, Limit, QualifiedName, Query as AstQuery, QueryBody,
+    Select, SelectListItem, SetAssignment, Statement as Ast,
 };
 use super::binder::Binder;
 use super::columns::{check_database_name, check_name, check_table_name};
 use super::lexer::LexMode;
-use super::measured::forget;
 use super::parser::parse;
-use super::program_rules::check_trigger_rows;
+use super::performance_schema::plan_system_table_truncate;
+use super::program_rules::check_trigger_row_references;
 use super::scope::Scope;
-use super::select::Wanted;
+use super::select::SelectOptions;
 use super::sql::{Sql, sql};
 
-/// Most columns of a row of SQLite's, unless it was built to have more.
-const COLUMNS_MAX: usize = 2_000;
+/// SQLite's default limit on the number of result columns.
+const SQLITE_MAX_COLUMNS: usize = 2_000;
 
-/// Nothing but `SELECT e, e, …`.
-fn expressions(items: &[Item]) -> AstQuery {
-    AstQuery::of(Body::Select(Box::new(Select { items: items.to_vec(), ..Select::default() })))
+/// Builds the syntax tree of `SELECT e, e, …` with no other clauses.
+fn select_without_from(items: &[SelectListItem]) -> AstQuery {
+    AstQuery::from_body(QueryBody::Select(Box::new(Select { items: items.to_vec(), ..Select::default() })))
 }
 
 impl Binder<'_> {
-    /// In strict mode a statement that changes rows takes no `'1bad'` for 1.
-    fn with_numbers(&self, planned: Statement, ignore: bool) -> SqlResult<Statement> {
-        let refused = self.no_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.strict());
-        refused.map_or(Ok(planned), |text| Err(SqlError::truncated_wrong_value(text)))
+    /// In strict mode, rejects DML that uses an invalid numeric literal such as `'1bad'` as a number.
+    fn check_invalid_numbers(&self, planned: Statement, ignore: bool) -> SqlResult<Statement> {
+        let invalid =
+            self.invalid_number.as_ref().filter(|_| !ignore && self.ctx.session.variables.is_strict());
+        invalid.map_or(Ok(planned), |text| Err(SqlError::truncated_wrong_value(text)))
     }
 
-    /// Plans a parsed statement, if it is allowed.
-    pub(crate) fn plan(&mut self, statement: Ast) -> SqlResult<Statement> {
+    /// Checks the privileges for a parsed statement and builds its plan.
+    pub(crate) fn plan_statement(&mut self, statement: Ast) -> SqlResult<Statement> {
         self.authorize(&statement)?;
-        let planned = self.statement(statement)?;
+        let planned = self.bind_statement(statement)?;
         self.authorize_resolved(&planned)?;
         self.authorize_accesses(&planned)?;
         Ok(planned)
     }
 
-    fn statement(&mut self, statement: Ast) -> SqlResult<Statement> {
+    fn bind_statement(&mut self, statement: Ast) -> SqlResult<Statement> {
         Ok(match statement {
-            Ast::Query(query) => self.selected(*query)?,
+            Ast::Query(query) => self.bind_select_statement(*query)?,
             Ast::Insert(insert) => {
-                self.insert(&insert).and_then(|it| self.with_numbers(it, insert.ignore))?
+                self.bind_insert(&insert).and_then(|it| self.check_invalid_numbers(it, insert.ignore))?
             }
-            Ast::Update(rows, assignments) => match self.switch(&rows, &assignments)? {
+            Ast::Update(rows, assignments) => match self.bind_setup_table_update(&rows, &assignments)? {
                 Some(measured) => measured,
-                None => self.update(&rows, &assignments).and_then(|it| self.with_numbers(it, rows.ignore))?,
+                None => self
+                    .bind_update(&rows, &assignments)
+                    .and_then(|it| self.check_invalid_numbers(it, rows.ignore))?,
             },
             Ast::Delete(rows, names) => {
-                self.delete(&rows, &names).and_then(|it| self.with_numbers(it, rows.ignore))?
+                self.bind_delete(&rows, &names).and_then(|it| self.check_invalid_numbers(it, rows.ignore))?
             }
             Ast::Explain(form, inner) => {
-                self.explains = Some(Vec::new());
-                let query = self.statement(*inner).and_then(|planned| self.explained(planned))?;
-                let tables = self.explains.take().unwrap_or_default();
-                Statement::Explain(Explained { query, form, tables })
+                self.explain_tables = Some(Vec::new());
+                let query = self.bind_statement(*inner).and_then(|planned| self.query_to_explain(planned))?;
+                let tables = self.explain_tables.take().unwrap_or_default();
+                Statement::Explain(ExplainStatement { query, format: form, tables })
             }
             Ast::Set(parts) => {
                 self.cacheable = false;
-                Statement::Set(parts.into_iter().map(|p| self.set_item(p)).collect::<SqlResult<_>>()?)
+                Statement::Set(parts.into_iter().map(|p| self.bind_set_item(p)).collect::<SqlResult<_>>()?)
             }
-            Ast::Show(show) => self.show(show)?,
-            Ast::Prepare(name, text) => Statement::Prepare { name, text: self.value_query(&text)? },
-            Ast::Kill { connection, id } => Statement::Kill { connection, id: self.value_query(&id)? },
-            Ast::Do(expressions) => Statement::Do(self.expression_query(&expressions)?),
-            Ast::Event { event, create, when, definer } => self.event(*event, create, when, definer)?,
-            Ast::Checksum { tables, quick } => self.checksum(&tables, quick)?,
-            Ast::Histograms { table, columns, buckets } => self.histograms(&table, columns, buckets)?,
+            Ast::Show(show) => self.bind_show(show)?,
+            Ast::Prepare(name, text) => Statement::Prepare { name, text: self.plan_value_query(&text)? },
+            Ast::Kill { connection, id } => Statement::Kill { connection, id: self.plan_value_query(&id)? },
+            Ast::Do(select_without_from) => Statement::Do(self.plan_expression_query(&select_without_from)?),
+            Ast::Event { event, create, schedule: when, definer } => {
+                self.bind_event(*event, create, when, definer)?
+            }
+            Ast::Checksum { tables, quick } => self.bind_checksum(&tables, quick)?,
+            Ast::Histograms { table, columns, buckets } => self.bind_histograms(&table, columns, buckets)?,
             Ast::TableMaintenance { operation, tables, partitions } => {
-                self.maintenance(&operation, &tables, partitions.as_deref())?
+                self.bind_table_maintenance(&operation, &tables, partitions.as_deref())?
             }
-            Ast::Ready(ready) => self.ready(*ready)?,
-            Ast::Grant { privileges, routine, on, accounts, option, revoke } => {
-                let grants = self.grants(privileges, routine, &on, option)?;
-                self.ready(Statement::Ddl(Ddl::Accounts(match revoke {
+            Ast::Preplanned(ready) => self.finish_preplanned(*ready)?,
+            Ast::Grant { privileges, routine, on, accounts, grant_option: option, revoke } => {
+                let grants = self.resolve_grants(privileges, routine, &on, option)?;
+                self.finish_preplanned(Statement::Ddl(Ddl::Accounts(match revoke {
                     true => AccountChange::Revoke { grants, from: accounts },
                     false => AccountChange::Grant { grants, to: accounts },
                 })))?
             }
-            Ast::AlterDatabase(name, collation) => Statement::Ddl(self.alter_database(name, &collation)?),
+            Ast::AlterDatabase(name, collation) => {
+                Statement::Ddl(self.bind_alter_database(name, &collation)?)
+            }
             Ast::CreateDatabase { name, if_not_exists, collation } => {
                 check_database_name(&name)?;
                 let collation = collation.resolve()?.unwrap_or(self.ctx.session.variables.server_collation());
                 Statement::Ddl(Ddl::CreateDatabase { name, if_not_exists, collation })
             }
-            Ast::CreateTable(create) => Statement::Ddl(self.create_table(*create)?),
+            Ast::CreateTable(create) => Statement::Ddl(self.bind_create_table(*create)?),
             Ast::CreateTableLike { name, like, if_not_exists, temporary } => {
-                Statement::Ddl(self.create_table_like(&name, &like, if_not_exists, temporary)?)
+                Statement::Ddl(self.bind_create_table_like(&name, &like, if_not_exists, temporary)?)
             }
-            Ast::CreateView(create) => Statement::Ddl(self.create_view(*create)?),
-            Ast::Call(name, arguments) => Statement::Call(self.procedure_call(name, arguments)?),
+            Ast::CreateView(create) => Statement::Ddl(self.bind_create_view(*create)?),
+            Ast::Call(name, arguments) => {
+                Statement::CallProcedure(self.bind_procedure_call(name, arguments)?)
+            }
             Ast::CreateRoutine { routine, if_not_exists, definer } => {
-                let routine = self.new_routine(routine, definer)?;
+                let routine = self.bind_new_routine(routine, definer)?;
                 Statement::Ddl(Ddl::CreateRoutine { routine, if_not_exists })
             }
             Ast::Diagnostics { stacked, condition, items } => {
-                let condition = condition.map(|number| self.value_query(&number)).transpose()?;
-                let items = items.into_iter().map(|(into, item)| Ok((self.target(into)?, item)));
+                let condition = condition.map(|number| self.plan_value_query(&number)).transpose()?;
+                let items = items.into_iter().map(|(into, item)| Ok((self.resolve_into_target(into)?, item)));
                 let items = items.collect::<SqlResult<_>>()?;
-                Statement::Diagnostics(Diagnostics { stacked, condition, items })
+                Statement::GetDiagnostics(GetDiagnostics { stacked, condition, items })
             }
-            Ast::CreateTrigger { name, table, trigger, beside, if_not_exists, definer } => {
-                let (table, trigger) = self.new_trigger(name, &table, *trigger, definer)?;
-                Statement::Ddl(Ddl::CreateTrigger { table, trigger, beside, if_not_exists })
+            Ast::CreateTrigger { name, table, trigger, ordering: beside, if_not_exists, definer } => {
+                let (table, trigger) = self.bind_new_trigger(name, &table, *trigger, definer)?;
+                Statement::Ddl(Ddl::CreateTrigger { table, trigger, order: beside, if_not_exists })
             }
-            Ast::AlterTable(table, items) => self.altered_table(&table, items)?,
-            Ast::ChangeIndex(table, item) => self.altered_table(&table, vec![item])?,
-            Ast::Restricted { statement, .. } => self.statement(*statement)?,
+            Ast::AlterTable(table, items) => self.bind_alter_table_statement(&table, items)?,
+            Ast::ChangeIndex(table, item) => self.bind_alter_table_statement(&table, vec![item])?,
+            Ast::Restricted { statement, .. } => self.bind_statement(*statement)?,
         })
     }
 
-    /// Gives what a statement names the database that it means.
-    pub(crate) fn settle(&self, database: &mut String) -> SqlResult<()> {
-        *database = self.database_of(Some(&**database).filter(|said| !said.is_empty()))?;
+    /// Replaces an empty database name by the default database.
+    pub(crate) fn fill_default_database(&self, database: &mut String) -> SqlResult<()> {
+        *database = self.resolve_database(Some(&**database).filter(|name_given| !name_given.is_empty()))?;
         Ok(())
     }
 
-    /// What the parser planned, once it has the session's database and account where it names none, if it is allowed.
-    pub(super) fn ready(&mut self, mut planned: Statement) -> SqlResult<Statement> {
-        self.settle_all(&mut planned)?;
-        self.authorize_ready(&planned)?;
+    /// Completes a plan built by the parser: fills in the session's database and account, and checks
+    /// privileges.
+    pub(super) fn finish_preplanned(&mut self, mut planned: Statement) -> SqlResult<Statement> {
+        self.fill_session_defaults(&mut planned)?;
+        self.authorize_preplanned(&planned)?;
         Ok(match &mut planned {
             Statement::Show(Show::CreateDatabase { name, .. }) => {
-                *name = self.known_database(name)?.name;
+                *name = self.require_database(name)?.name;
                 planned
             }
-            Statement::Ddl(Ddl::Truncate(name)) => forget(name).unwrap_or(planned),
+            Statement::Ddl(Ddl::Truncate(name)) => plan_system_table_truncate(name).unwrap_or(planned),
             Statement::Ddl(Ddl::Rename(pairs)) => {
-                Measured::rotation(pairs).map_or(planned, Statement::Measured)
+                InstrumentationChange::from_rename(pairs).map_or(planned, Statement::Instrumentation)
             }
             _ => planned,
         })
     }
 
-    fn settle_all(&mut self, planned: &mut Statement) -> SqlResult<()> {
+    fn fill_session_defaults(&mut self, planned: &mut Statement) -> SqlResult<()> {
         match planned {
-            Statement::Lock(Lock::Tables(locked)) => {
-                locked.iter_mut().try_for_each(|it| self.settle(&mut it.table.database))?;
+            Statement::Locking(LockStatement::Tables(locked)) => {
+                locked.iter_mut().try_for_each(|it| self.fill_default_database(&mut it.table.database))?;
             }
             Statement::Ddl(Ddl::DropTable { tables: names, .. } | Ddl::DropView { views: names, .. }) => {
-                names.iter_mut().try_for_each(|name| self.settle(&mut name.database))?
+                names.iter_mut().try_for_each(|name| self.fill_default_database(&mut name.database))?
             }
             Statement::Ddl(
                 Ddl::AlterRoutine { database, .. }
@@ -157,24 +168,26 @@ impl Binder<'_> {
                 | Ddl::DropTrigger { database, .. }
                 | Ddl::DropEvent { name: TableName { database, .. }, .. },
             )
-            | Statement::Show(Show::CreateProgram { database, .. }) => self.settle(database)?,
-            Statement::Ddl(Ddl::Truncate(name)) => self.settle(&mut name.database)?,
+            | Statement::Show(Show::CreateProgram { database, .. }) => {
+                self.fill_default_database(database)?
+            }
+            Statement::Ddl(Ddl::Truncate(name)) => self.fill_default_database(&mut name.database)?,
             Statement::Ddl(Ddl::Rename(pairs)) => {
                 for name in pairs.iter_mut().flat_map(|(from, to)| [from, to]) {
-                    self.settle(&mut name.database)?;
+                    self.fill_default_database(&mut name.database)?;
                 }
             }
             Statement::Ddl(Ddl::Accounts(change)) => {
-                if let AccountChange::DefaultRoles { roles: RoleChoice::Default, .. } = change {
+                if let AccountChange::DefaultRoles { roles: RoleSelection::Default, .. } = change {
                     return Err(SqlError::syntax("DEFAULT", 1));
                 }
                 // In a definer's program, `ALTER USER USER()` must not change the definer's password.
                 let session = self.ctx.session;
                 let login = session.login.as_ref().filter(|_| matches!(change, AccountChange::Alter { .. }));
                 self.cacheable = false;
-                change.each_account(&mut |who| {
-                    if *who == Who::default() {
-                        who.clone_from(login.unwrap_or(&session.account));
+                change.for_each_account(&mut |account| {
+                    if *account == AccountName::default() {
+                        account.clone_from(login.unwrap_or(&session.account));
                     }
                 });
             }
@@ -183,253 +196,268 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// SELECT, perhaps INTO variables.
-    fn selected(&mut self, mut query: AstQuery) -> SqlResult<Statement> {
-        let page = self.page_of(&mut query);
+    /// Binds a top-level SELECT, with or without INTO.
+    fn bind_select_statement(&mut self, mut query: AstQuery) -> SqlResult<Statement> {
+        let page = self.extract_page(&mut query);
         let variables = &self.ctx.session.variables;
-        let limited = variables.number("sql_big_selects") == 0;
-        let examined_max = limited.then(|| variables.number("max_join_size").unsigned_abs());
-        let planned = Query { page, examined_max, ..self.whole_query(&query)? };
+        let limited = variables.get_int("sql_big_selects") == 0;
+        let examined_max = limited.then(|| variables.get_int("max_join_size").unsigned_abs());
+        let planned = Query { page, max_examined_rows: examined_max, ..self.plan_query(&query)? };
         if query.into.is_empty() {
             return Ok(Statement::Query(planned));
         }
-        if query.into == [Into::File] {
-            return Err(SqlError::no_server_files());
+        if query.into == [IntoTarget::File] {
+            return Err(SqlError::secure_file_priv_denied());
         }
         if planned.columns.len() != query.into.len() {
             return Err(SqlError::wrong_number_of_columns_in_select());
         }
-        let targets = query.into.into_iter().map(|into| self.target(into));
+        let targets = query.into.into_iter().map(|into| self.resolve_into_target(into));
         Ok(Statement::SelectInto(planned, targets.collect::<SqlResult<_>>()?))
     }
 
-    fn altered_table(&mut self, table: &Name, items: Vec<AlterItem>) -> SqlResult<Statement> {
-        let computed = self.table(table)?.id == 0;
-        let changes = |action: &AlterAction| !matches!(action, AlterAction::Nothing);
-        Ok(match self.alter_table(table, items)? {
-            // Dumps of all databases say DISABLE KEYS of them.
-            Ddl::Alter { actions, .. } if computed && !actions.iter().any(changes) => Statement::Nothing,
+    fn bind_alter_table_statement(
+        &mut self,
+        table: &QualifiedName,
+        items: Vec<AlterItem>,
+    ) -> SqlResult<Statement> {
+        let is_system_table = self.resolve_table(table)?.id == 0;
+        let changes = |action: &AlterAction| !matches!(action, AlterAction::NoOp);
+        Ok(match self.bind_alter_table(table, items)? {
+            // Dumps of all databases run DISABLE KEYS on system tables.
+            Ddl::Alter { actions, .. } if is_system_table && !actions.iter().any(changes) => Statement::NoOp,
             ddl => Statement::Ddl(ddl),
         })
     }
 
-    fn alter_database(&self, name: Option<String>, collation: &CollationSpec) -> SqlResult<Ddl> {
+    fn bind_alter_database(&self, name: Option<String>, collation: &CollationSpec) -> SqlResult<Ddl> {
         name.as_deref().map_or(Ok(()), check_database_name)?;
-        let name = self.database_of(name.as_deref())?;
-        let known = self.known_database(&name)?;
+        let name = self.resolve_database(name.as_deref())?;
+        let known = self.require_database(&name)?;
         let collation = collation.resolve()?.unwrap_or(known.collation);
         Ok(Ddl::AlterDatabase { name, collation })
     }
 
-    fn create_table_like(
+    fn bind_create_table_like(
         &self,
-        name: &Name,
-        like: &Name,
+        name: &QualifiedName,
+        like: &QualifiedName,
         if_not_exists: bool,
         temporary: bool,
     ) -> SqlResult<Ddl> {
-        let (name, model) = (self.table_name(name)?, self.table(like)?);
+        let (name, source_table) = (self.resolve_table_name(name)?, self.resolve_table(like)?);
         check_table_name(&name.table)?;
-        if model.view.is_some() || model.id == 0 {
-            return Err(SqlError::wrong_kind(&model.database, &model.name, "BASE TABLE"));
+        if source_table.view.is_some() || source_table.id == 0 {
+            return Err(SqlError::wrong_object_type(
+                &source_table.database,
+                &source_table.name,
+                "BASE TABLE",
+            ));
         }
-        let like = TableName::of(&model);
-        if name == like && !if_not_exists && (temporary || model.temporary.is_none()) {
-            return Err(SqlError::not_unique(&like.table));
+        let like = TableName::from_table(&source_table);
+        if name == like && !if_not_exists && (temporary || source_table.temporary.is_none()) {
+            return Err(SqlError::non_unique_table_alias(&like.table));
         }
         Ok(Ddl::CreateTableLike { name, like, if_not_exists, temporary })
     }
 
-    fn procedure_call(&mut self, name: Name, arguments: Vec<Expr>) -> SqlResult<Call> {
-        let database = self.database_of(name.database.as_deref())?;
-        let argument = |value: Expr| -> SqlResult<(Query, Option<Target>)> {
+    fn bind_procedure_call(&mut self, name: QualifiedName, arguments: Vec<Expr>) -> SqlResult<CallStatement> {
+        let database = self.resolve_database(name.database.as_deref())?;
+        let argument = |value: Expr| -> SqlResult<(Query, Option<AssignmentTarget>)> {
             let target = match &value.kind {
-                ExprKind::UserVar(name) => Some(Target::User(name.clone())),
-                ExprKind::Param(number) => Some(Target::Parameter(*number)),
+                ExprKind::UserVar(name) => Some(AssignmentTarget::User(name.clone())),
+                ExprKind::Param(number) => Some(AssignmentTarget::Parameter(*number)),
                 ExprKind::Column { qualifier, name } => {
-                    self.local(qualifier, name).map(|local| Target::Local(local.place))
+                    self.find_local(qualifier, name).map(|local| AssignmentTarget::Local(local.slot))
                 }
                 _ => None,
             };
-            Ok((self.value_query(&value)?, target))
+            Ok((self.plan_value_query(&value)?, target))
         };
         let arguments = arguments.into_iter().map(argument).collect::<SqlResult<_>>()?;
         self.cacheable = false;
-        Ok(Call { database, name: name.name, arguments })
+        Ok(CallStatement { database, name: name.name, arguments })
     }
 
-    /// A procedure or function whose body has been read once.
-    fn new_routine(&self, mut routine: Box<Routine>, definer: Option<Who>) -> SqlResult<Box<Routine>> {
-        self.settle(&mut routine.database)?;
+    /// Completes the definition of a new procedure or function, and validates its body.
+    fn bind_new_routine(
+        &self,
+        mut routine: Box<Routine>,
+        definer: Option<AccountName>,
+    ) -> SqlResult<Box<Routine>> {
+        self.fill_default_database(&mut routine.database)?;
         check_name(&routine.name, SqlError::sp_wrong_name)?;
         routine.sql_mode = self.ctx.session.variables.sql_mode().to_owned();
-        (routine.definer, routine.made_with) =
-            (self.definer_of(definer)?, self.made_with(&routine.database)?);
-        super::programs::compile((*routine).clone())?;
+        (routine.definer, routine.creation_context) =
+            (self.resolve_definer(definer)?, self.creation_charsets(&routine.database)?);
+        super::stored_programs::compile_routine((*routine).clone())?;
         Ok(routine)
     }
 
-    /// The same of a trigger, with the table that it is on.
-    fn new_trigger(
+    /// Completes the definition of a new trigger and validates its body. Also returns the trigger's table.
+    fn bind_new_trigger(
         &self,
-        name: Name,
-        table: &Name,
+        name: QualifiedName,
+        table: &QualifiedName,
         trigger: Trigger,
-        definer: Option<Who>,
+        definer: Option<AccountName>,
     ) -> SqlResult<(TableName, Box<Trigger>)> {
-        let on = self.table(table)?;
-        check_length(&name.name)?;
+        let on = self.resolve_table(table)?;
+        check_identifier_length(&name.name)?;
         if on.view.is_some() {
-            return Err(SqlError::wrong_kind(&on.database, &on.name, "BASE TABLE"));
+            return Err(SqlError::wrong_object_type(&on.database, &on.name, "BASE TABLE"));
         }
         if on.temporary.is_some() {
             return Err(SqlError::trg_on_view_or_temp_table(&on.name));
         }
         if name.database.as_ref().is_some_and(|database| *database != on.database) {
-            return Err(SqlError::trigger_elsewhere());
+            return Err(SqlError::trigger_in_wrong_schema());
         }
         let sql_mode = self.ctx.session.variables.sql_mode().to_owned();
-        check_trigger_rows(&trigger, &sql_mode, &on)?;
-        let (definer, made_with) = (self.definer_of(definer)?, self.made_with(&on.database)?);
-        let trigger = Trigger { name: name.name, sql_mode, definer, made_with, ..trigger };
-        super::programs::compile_trigger(&on, &trigger)?;
-        Ok((TableName::of(&on), Box::new(trigger)))
+        check_trigger_row_references(&trigger, &sql_mode, &on)?;
+        let (definer, made_with) = (self.resolve_definer(definer)?, self.creation_charsets(&on.database)?);
+        let trigger = Trigger { name: name.name, sql_mode, definer, creation_context: made_with, ..trigger };
+        super::stored_programs::compile_trigger(&on, &trigger)?;
+        Ok((TableName::from_table(&on), Box::new(trigger)))
     }
 
-    fn target(&self, into: Into) -> SqlResult<Target> {
+    fn resolve_into_target(&self, into: IntoTarget) -> SqlResult<AssignmentTarget> {
         match into {
-            Into::File => Err(SqlError::no_server_files()),
-            Into::User(name) => Ok(Target::User(name)),
-            Into::Local(qualifier, name) => match self.local(&qualifier, &name) {
-                Some(local) => Ok(Target::Local(local.place)),
-                None => Err(SqlError::undeclared(&name)),
+            IntoTarget::File => Err(SqlError::secure_file_priv_denied()),
+            IntoTarget::User(name) => Ok(AssignmentTarget::User(name)),
+            IntoTarget::Local(qualifier, name) => match self.find_local(&qualifier, &name) {
+                Some(local) => Ok(AssignmentTarget::Local(local.slot)),
+                None => Err(SqlError::undeclared_variable(&name)),
             },
         }
     }
 
-    /// Takes the LIMIT from a query that counts all rows, and gives one to a query without, as `sql_select_limit` says.
-    fn page_of(&mut self, query: &mut AstQuery) -> Option<Page> {
+    /// Moves the LIMIT of a SQL_CALC_FOUND_ROWS query into a page that the executor applies. A query without
+    /// LIMIT gets one from `sql_select_limit`.
+    fn extract_page(&mut self, query: &mut AstQuery) -> Option<ResultPage> {
         let Some(limit) = &query.limit else {
-            let most = self.ctx.session.variables.number("sql_select_limit");
-            if most < i64::MAX {
-                let count = Expr::of(ExprKind::Int(most.unsigned_abs()));
+            let select_limit = self.ctx.session.variables.get_int("sql_select_limit");
+            if select_limit < i64::MAX {
+                let count = Expr::synthetic(ExprKind::Int(select_limit.unsigned_abs()));
                 query.limit = Some(Limit { count, offset: None });
             }
             return None;
         };
-        if !matches!(&query.body, Body::Select(select) if select.counts_all) {
+        if !matches!(&query.body, QueryBody::Select(select) if select.calc_found_rows) {
             return None;
         }
-        // The grammar has nothing else there.
+        // The grammar allows only a number or a parameter here.
         let bind = |value: &Expr| match value.kind {
-            ExprKind::Param(number) => Bind::Parameter(number),
-            ExprKind::Int(number) => Bind::Constant(Value::UInt(number)),
-            _ => Bind::Constant(Value::UInt(u64::MAX)),
+            ExprKind::Param(number) => BindSource::Parameter(number),
+            ExprKind::Int(number) => BindSource::Constant(Value::UInt(number)),
+            _ => BindSource::Constant(Value::UInt(u64::MAX)),
         };
-        let page = Page { count: bind(&limit.count), offset: limit.offset.as_ref().map(bind) };
+        let page = ResultPage { count: bind(&limit.count), offset: limit.offset.as_ref().map(bind) };
         query.limit = None;
         Some(page)
     }
 
-    pub(crate) fn whole_query(&mut self, query: &AstQuery) -> SqlResult<Query> {
-        if let Body::Select(select) = &query.body
-            && select.items.len() > COLUMNS_MAX
-            && *query == (AstQuery { into: query.into.clone(), ..expressions(&select.items) })
+    pub(crate) fn plan_query(&mut self, query: &AstQuery) -> SqlResult<Query> {
+        if let QueryBody::Select(select) = &query.body
+            && select.items.len() > SQLITE_MAX_COLUMNS
+            && *query == (AstQuery { into: query.into.clone(), ..select_without_from(&select.items) })
         {
-            return self.side_by_side(&select.items);
+            return self.plan_wide_select(&select.items);
         }
-        let selected = self.query(query, Wanted::default())?;
-        Ok(self.finish(&selected.sql, selected.columns))
+        let selected = self.bind_query(query, SelectOptions::default())?;
+        Ok(self.finish_query(&selected.sql, selected.columns))
     }
 
-    /// A query that is written here, in MySQL's SQL.
-    pub(super) fn own_query(&mut self, sql: &str) -> SqlResult<Query> {
+    /// Plans an internally generated query that is written in MySQL syntax.
+    pub(super) fn plan_internal_query(&mut self, sql: &str) -> SqlResult<Query> {
         match parse(sql, LexMode::default())?.0 {
-            Ast::Query(query) => self.whole_query(&query),
-            _ => Err(SqlError::internal("no query")),
+            Ast::Query(query) => self.plan_query(&query),
+            _ => Err(SqlError::internal("an internally generated statement is not a query")),
         }
     }
 
-    /// A SELECT of more expressions than SQLite has columns.
-    fn side_by_side(&mut self, items: &[Item]) -> SqlResult<Query> {
-        let parts = items.chunks(COLUMNS_MAX).map(|items| self.whole_query(&expressions(items)));
+    /// Plans a SELECT that exceeds SQLite's column limit as several queries whose results are concatenated
+    /// into one row.
+    fn plan_wide_select(&mut self, items: &[SelectListItem]) -> SqlResult<Query> {
+        let parts =
+            items.chunks(SQLITE_MAX_COLUMNS).map(|items| self.plan_query(&select_without_from(items)));
         let mut parts = parts.collect::<SqlResult<Vec<_>>>()?;
-        let mut whole = parts.remove(0);
+        let mut combined = parts.remove(0);
         for part in &parts {
-            whole.columns.extend_from_slice(&part.columns);
-            whole.tables.extend_from_slice(&part.tables);
-            whole.calls |= part.calls;
+            combined.columns.extend_from_slice(&part.columns);
+            combined.tables.extend_from_slice(&part.tables);
+            combined.calls_stored_functions |= part.calls_stored_functions;
         }
-        Ok(Query { beside: parts, ..whole })
+        Ok(Query { overflow_queries: parts, ..combined })
     }
 
-    pub(super) fn value_query(&mut self, expr: &Expr) -> SqlResult<Query> {
-        self.expression_query(std::slice::from_ref(expr))
+    pub(super) fn plan_value_query(&mut self, expr: &Expr) -> SqlResult<Query> {
+        self.plan_expression_query(std::slice::from_ref(expr))
     }
 
-    /// `SELECT e, e, …`.
-    pub(super) fn expression_query(&mut self, expressions: &[Expr]) -> SqlResult<Query> {
+    /// Plans `SELECT e, e, …`.
+    pub(super) fn plan_expression_query(&mut self, exprs: &[Expr]) -> SqlResult<Query> {
         self.scopes.push(Scope::new());
         let (mut list, mut columns) = (Vec::new(), Vec::new());
-        for expr in expressions {
-            let value = self.expr(expr)?;
+        for expr in exprs {
+            let value = self.bind_expr(expr)?;
             list.push(value.sql());
-            columns.push(ColumnMeta::expression(self.written(expr), value.ty));
+            columns.push(ColumnMeta::expression(self.source_text(expr), value.ty));
         }
         self.scopes.pop();
-        Ok(self.finish(&sql!("SELECT {}", Sql::join(list, ",")), columns))
+        Ok(self.finish_query(&sql!("SELECT {}", Sql::join(list, ",")), columns))
     }
 
-    fn set_item(&mut self, part: SetPart) -> SqlResult<SetItem> {
+    fn bind_set_item(&mut self, part: SetAssignment) -> SqlResult<SetItem> {
         Ok(match part {
-            SetPart::Names(spec, literals) => {
+            SetAssignment::Names(spec, literals) => {
                 if spec.charset.is_some() {
                     spec.resolve()?;
                 }
                 SetItem::Names { charset: spec.charset, collation: spec.collation, literals }
             }
-            SetPart::User(name, value) => {
-                // A bare word is a column here, and there is none.
+            SetAssignment::User(name, value) => {
+                // For a user variable, a bare word is a column or local variable, not a string.
                 let word = matches!(value.kind, ExprKind::Column { .. });
-                let value = if word { self.local_value(value) } else { self.set_value(value) };
+                let value = if word { self.bind_set_expression(value) } else { self.bind_set_value(value) };
                 SetItem::User { name, value: value? }
             }
-            SetPart::System(scope, name, value) => {
+            SetAssignment::System(scope, name, value) => {
                 let (qualifier, last) = match name.split_once('.') {
                     Some((row, column)) => (vec![row.to_owned()], column),
                     None => (Vec::new(), name.as_str()),
                 };
-                if let Some(local) = self.local(&qualifier, last) {
+                if let Some(local) = self.find_local(&qualifier, last) {
                     let value = match value {
                         None => SetValue::Default,
-                        // A bare word is a value to a system variable only.
+                        // Only system variables accept a bare word as a string value.
                         Some(Expr { kind: ExprKind::Str(word), start, end })
                             if self.text.get(start..end) == Some(&word) =>
                         {
-                            self.local_value(Expr { start, end, ..Expr::column(&word) })?
+                            self.bind_set_expression(Expr { start, end, ..Expr::column(&word) })?
                         }
-                        Some(value) => self.local_value(value)?,
+                        Some(value) => self.bind_set_expression(value)?,
                     };
-                    return Ok(SetItem::Local { target: Target::Local(local.place), value });
+                    return Ok(SetItem::Local { target: AssignmentTarget::Local(local.slot), value });
                 }
-                let value = value.map_or(Ok(SetValue::Default), |value| self.set_value(value))?;
+                let value = value.map_or(Ok(SetValue::Default), |value| self.bind_set_value(value))?;
                 SetItem::Variable { scope, name, value }
             }
         })
     }
 
-    fn local_value(&mut self, value: Expr) -> SqlResult<SetValue> {
-        Ok(SetValue::Expression(Box::new(self.value_query(&value)?)))
+    fn bind_set_expression(&mut self, value: Expr) -> SqlResult<SetValue> {
+        Ok(SetValue::Expression(Box::new(self.plan_value_query(&value)?)))
     }
 
-    fn set_value(&mut self, value: Expr) -> SqlResult<SetValue> {
+    fn bind_set_value(&mut self, value: Expr) -> SqlResult<SetValue> {
         Ok(SetValue::Constant(match value.kind {
             ExprKind::Str(text) => Value::Text(text),
             ExprKind::Null => Value::Null,
             ExprKind::Bool(value) => Value::Int(i64::from(value)),
             ExprKind::Int(value) if i64::try_from(value).is_ok() => Value::Int(value as i64),
             ExprKind::Column { qualifier, name } if qualifier.is_empty() => Value::Text(name),
-            _ => return self.local_value(value),
+            _ => return self.bind_set_expression(value),
         }))
     }
 }

@@ -1,4 +1,4 @@
-//! What system tables there are: `tables.txt` says it.
+//! The definitions of the system tables, loaded from `tables.txt`.
 
 mod privileges;
 mod sys;
@@ -7,52 +7,53 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef};
-use node_sql_catalog::described::Described;
+use node_sql_catalog::column_spec::ColumnSpec;
 use node_sql_types::collation::Collation;
 use node_sql_types::types::ColumnType;
 
 use crate::parse_column_type;
-pub(crate) use privileges::Requirement;
+pub(crate) use privileges::ReadRequirement;
 
-/// Databases that exist without rows in the catalog, with the collation of most of their texts.
-const DATABASES: [(&str, &str); 4] = [
+/// The databases that exist without a catalog entry, each with the default collation of its string columns.
+const SYSTEM_DATABASES: [(&str, &str); 4] = [
     ("information_schema", "utf8mb3_general_ci"),
     ("mysql", "utf8mb3_bin"),
     ("performance_schema", "utf8mb4_0900_ai_ci"),
     ("sys", "utf8mb4_0900_ai_ci"),
 ];
 
-/// The tables of one database.
+/// The tables of one system database.
 #[derive(Default)]
-struct Database {
+struct SystemDatabase {
     tables: Vec<Arc<TableDef>>,
-    /// How many of them, at the end, SHOW reads and nobody else: their names begin with `!`.
-    hidden: usize,
-    /// Where they are, by their names in lower case, and whether they are views.
-    places: HashMap<String, (usize, bool)>,
-    /// What reading each table requires, in the order of `tables`.
-    requirements: Vec<Requirement>,
-    /// What columns are in results, by their tables and places, where definitions say something else.
-    shown: HashMap<(&'static str, usize), ColumnType>,
+    /// The number of hidden tables at the end of `tables`. Only SHOW reads them, and their names start with
+    /// `!`.
+    hidden_count: usize,
+    /// Maps each lower-case table name to its index and to whether it is a view.
+    index_by_name: HashMap<String, (usize, bool)>,
+    /// The privileges required to read each table, in the order of `tables`.
+    requirements: Vec<ReadRequirement>,
+    /// The result types that differ from the declared column types, by table name and column ordinal.
+    result_types: HashMap<(&'static str, usize), ColumnType>,
 }
 
-static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
+static DEFINITIONS: LazyLock<[SystemDatabase; 4]> = LazyLock::new(|| {
     let lines = || include_str!("system_tables/tables.txt").lines().filter(|line| !line.starts_with('#'));
-    let (mut types, requirements) = (HashMap::new(), privileges::declared());
-    DATABASES.map(|(database, collation)| {
-        let mut all = Database::default();
+    let (mut types, requirements) = (HashMap::new(), privileges::load_requirements());
+    SYSTEM_DATABASES.map(|(database, collation)| {
+        let mut all = SystemDatabase::default();
         let own = lines().filter_map(|line| line.strip_prefix(database)?.strip_prefix('.'));
         for (head, columns) in own.filter_map(|line| line.split_once(": ")) {
             let name = head.trim_end_matches(" view");
             let Some(requirement) = requirements.get(&(database, name)) else {
-                panic!("system_tables/privileges.txt does not say what {database}.{name} requires");
+                panic!("system_tables/privileges.txt has no entry for {database}.{name}");
             };
             all.requirements.push(*requirement);
-            all.hidden += usize::from(name.starts_with('!'));
-            all.places.insert(name.to_lowercase(), (all.tables.len(), name != head));
+            all.hidden_count += usize::from(name.starts_with('!'));
+            all.index_by_name.insert(name.to_lowercase(), (all.tables.len(), name != head));
             let columns = columns.split("; ").enumerate().map(|(ordinal, text)| {
-                let (column, shown) = column(text, collation, &mut types);
-                all.shown.extend(shown.map(|shown| ((name, ordinal), shown)));
+                let (column, result_type) = column(text, collation, &mut types);
+                all.result_types.extend(result_type.map(|result_type| ((name, ordinal), result_type)));
                 column
             });
             let columns: Vec<ColumnDef> = columns.collect();
@@ -60,7 +61,7 @@ static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
             all.tables.push(Arc::new(TableDef {
                 database: database.to_owned(),
                 name: name.to_owned(),
-                view: if database == "sys" { sys::view(name, names()) } else { None },
+                view: if database == "sys" { sys::sys_view(name, names()) } else { None },
                 columns,
                 collation: Collation::by_name("utf8mb3_general_ci").unwrap_or_default(),
                 engine: "InnoDB".to_owned(),
@@ -71,72 +72,79 @@ static ALL: LazyLock<[Database; 4]> = LazyLock::new(|| {
     })
 });
 
-/// A column, and its type in results where that is another.
+/// Parses a column definition. Also returns its result type, if that differs from the declared type.
 fn column(
     text: &'static str,
     collation: &'static str,
     types: &mut HashMap<(&'static str, &'static str), ColumnType>,
 ) -> (ColumnDef, Option<ColumnType>) {
-    let told = Described::of(text);
-    let collation = told.collation.unwrap_or(collation);
+    let spec = ColumnSpec::parse(text);
+    let collation = spec.collation.unwrap_or(collation);
     let mut parsed = |ty| {
         let parse = || {
             let collation = Collation::by_name(collation).unwrap_or_default();
-            parse_column_type(ty, collation)
-                .unwrap_or_else(|error| panic!("a type of the system tables, {ty}: {error}"))
+            parse_column_type(ty, collation).unwrap_or_else(|error| {
+                panic!("invalid column type {ty} in system_tables/tables.txt: {error}")
+            })
         };
         types.entry((ty, collation)).or_insert_with(parse).clone()
     };
-    let column = told.column(parsed(told.ty));
-    // What can only be NULL has no other type.
+    let column = spec.to_column_def(parsed(spec.ty));
+    // A BINARY(0) column is always NULL, so its result type is NULL.
     let none = (column.ty == ColumnType::Binary(0)).then_some(ColumnType::Null);
-    (column, none.or_else(|| told.shown.map(parsed)))
+    (column, none.or_else(|| spec.result_type.map(parsed)))
 }
 
-/// Databases that exist without rows in the catalog.
+/// Returns the names of the databases that exist without a catalog entry.
 pub fn databases() -> impl Iterator<Item = &'static str> {
-    DATABASES.iter().map(|(name, _)| *name)
+    SYSTEM_DATABASES.iter().map(|(name, _)| *name)
 }
 
-/// Nothing is made for a name that is none of them: every statement asks for its tables.
-fn database(name: &str) -> Option<&'static Database> {
-    DATABASES.iter().position(|(known, _)| known.eq_ignore_ascii_case(name)).map(|place| &ALL[place])
+/// Looks up a system database. Other names do not load the definitions, because every statement looks up its
+/// tables here.
+fn database(name: &str) -> Option<&'static SystemDatabase> {
+    SYSTEM_DATABASES
+        .iter()
+        .position(|(known, _)| known.eq_ignore_ascii_case(name))
+        .map(|locate| &DEFINITIONS[locate])
 }
 
-fn place(database_name: &str, table: &str) -> Option<(&'static Arc<TableDef>, bool)> {
+fn locate(database_name: &str, table: &str) -> Option<(&'static Arc<TableDef>, bool)> {
     let database = database(database_name)?;
-    let (place, view) = *database.places.get(&table.to_lowercase())?;
-    Some((&database.tables[place], view))
+    let (locate, view) = *database.index_by_name.get(&table.to_lowercase())?;
+    Some((&database.tables[locate], view))
 }
 
-/// A computed table by its name; case does not matter.
+/// Looks up a system table by name, ignoring case.
 pub fn table(database: &str, name: &str) -> Option<Arc<TableDef>> {
-    place(database, name).map(|(table, _)| table.clone())
+    locate(database, name).map(|(table, _)| table.clone())
 }
 
-/// What reading a computed table requires.
-pub(crate) fn requirement(database_name: &str, table: &str) -> Option<Requirement> {
+/// Returns the privileges required to read a system table.
+pub(crate) fn requirement(database_name: &str, table: &str) -> Option<ReadRequirement> {
     let database = database(database_name)?;
-    Some(database.requirements[database.places.get(&table.to_lowercase())?.0])
+    Some(database.requirements[database.index_by_name.get(&table.to_lowercase())?.0])
 }
 
-/// Whether a table is visible without a grant: all of `information_schema`, and a few of `performance_schema`.
+/// Returns whether a table is visible without a grant, as are all of `information_schema` and a few
+/// `performance_schema` tables.
 pub fn is_public(database: &str, table: &str) -> bool {
     database == "information_schema" || requirement(database, table).is_some_and(|required| required.public)
 }
 
-/// The computed tables of a database.
+/// Returns the visible tables of a system database.
 pub fn tables(name: &str) -> &'static [Arc<TableDef>] {
-    database(name).map_or(&[], |database| &database.tables[..database.tables.len() - database.hidden])
+    database(name).map_or(&[], |database| &database.tables[..database.tables.len() - database.hidden_count])
 }
 
-/// Whether a computed table is a view: the names of its columns are shown as they are defined, not as they are written.
+/// Returns whether a system table is a view in MySQL. Its result columns then use the declared names instead
+/// of the spelling in the query.
 pub(crate) fn is_view(table: &TableDef) -> bool {
-    table.id == 0 && place(&table.database, &table.name).is_some_and(|(_, view)| view)
+    table.id == 0 && locate(&table.database, &table.name).is_some_and(|(_, view)| view)
 }
 
-/// The type of a computed table's column in results, where its definition has another.
-pub(crate) fn shown_type(table: &TableDef, ordinal: usize) -> Option<&ColumnType> {
+/// Returns the result type of a system table's column, if it differs from the declared type.
+pub(crate) fn result_type_override(table: &TableDef, ordinal: usize) -> Option<&ColumnType> {
     let database = (table.id == 0).then(|| database(&table.database))??;
-    database.shown.get(&(table.name.as_str(), ordinal))
+    database.result_types.get(&(table.name.as_str(), ordinal))
 }

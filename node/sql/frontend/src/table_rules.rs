@@ -1,49 +1,51 @@
-//! What a table's definition may be as a whole: MySQL says so when it is made, not with the first row.
+//! Validates a table definition as a whole. Like MySQL, it reports errors when the table is created, not on
+//! the first insert.
 
 use std::sync::Arc;
 
-use node_sql_catalog::catalog::{Check, ColumnDef, Default, TableDef};
+use node_sql_catalog::catalog::{CheckConstraint, ColumnDef, ColumnDefault, TableDef};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind};
 
-use super::aggregates::Grouping;
+use super::aggregates::MultiRowFunction;
 use super::ast::{Expr, ExprKind};
-use super::functions::{gives_truth, is_changing};
-use super::scope::full_name;
-use super::{TranslateContext, parse_expression_text, translate_on_row};
+use super::functions::{is_volatile, returns_boolean};
+use super::scope::qualified_name;
+use super::{TranslateContext, parse_expression_text, translate_row_expression};
 
-/// The longest row, large texts not counted.
+/// The maximum row size, excluding the contents of TEXT and BLOB columns.
 const ROW_BYTES_MAX: usize = 65_535;
 const COLUMN_COMMENT_MAX: usize = 1024;
 const TABLE_COMMENT_MAX: usize = 2048;
 
-/// What an expression of a definition belongs to, and what errors say of it.
-enum Owner<'d> {
+/// The generated column, default or CHECK constraint that an expression belongs to. It determines which
+/// errors are reported.
+enum ExpressionOwner<'d> {
     Generated(&'d str),
     Default(&'d str),
     Check(&'d str),
 }
 
-impl Owner<'_> {
-    /// Subqueries and the like.
-    fn disallowed(&self) -> SqlError {
+impl ExpressionOwner<'_> {
+    /// Returns the error for a subquery or stored function in the expression.
+    fn disallowed_function_error(&self) -> SqlError {
         match self {
             Self::Generated(column) => SqlError::generated_column_function_is_not_allowed(column),
             Self::Default(column) => SqlError::default_val_generated_function_is_not_allowed(column),
             Self::Check(check) => SqlError::check_constraint_function_is_not_allowed(check),
         }
     }
-    fn changing(&self, function: &str) -> SqlResult<()> {
+    fn check_volatile_function(&self, function: &str) -> SqlResult<()> {
         Err(match self {
             Self::Generated(column) => {
                 SqlError::generated_column_named_function_is_not_allowed(column, function)
             }
-            // A default may be another one each time.
+            // A default may be non-deterministic.
             Self::Default(_) => return Ok(()),
             Self::Check(check) => SqlError::check_constraint_named_function_is_not_allowed(check, function),
         })
     }
-    fn variable(&self) -> SqlError {
+    fn variable_error(&self) -> SqlError {
         match self {
             Self::Generated(column) | Self::Default(column) => {
                 SqlError::default_val_generated_variables(column)
@@ -51,14 +53,14 @@ impl Owner<'_> {
             Self::Check(check) => SqlError::check_constraint_variables(check),
         }
     }
-    fn automatic(&self) -> SqlError {
+    fn auto_increment_error(&self) -> SqlError {
         match self {
             Self::Generated(column) => SqlError::generated_column_ref_auto_inc(column),
             Self::Default(column) => SqlError::default_val_generated_ref_auto_inc(column),
             Self::Check(check) => SqlError::check_constraint_refers_auto_increment_column(check),
         }
     }
-    fn unknown(&self, column: &str) -> SqlError {
+    fn unknown_column_error(&self, column: &str) -> SqlError {
         match self {
             Self::Generated(_) => SqlError::unknown_column(column, "generated column function"),
             Self::Default(_) => SqlError::unknown_column(column, "default value expression"),
@@ -67,49 +69,65 @@ impl Owner<'_> {
     }
 }
 
-pub fn check_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> SqlResult<()> {
+pub fn check_table_definition(table: &TableDef, ctx: &TranslateContext<'_>) -> SqlResult<()> {
     if table.columns.iter().all(|column| column.invisible) {
         return Err(SqlError::table_must_have_a_visible_column());
     }
-    check_sizes(table)?;
+    check_size_limits(table)?;
     let table = Arc::new(table.clone());
-    for (place, column) in table.columns.iter().enumerate().filter(|(_, column)| column.of_index().is_none())
+    for (position, column) in
+        table.columns.iter().enumerate().filter(|(_, column)| column.functional_index_expression().is_none())
     {
         if let Some(generated) = &column.generated {
             if let ExprKind::Row(_) = parse_expression_text(&generated.expression)?.kind {
                 return Err(SqlError::generated_column_row_value(&column.name));
             }
-            of_one_row(&generated.expression, &table, place, &Owner::Generated(&column.name))?;
-            self_contained(&generated.expression, &table, ctx, &Owner::Generated(&column.name))?;
+            check_depends_only_on_row(
+                &generated.expression,
+                &table,
+                position,
+                &ExpressionOwner::Generated(&column.name),
+            )?;
+            check_self_contained(
+                &generated.expression,
+                &table,
+                ctx,
+                &ExpressionOwner::Generated(&column.name),
+            )?;
         }
-        if let Some(Default::Expression(expression)) = &column.default {
-            of_one_row(expression, &table, place, &Owner::Default(&column.name))?;
-            self_contained(expression, &table, ctx, &Owner::Default(&column.name))?;
+        if let Some(ColumnDefault::Expression(expression)) = &column.default {
+            check_depends_only_on_row(expression, &table, position, &ExpressionOwner::Default(&column.name))?;
+            check_self_contained(expression, &table, ctx, &ExpressionOwner::Default(&column.name))?;
         }
     }
-    for Check { name, expression, .. } in &table.checks {
-        of_one_row(expression, &table, 0, &Owner::Check(name))?;
-        if !is_truth(&parse_expression_text(expression)?) {
+    for CheckConstraint { name, expression, .. } in &table.checks {
+        check_depends_only_on_row(expression, &table, 0, &ExpressionOwner::Check(name))?;
+        if !is_boolean_expr(&parse_expression_text(expression)?) {
             return Err(SqlError::non_boolean_expr_for_check_constraint(name));
         }
-        self_contained(expression, &table, ctx, &Owner::Check(name))?;
+        check_self_contained(expression, &table, ctx, &ExpressionOwner::Check(name))?;
     }
     Ok(())
 }
 
-/// Refuses an expression that reads a table or calls a stored function: it would use the privileges of each writer.
-fn self_contained(
+/// Rejects an expression that reads a table or calls a stored function, because it would run with the
+/// privileges of each user who writes a row.
+fn check_self_contained(
     text: &str,
     table: &Arc<TableDef>,
     ctx: &TranslateContext<'_>,
-    owner: &Owner<'_>,
+    owner: &ExpressionOwner<'_>,
 ) -> SqlResult<()> {
-    let query = translate_on_row(text, table, ctx)?;
-    if query.calls || !query.tables.is_empty() { Err(owner.disallowed()) } else { Ok(()) }
+    let query = translate_row_expression(text, table, ctx)?;
+    if query.calls_stored_functions || !query.tables.is_empty() {
+        Err(owner.disallowed_function_error())
+    } else {
+        Ok(())
+    }
 }
 
-/// Refuses what is longer than MySQL has room for.
-fn check_sizes(table: &TableDef) -> SqlResult<()> {
+/// Rejects comments and rows that exceed MySQL's size limits.
+fn check_size_limits(table: &TableDef) -> SqlResult<()> {
     if table.comment.chars().count() > TABLE_COMMENT_MAX {
         return Err(SqlError::too_long_table_comment(&table.name, TABLE_COMMENT_MAX));
     }
@@ -117,7 +135,7 @@ fn check_sizes(table: &TableDef) -> SqlResult<()> {
         return Err(SqlError::too_long_field_comment(&column.name, COLUMN_COMMENT_MAX));
     }
     let bytes = |ty: &ColumnType| match ty {
-        // One byte says how long a short text is.
+        // A short VARCHAR has a one-byte length prefix.
         ColumnType::VarChar { .. } | ColumnType::VarBinary(_) => {
             let bytes = ty.key_bytes();
             if bytes <= 257 { bytes - 1 } else { bytes }
@@ -139,62 +157,76 @@ fn check_sizes(table: &TableDef) -> SqlResult<()> {
     Ok(())
 }
 
-/// Whether an expression is true or false by its kind, not a number: checks have to be, and documents tell them apart.
-pub(super) fn is_truth(expr: &Expr) -> bool {
+/// Returns whether an expression is syntactically a boolean rather than a number. CHECK constraints must be
+/// boolean, and JSON distinguishes the two.
+pub(super) fn is_boolean_expr(expr: &Expr) -> bool {
     use ExprKind::{Between, Bool, Exists, In, InQuery, IsBool, IsNull, Like, Not, Quantified, Regexp};
     match &expr.kind {
         Bool(_) | Not(_) | IsNull(..) | IsBool(..) | In(..) | Between(..) | Like { .. } | Regexp(..) => true,
         InQuery(..) | Exists(_) | Quantified(..) => true,
         ExprKind::Binary(op, ..) => op.is_comparison() || op.is_logical(),
-        ExprKind::Function(call) => call.database.is_none() && gives_truth(&call.name),
+        ExprKind::Function(call) => call.database.is_none() && returns_boolean(&call.name),
         _ => false,
     }
 }
 
-/// Refuses what is not always the same for a row: subqueries, aggregates, variables, columns of other tables, and those that
-/// are not known yet when the column at `place` is computed.
-fn of_one_row(expression: &str, table: &TableDef, place: usize, owner: &Owner<'_>) -> SqlResult<()> {
-    parse_expression_text(expression)?.flattened().into_iter().try_for_each(|part| match &part.kind {
-        _ if part.query().is_some() => Err(owner.disallowed()),
-        ExprKind::UserVar(_) | ExprKind::SysVar(..) | ExprKind::Assign(..) => Err(owner.variable()),
-        ExprKind::Function(call) if Grouping::of(&call.name).is_some() => Err(SqlError::misused_aggregate()),
-        ExprKind::Function(call) if call.database.is_some() => Err(owner.disallowed()),
-        ExprKind::Function(call) if is_changing(&call.name, call.args.len()) => owner.changing(&call.name),
+/// Rejects an expression that is not a deterministic function of the row: subqueries, aggregates, variables,
+/// columns of other tables, and columns that are not yet computed when the column at `position` is.
+fn check_depends_only_on_row(
+    expression: &str,
+    table: &TableDef,
+    position: usize,
+    owner: &ExpressionOwner<'_>,
+) -> SqlResult<()> {
+    parse_expression_text(expression)?.subexpressions().into_iter().try_for_each(|part| match &part.kind {
+        _ if part.subquery().is_some() => Err(owner.disallowed_function_error()),
+        ExprKind::UserVar(_) | ExprKind::SysVar(..) | ExprKind::Assign(..) => Err(owner.variable_error()),
+        ExprKind::Function(call) if MultiRowFunction::by_name(&call.name).is_some() => {
+            Err(SqlError::misused_aggregate())
+        }
+        ExprKind::Function(call) if call.database.is_some() => Err(owner.disallowed_function_error()),
+        ExprKind::Function(call) if is_volatile(&call.name, call.args.len()) => {
+            owner.check_volatile_function(&call.name)
+        }
         ExprKind::Column { qualifier, name } => match table.column(name) {
-            Some(read) if qualifier.last().is_none_or(|of| *of == table.name) => {
-                check_known(&table.columns[read], read < place, owner)
+            Some(read) if qualifier.last().is_none_or(|qualifier_table| *qualifier_table == table.name) => {
+                check_column_available(&table.columns[read], read < position, owner)
             }
-            _ => Err(owner.unknown(&full_name(qualifier, name))),
+            _ => Err(owner.unknown_column_error(&qualified_name(qualifier, name))),
         },
         _ => Ok(()),
     })
 }
 
-/// A column is computed after those before it, and before an AUTO_INCREMENT value is known.
-fn check_known(read: &ColumnDef, is_before: bool, owner: &Owner<'_>) -> SqlResult<()> {
+/// Checks that a referenced column already has its value. Columns are computed in order, and before the
+/// AUTO_INCREMENT value is generated.
+fn check_column_available(read: &ColumnDef, is_before: bool, owner: &ExpressionOwner<'_>) -> SqlResult<()> {
     let computed = read.generated.is_some();
     match owner {
-        _ if read.auto_increment => Err(owner.automatic()),
+        _ if read.auto_increment => Err(owner.auto_increment_error()),
         _ if is_before => Ok(()),
-        Owner::Generated(_) if computed => Err(SqlError::generated_column_non_prior()),
-        Owner::Default(column) if computed || matches!(read.default, Some(Default::Expression(_))) => {
+        ExpressionOwner::Generated(_) if computed => Err(SqlError::generated_column_non_prior()),
+        ExpressionOwner::Default(column)
+            if computed || matches!(read.default, Some(ColumnDefault::Expression(_))) =>
+        {
             Err(SqlError::default_val_generated_non_prior(column))
         }
         _ => Ok(()),
     }
 }
 
-/// Gives checks without a name MySQL's, `t_chk_1` and so on: numbers higher than those of the first ones, which were there.
-pub fn name_checks(table: &mut TableDef, there: usize) -> SqlResult<()> {
+/// Names unnamed CHECK constraints as MySQL does (`t_chk_1`, …), continuing after the highest number among
+/// the first `existing_count` constraints.
+pub fn name_check_constraints(table: &mut TableDef, existing_count: usize) -> SqlResult<()> {
     let prefix = format!("{}_chk_", table.name);
-    let number = |check: &Check| check.name.strip_prefix(&prefix)?.parse::<u32>().ok();
-    let mut last = table.checks[..there].iter().filter_map(number).max().unwrap_or(0);
-    for check in table.checks[there..].iter_mut().filter(|check| check.name.is_empty()) {
+    let number = |check: &CheckConstraint| check.name.strip_prefix(&prefix)?.parse::<u32>().ok();
+    let mut last = table.checks[..existing_count].iter().filter_map(number).max().unwrap_or(0);
+    for check in table.checks[existing_count..].iter_mut().filter(|check| check.name.is_empty()) {
         last += 1;
         check.name = format!("{prefix}{last}");
     }
-    for (place, Check { name, .. }) in table.checks.iter().enumerate() {
-        if table.checks[..place].iter().any(|other| other.name.eq_ignore_ascii_case(name)) {
+    for (position, CheckConstraint { name, .. }) in table.checks.iter().enumerate() {
+        if table.checks[..position].iter().any(|other| other.name.eq_ignore_ascii_case(name)) {
             return Err(SqlError::check_constraint_dup_name(name));
         }
     }
@@ -202,10 +234,11 @@ pub fn name_checks(table: &mut TableDef, there: usize) -> SqlResult<()> {
 }
 
 pub fn check_auto_increment(table: &TableDef) -> SqlResult<()> {
-    let automatic: Vec<usize> =
+    let auto_increment_columns: Vec<usize> =
         (0..table.columns.len()).filter(|n| table.columns[*n].auto_increment).collect();
-    let keyed = automatic.iter().all(|n| table.indexes.iter().any(|i| i.columns.first() == Some(n)));
-    if automatic.len() > 1 || !keyed {
+    let keyed =
+        auto_increment_columns.iter().all(|n| table.indexes.iter().any(|i| i.columns.first() == Some(n)));
+    if auto_increment_columns.len() > 1 || !keyed {
         return Err(SqlError::wrong_auto_key());
     }
     Ok(())

@@ -1,66 +1,75 @@
-//! Windows: how they are written, what MySQL refuses of them, and each in full where it is used.
+//! Parsing, validation and binding of window specifications. Named windows are expanded wherever they are
+//! used.
 
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::interval::span_of_text;
+use node_sql_types::interval::parse_interval;
 use node_sql_types::types::ColumnType;
 
-use super::ast::{Edge, Expr, ExprKind, Frame, OrderItem, Select, Window};
+use super::ast::{Expr, ExprKind, FrameBound, OrderItem, Select, Window, WindowFrame};
 use super::binder::Binder;
-use super::lexer::Tok;
+use super::lexer::TokenKind;
 use super::parser::Parser;
-use super::scope::AliasUse;
+use super::scope::AliasLookup;
 use super::sql::{Sql, sql};
-use super::typing::{Class, class, decimal_digits};
+use super::type_rules::{TypeClass, precision_and_scale, type_class};
 
-/// What MySQL calls a window that has no name.
-const UNNAMED: &str = "<unnamed window>";
+/// The name that MySQL's error messages use for an unnamed window.
+const UNNAMED_WINDOW: &str = "<unnamed window>";
 
-fn wrong(code: u16, window: &str, why: &str) -> SqlError {
-    SqlError::new(code, format!("Window '{window}'{why}"))
+fn window_error(code: u16, window: &str, reason: &str) -> SqlError {
+    SqlError::new(code, format!("Window '{window}'{reason}"))
 }
 
 impl Parser<'_> {
-    /// What follows OVER.
-    pub(super) fn over(&mut self) -> SqlResult<Window> {
+    /// Parses the window name or specification after OVER.
+    pub(super) fn parse_over(&mut self) -> SqlResult<Window> {
         if self.is_op("(") {
-            return self.window();
+            return self.parse_window();
         }
-        Ok(Window { name: Some(self.identifier()?), is_named: true, ..Window::default() })
+        Ok(Window { base_name: Some(self.parse_identifier()?), is_reference: true, ..Window::default() })
     }
 
-    /// `( [name] [PARTITION BY …] [ORDER BY …] [frame] )`.
-    pub(crate) fn window(&mut self) -> SqlResult<Window> {
-        self.enclosed(|p| {
-            let (name, partition_by) = (p.try_identifier(), p.groups("PARTITION BY")?);
-            Ok(Window { name, is_named: false, partition_by, order_by: p.order_by()?, frame: p.frame()? })
+    /// Parses `( [name] [PARTITION BY …] [ORDER BY …] [frame] )`.
+    pub(crate) fn parse_window(&mut self) -> SqlResult<Window> {
+        self.in_parens(|p| {
+            let (name, partition_by) = (p.try_identifier(), p.parse_grouping_terms("PARTITION BY")?);
+            Ok(Window {
+                base_name: name,
+                is_reference: false,
+                partition_by,
+                order_by: p.parse_order_by()?,
+                frame: p.parse_frame()?,
+            })
         })
     }
 
-    fn frame(&mut self) -> SqlResult<Option<Frame>> {
+    fn parse_frame(&mut self) -> SqlResult<Option<WindowFrame>> {
         let Some(word) = self.skip_any(&["ROWS", "RANGE", "GROUPS"]) else { return Ok(None) };
         let (start, end) = if self.skip_word("BETWEEN") {
-            (self.edge(true)?, self.following("AND", |p| p.edge(true))?)
+            (self.parse_frame_bound(true)?, self.parse_after_keyword("AND", |p| p.parse_frame_bound(true))?)
         } else {
-            (self.edge(false)?, Edge::Current)
+            (self.parse_frame_bound(false)?, FrameBound::CurrentRow)
         };
         if word == "GROUPS" || self.is_word("EXCLUDE") {
             return Err(SqlError::unsupported(if word == "GROUPS" { word } else { "EXCLUDE" }));
         }
-        Ok(Some(Frame { by_rows: word == "ROWS", start, end }))
+        Ok(Some(WindowFrame { by_rows: word == "ROWS", start, end }))
     }
 
-    /// `may_follow`: it may lie behind the row.
-    fn edge(&mut self, may_follow: bool) -> SqlResult<Edge> {
+    /// Parses a frame bound. `may_follow` allows FOLLOWING.
+    fn parse_frame_bound(&mut self, may_follow: bool) -> SqlResult<FrameBound> {
         if self.skip_word("CURRENT ROW") {
-            return Ok(Edge::Current);
+            return Ok(FrameBound::CurrentRow);
         }
         let offset = if self.skip_word("UNBOUNDED") {
             None
         } else if self.is_word("INTERVAL") {
-            let interval = self.interval()?;
+            let interval = self.parse_interval()?;
             Some((interval.amount, Some(interval.unit)))
-        } else if let Tok::Int(_) | Tok::Decimal(_) | Tok::Float(_) | Tok::Param = self.peek() {
-            Some((self.primary()?, None))
+        } else if let TokenKind::Int(_) | TokenKind::Decimal(_) | TokenKind::Float(_) | TokenKind::Param =
+            self.peek()
+        {
+            Some((self.parse_primary()?, None))
         } else {
             return Err(self.unexpected());
         };
@@ -69,188 +78,209 @@ impl Parser<'_> {
             self.expect_word("PRECEDING")?;
         }
         Ok(match offset {
-            None => Edge::Unbounded { following },
-            Some((amount, unit)) => Edge::Offset { amount, unit, following },
+            None => FrameBound::Unbounded { following },
+            Some((amount, unit)) => FrameBound::Offset { amount, unit, following },
         })
     }
 }
 
 impl Binder<'_> {
-    /// WINDOW: what is wrong with a definition is wrong even if nobody uses it.
-    pub(super) fn named_windows(&mut self, select: &Select) -> SqlResult<()> {
+    /// Registers and validates the definitions in the WINDOW clause, including unused ones.
+    pub(super) fn bind_named_windows(&mut self, select: &Select) -> SqlResult<()> {
         for (n, (name, _)) in select.windows.iter().enumerate() {
             if select.windows[..n].iter().any(|(other, _)| other.eq_ignore_ascii_case(name)) {
-                return Err(wrong(3591, name, " is defined twice."));
+                return Err(window_error(3591, name, " is defined twice."));
             }
         }
         self.scope_mut().windows.clone_from(&select.windows);
         for (name, window) in &select.windows {
-            self.window_sql(window, name)?;
+            self.bind_window_spec(window, name)?;
         }
         Ok(())
     }
 
-    /// ` OVER (…)`.
-    pub(super) fn over(&mut self, window: &Window) -> SqlResult<Sql> {
-        Ok(sql!(" OVER ({})", self.window_sql(window, UNNAMED)?))
+    /// Binds a window and returns ` OVER (…)`.
+    pub(super) fn bind_over(&mut self, window: &Window) -> SqlResult<Sql> {
+        Ok(sql!(" OVER ({})", self.bind_window_spec(window, UNNAMED_WINDOW)?))
     }
 
-    /// A window with what it takes from those that it goes on from. `left`: how many there may be.
-    fn whole_window(&self, window: &Window, own: &str, left: usize) -> SqlResult<Window> {
-        let Some(name) = &window.name else { return Ok(window.clone()) };
+    /// Merges a window with the named windows that it inherits from. `depth_limit` bounds the chain, to
+    /// detect cycles.
+    fn resolve_window_inheritance(
+        &self,
+        window: &Window,
+        window_name: &str,
+        depth_limit: usize,
+    ) -> SqlResult<Window> {
+        let Some(name) = &window.base_name else { return Ok(window.clone()) };
         let named = self.scope().windows.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
-        let (name, from) =
+        let (name, base) =
             named.ok_or_else(|| SqlError::new(3579, format!("Window name '{name}' is not defined.")))?;
-        if left == 0 {
+        if depth_limit == 0 {
             return Err(SqlError::window_circularity_in_window_graph());
         }
-        let from = self.whole_window(from, name, left - 1)?;
-        if window.is_named {
-            return Ok(from);
+        let base = self.resolve_window_inheritance(base, name, depth_limit - 1)?;
+        if window.is_reference {
+            return Ok(base);
         }
         if !window.partition_by.is_empty() {
             return Err(SqlError::window_no_child_partitioning());
         }
-        if from.frame.is_some() {
-            let why = " has a frame definition, so cannot be referenced by another window.";
-            return Err(wrong(3582, name, why));
+        if base.frame.is_some() {
+            let reason = " has a frame definition, so cannot be referenced by another window.";
+            return Err(window_error(3582, name, reason));
         }
-        if !window.order_by.is_empty() && !from.order_by.is_empty() {
-            let why = format!(" cannot inherit '{name}' since both contain an ORDER BY clause.");
-            return Err(wrong(3583, own, &why));
+        if !window.order_by.is_empty() && !base.order_by.is_empty() {
+            let reason = format!(" cannot inherit '{name}' since both contain an ORDER BY clause.");
+            return Err(window_error(3583, window_name, &reason));
         }
-        let order_by = if from.order_by.is_empty() { window.order_by.clone() } else { from.order_by };
-        Ok(Window { order_by, frame: window.frame.clone(), ..from })
+        let order_by = if base.order_by.is_empty() { window.order_by.clone() } else { base.order_by };
+        Ok(Window { order_by, frame: window.frame.clone(), ..base })
     }
 
-    /// What stands in the parentheses of a window.
-    fn window_sql(&mut self, window: &Window, own: &str) -> SqlResult<Sql> {
+    /// Returns the SQL between the parentheses of a window specification.
+    fn bind_window_spec(&mut self, window: &Window, window_name: &str) -> SqlResult<Sql> {
         let windows = self.scope().windows.len();
-        let own = window.name.as_deref().filter(|_| window.is_named).unwrap_or(own).to_owned();
-        let window = self.whole_window(window, &own, windows)?;
+        let window_name =
+            window.base_name.as_deref().filter(|_| window.is_reference).unwrap_or(window_name).to_owned();
+        let window = self.resolve_window_inheritance(window, &window_name, windows)?;
         for OrderItem { expr, .. } in window.partition_by.iter().chain(&window.order_by) {
             if let ExprKind::Int(_) = expr.kind {
-                let why = ": ORDER BY or PARTITION BY uses legacy position indication which is not supported, use expression.";
-                return Err(wrong(3592, &own, why));
+                let reason = ": ORDER BY or PARTITION BY uses legacy position indication which is not supported, use expression.";
+                return Err(window_error(3592, &window_name, reason));
             }
-            if function_of_window(expr).is_some() {
-                return Err(SqlError::window_nested_window_func_use_in_window_spec(&own));
+            if find_window_function(expr).is_some() {
+                return Err(SqlError::window_nested_window_func_use_in_window_spec(&window_name));
             }
         }
         if let Some(frame) = &window.frame {
-            check_frame(frame, &own)?;
+            check_frame(frame, &window_name)?;
         }
-        // Names are columns here, never aliases of the select list.
-        let alias_use = std::mem::replace(&mut self.scope_mut().alias_use, AliasUse::No);
+        // Names in a window resolve only to columns, never to select-list aliases.
+        let alias_use = std::mem::replace(&mut self.scope_mut().alias_lookup, AliasLookup::No);
         let mut parts = Vec::new();
         if !window.partition_by.is_empty() {
             self.scope_mut().window_clause = Some("window partition by");
-            parts.push(sql!("PARTITION BY {}", self.order_terms(&window.partition_by)?));
+            parts.push(sql!("PARTITION BY {}", self.bind_order_terms(&window.partition_by)?));
         }
         self.scope_mut().window_clause = Some("window order by");
         match &window.frame {
             Some(frame) if !frame.by_rows && frame.has_offset() => {
-                parts.push(self.range(&window.order_by, frame, &own)?);
+                parts.push(self.bind_range_frame(&window.order_by, frame, &window_name)?);
             }
             frame => {
                 if !window.order_by.is_empty() {
-                    parts.push(sql!("ORDER BY {}", self.order_terms(&window.order_by)?));
+                    parts.push(sql!("ORDER BY {}", self.bind_order_terms(&window.order_by)?));
                 }
                 if let Some(frame) = frame {
-                    let offset =
-                        |binder: &mut Self, amount: &Expr, _: Option<&str>| Ok(binder.expr(amount)?.sql());
-                    parts.push(self.frame_sql(frame, offset)?);
+                    let offset = |binder: &mut Self, amount: &Expr, _: Option<&str>| {
+                        Ok(binder.bind_expr(amount)?.sql())
+                    };
+                    parts.push(self.bind_frame(frame, offset)?);
                 }
             }
         }
-        self.scope_mut().alias_use = alias_use;
+        self.scope_mut().alias_lookup = alias_use;
         self.scope_mut().window_clause = None;
         Ok(Sql::join(parts, " "))
     }
 
-    /// ORDER BY and a frame of the rows whose value is so near: SQLite compares numbers only.
-    fn range(&mut self, order_by: &[OrderItem], frame: &Frame, own: &str) -> SqlResult<Sql> {
-        let what = " with RANGE N PRECEDING/FOLLOWING frame requires exactly one ORDER BY expression, of numeric or temporal type";
-        let [term] = order_by else { return Err(wrong(3587, own, what)) };
-        let value = self.expr(&term.expr)?;
-        let of = class(&value.ty);
-        let edges = [&frame.start, &frame.end];
-        let times = edges.iter().any(|edge| matches!(edge, Edge::Offset { unit: Some(_), .. }));
-        let counts = edges.iter().any(|edge| matches!(edge, Edge::Offset { unit: None, .. }));
-        if of.is_temporal() && counts {
-            let why = " with RANGE frame has ORDER BY expression of datetime type. Only INTERVAL bound value allowed.";
-            return Err(wrong(3588, own, why));
+    /// Binds ORDER BY and a RANGE frame with offsets. SQLite supports this only for numbers, so the sort key
+    /// is converted to one.
+    fn bind_range_frame(
+        &mut self,
+        order_by: &[OrderItem],
+        frame: &WindowFrame,
+        window_name: &str,
+    ) -> SqlResult<Sql> {
+        let order_by_required = " with RANGE N PRECEDING/FOLLOWING frame requires exactly one ORDER BY expression, of numeric or temporal type";
+        let [term] = order_by else { return Err(window_error(3587, window_name, order_by_required)) };
+        let value = self.bind_expr(&term.expr)?;
+        let order_class = type_class(&value.ty);
+        let bounds = [&frame.start, &frame.end];
+        let has_interval_bound =
+            bounds.iter().any(|bound| matches!(bound, FrameBound::Offset { unit: Some(_), .. }));
+        let has_numeric_bound =
+            bounds.iter().any(|bound| matches!(bound, FrameBound::Offset { unit: None, .. }));
+        if order_class.is_temporal() && has_numeric_bound {
+            let reason = " with RANGE frame has ORDER BY expression of datetime type. Only INTERVAL bound value allowed.";
+            return Err(window_error(3588, window_name, reason));
         }
-        if of.is_number() && times {
-            let why = " with RANGE frame has ORDER BY expression of numeric type, INTERVAL bound value not allowed.";
-            return Err(wrong(3589, own, why));
+        if order_class.is_number() && has_interval_bound {
+            let reason = " with RANGE frame has ORDER BY expression of numeric type, INTERVAL bound value not allowed.";
+            return Err(window_error(3589, window_name, reason));
         }
-        let digits = edges.map(|edge| match edge {
-            Edge::Offset { amount: Expr { kind: ExprKind::Decimal(text), .. }, .. } => {
+        let digits = bounds.map(|bound| match bound {
+            FrameBound::Offset { amount: Expr { kind: ExprKind::Decimal(text), .. }, .. } => {
                 text.split_once('.').map_or(0, |(_, digits)| digits.len())
             }
             _ => 0,
         });
-        let (precision, scale) = decimal_digits(&value.ty);
+        let (precision, scale) = precision_and_scale(&value.ty);
         let scale = digits[0].max(digits[1]).max(scale.into());
-        let (sql, unit) = match of {
-            // So many of the smallest unit that there is: reals would not be exact.
-            Class::Decimal if usize::from(precision) + scale <= 18 => {
+        let (sql, unit) = match order_class {
+            // Scale decimals to integers, because floating-point offsets would be inexact.
+            TypeClass::Decimal if usize::from(precision) + scale <= 18 => {
                 let unit = 10_i64.pow(scale as u32);
                 (sql!("cast_int(num_mul({},{}))", value.sql(), unit), Some(unit))
             }
-            Class::Int if !value.ty.is_wide() => (value.sql(), None),
-            _ if of.is_number() => (value.real(), None),
-            _ if of.is_temporal() => {
-                let moment = value.in_type(&ColumnType::DateTime(6));
-                (sql!("timestamp_diff('MICROSECOND','1970-01-01',{})", moment), None)
+            TypeClass::Int if !value.ty.can_exceed_i64() => (value.sql(), None),
+            _ if order_class.is_number() => (value.as_real(), None),
+            _ if order_class.is_temporal() => {
+                let datetime = value.coerce_to(&ColumnType::DateTime(6));
+                (sql!("timestamp_diff('MICROSECOND','1970-01-01',{})", datetime), None)
             }
-            _ => return Err(wrong(3587, own, what)),
+            _ => return Err(window_error(3587, window_name, order_by_required)),
         };
-        let frame = self.frame_sql(frame, |binder, amount, span| match (span, unit) {
-            (Some(span), _) => binder.microseconds(amount, span, own),
+        let frame = self.bind_frame(frame, |binder, amount, span| match (span, unit) {
+            (Some(span), _) => binder.interval_microseconds(amount, span, window_name),
             (None, Some(unit)) => {
-                Ok(sql!("CAST({} * {} + 0.5 AS INTEGER)", binder.expr(amount)?.sql(), unit))
+                Ok(sql!("CAST({} * {} + 0.5 AS INTEGER)", binder.bind_expr(amount)?.sql(), unit))
             }
-            (None, None) => Ok(sql!("({} + 0)", binder.expr(amount)?.sql())),
+            (None, None) => Ok(sql!("({} + 0)", binder.bind_expr(amount)?.sql())),
         })?;
         Ok(sql!("ORDER BY {}{} {}", sql, if term.descending { " DESC" } else { "" }, frame))
     }
 
-    fn microseconds(&mut self, amount: &Expr, unit: &str, own: &str) -> SqlResult<Sql> {
-        let amount = self.expr(amount)?;
-        let written = amount.value().map(|value| value.text().into_owned());
-        let span = written.and_then(|written| span_of_text(&written, unit));
-        let micros = span.ok_or_else(|| wrong_edge(own))?.exact_micros();
+    fn interval_microseconds(&mut self, amount: &Expr, unit: &str, window_name: &str) -> SqlResult<Sql> {
+        let amount = self.bind_expr(amount)?;
+        let written = amount.literal_value().map(|value| value.text().into_owned());
+        let span = written.and_then(|written| parse_interval(&written, unit));
+        let micros = span.ok_or_else(|| invalid_frame_bound_error(window_name))?.exact_micros();
         let micros = micros.ok_or_else(|| SqlError::unsupported(format!("RANGE with INTERVAL … {unit}")))?;
-        if micros < 0 { Err(wrong_edge(own)) } else { Ok(Sql::text(micros.to_string())) }
+        if micros < 0 {
+            Err(invalid_frame_bound_error(window_name))
+        } else {
+            Ok(Sql::text(micros.to_string()))
+        }
     }
 
-    /// `offset`: the SQL of one, with its unit of time if it has one.
-    fn frame_sql(
+    /// Returns the SQL of a frame. `offset` binds each offset, given its amount and its interval unit, if
+    /// any.
+    fn bind_frame(
         &mut self,
-        frame: &Frame,
+        frame: &WindowFrame,
         mut offset: impl FnMut(&mut Self, &Expr, Option<&str>) -> SqlResult<Sql>,
     ) -> SqlResult<Sql> {
-        let mut edges = Vec::new();
-        for edge in [&frame.start, &frame.end] {
+        let mut bounds = Vec::new();
+        for bound in [&frame.start, &frame.end] {
             let side = |following| if following { "FOLLOWING" } else { "PRECEDING" };
-            edges.push(match edge {
-                Edge::Current => Sql::text("CURRENT ROW"),
-                Edge::Unbounded { following } => sql!("UNBOUNDED {}", side(*following)),
-                Edge::Offset { amount, unit, following } => {
+            bounds.push(match bound {
+                FrameBound::CurrentRow => Sql::text("CURRENT ROW"),
+                FrameBound::Unbounded { following } => sql!("UNBOUNDED {}", side(*following)),
+                FrameBound::Offset { amount, unit, following } => {
                     sql!("{} {}", offset(self, amount, unit.as_deref())?, side(*following))
                 }
             });
         }
-        Ok(sql!("{} BETWEEN {} AND {}", if frame.by_rows { "ROWS" } else { "RANGE" }, &edges[0], &edges[1]))
+        Ok(sql!("{} BETWEEN {} AND {}", if frame.by_rows { "ROWS" } else { "RANGE" }, &bounds[0], &bounds[1]))
     }
 }
 
-/// The name of a window function in an expression.
-pub(super) fn function_of_window(expr: &Expr) -> Option<String> {
+/// Returns the name of the first window function in an expression.
+pub(super) fn find_window_function(expr: &Expr) -> Option<String> {
     let mut found = None;
-    expr.each(&mut |part| {
+    expr.walk(&mut |part| {
         if let ExprKind::Function(call) = &part.kind
             && call.over.is_some()
         {
@@ -260,30 +290,37 @@ pub(super) fn function_of_window(expr: &Expr) -> Option<String> {
     found
 }
 
-fn wrong_edge(own: &str) -> SqlError {
-    wrong(3586, own, ": frame start or end is negative, NULL or of non-integral type")
+fn invalid_frame_bound_error(window_name: &str) -> SqlError {
+    window_error(3586, window_name, ": frame start or end is negative, NULL or of non-integral type")
 }
 
-fn check_frame(frame: &Frame, own: &str) -> SqlResult<()> {
-    let of_rows = |edge: &Edge| match edge {
-        Edge::Offset { unit: Some(_), .. } => {
-            Err(wrong(3596, own, ": INTERVAL can only be used with RANGE frames."))
+fn check_frame(frame: &WindowFrame, window_name: &str) -> SqlResult<()> {
+    let check_rows_bound = |bound: &FrameBound| match bound {
+        FrameBound::Offset { unit: Some(_), .. } => {
+            Err(window_error(3596, window_name, ": INTERVAL can only be used with RANGE frames."))
         }
-        Edge::Offset { amount, .. } if !matches!(amount.kind, ExprKind::Int(_) | ExprKind::Param(_)) => {
-            Err(wrong_edge(own))
+        FrameBound::Offset { amount, .. }
+            if !matches!(amount.kind, ExprKind::Int(_) | ExprKind::Param(_)) =>
+        {
+            Err(invalid_frame_bound_error(window_name))
         }
         _ => Ok(()),
     };
     match (&frame.start, &frame.end) {
-        (Edge::Unbounded { following: true }, _) => {
-            Err(wrong(3584, own, ": frame start cannot be UNBOUNDED FOLLOWING."))
+        (FrameBound::Unbounded { following: true }, _) => {
+            Err(window_error(3584, window_name, ": frame start cannot be UNBOUNDED FOLLOWING."))
         }
-        (_, Edge::Unbounded { following: false }) => {
-            Err(wrong(3585, own, ": frame end cannot be UNBOUNDED PRECEDING."))
+        (_, FrameBound::Unbounded { following: false }) => {
+            Err(window_error(3585, window_name, ": frame end cannot be UNBOUNDED PRECEDING."))
         }
-        (Edge::Current | Edge::Offset { following: true, .. }, Edge::Offset { following: false, .. })
-        | (Edge::Offset { following: true, .. }, Edge::Current) => Err(wrong_edge(own)),
-        (start, end) if frame.by_rows => of_rows(start).and_then(|()| of_rows(end)),
+        (
+            FrameBound::CurrentRow | FrameBound::Offset { following: true, .. },
+            FrameBound::Offset { following: false, .. },
+        )
+        | (FrameBound::Offset { following: true, .. }, FrameBound::CurrentRow) => {
+            Err(invalid_frame_bound_error(window_name))
+        }
+        (start, end) if frame.by_rows => check_rows_bound(start).and_then(|()| check_rows_bound(end)),
         _ => Ok(()),
     }
 }

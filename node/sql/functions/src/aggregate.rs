@@ -1,107 +1,112 @@
-//! Aggregates: exact sums, and what SQLite has no counterpart of.
+//! Aggregate functions: exact sums, and MySQL aggregates that SQLite lacks.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::c_int;
 
-use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::encoding::Cell;
-use node_sql_catalog::large;
+use node_sql_catalog::large_values;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::{push_decimal_key, time_micros};
 use node_sql_types::types::Value;
 use num_bigint::BigInt;
 
-use super::number::{Number, decimal_text, parse_decimal, rescale, unsigned};
-use super::raw::{Aggregate, Args, MakeAggregate, Outcome, Stop};
-use super::text::{text_or_bytes, weights};
-use super::wide::Wide;
+use super::big_decimal::BigDecimal;
+use super::number::{NumericValue, decimal_text, parse_decimal, rescale, unsigned_from_bits};
+use super::sqlite_binding::{Aggregate, AggregateFactory, Args, EarlyExit, FunctionResult};
+use super::string::{collation_weights, text_or_bytes};
 
-/// `(name, arguments, state)`.
-pub(super) const AGGREGATES: &[(&str, c_int, MakeAggregate)] = &[
-    ("my_sum", 1, || Box::new(Sum { average: false, ..Sum::default() })),
-    ("my_average", 1, || Box::new(Sum { average: true, ..Sum::default() })),
+/// Each aggregate's SQL name, argument count and state constructor.
+pub(super) const AGGREGATES: &[(&str, c_int, AggregateFactory)] = &[
+    ("my_sum", 1, || Box::new(ExactSum { average: false, ..ExactSum::default() })),
+    ("my_average", 1, || Box::new(ExactSum { average: true, ..ExactSum::default() })),
     ("my_sum_real", 1, || Box::new(RealSum { average: false, ..RealSum::default() })),
     ("my_avg_real", 1, || Box::new(RealSum { average: true, ..RealSum::default() })),
-    ("my_bit_and", 1, || Bits::with(|ones, rows| ones == rows)),
-    ("my_bit_or", 1, || Bits::with(|ones, _| ones > 0)),
-    ("my_bit_xor", 1, || Bits::with(|ones, _| ones % 2 == 1)),
-    ("my_binary_and", 1, || Box::new(BinaryBits { all: None, join: |a, b| a & b })),
-    ("my_binary_or", 1, || Box::new(BinaryBits { all: None, join: |a, b| a | b })),
-    ("my_binary_xor", 1, || Box::new(BinaryBits { all: None, join: |a, b| a ^ b })),
-    ("my_stddev_pop", 1, || Box::new(Spread { root: true, ..Spread::default() })),
-    ("my_stddev_samp", 1, || Box::new(Spread { root: true, sample: true, ..Spread::default() })),
-    ("my_var_pop", 1, || Box::new(Spread::default())),
-    ("my_var_samp", 1, || Box::new(Spread { sample: true, ..Spread::default() })),
+    ("my_bit_and", 1, || BitAggregate::boxed(|ones, rows| ones == rows)),
+    ("my_bit_or", 1, || BitAggregate::boxed(|ones, _| ones > 0)),
+    ("my_bit_xor", 1, || BitAggregate::boxed(|ones, _| ones % 2 == 1)),
+    ("my_binary_and", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a & b })),
+    ("my_binary_or", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a | b })),
+    ("my_binary_xor", 1, || Box::new(BinaryBitAggregate { all: None, join: |a, b| a ^ b })),
+    ("my_stddev_pop", 1, || Box::new(Variance { take_sqrt: true, ..Variance::default() })),
+    ("my_stddev_samp", 1, || Box::new(Variance { take_sqrt: true, sample: true, ..Variance::default() })),
+    ("my_var_pop", 1, || Box::new(Variance::default())),
+    ("my_var_samp", 1, || Box::new(Variance { sample: true, ..Variance::default() })),
     ("my_any_value", 1, || Box::new(AnyValue(None))),
-    ("only_row", 1, || Box::new(OnlyRow::default())),
+    ("only_row", 1, || Box::new(ScalarSubquery::default())),
     ("my_group_concat", 3, || Box::new(GroupConcat::default())),
 ];
 
-/// An exact sum of integers and decimals; for an average `'sum count'`, which `dec_average` reads.
+/// An exact sum of integers and decimals. For an average, the result is `'sum count'`, which `dec_average`
+/// divides.
 #[derive(Default)]
-struct Sum {
+struct ExactSum {
     total: i128,
-    /// What had no room in it, at the same scale.
-    large: BigInt,
+    /// The part of the sum that overflowed `total`, at the same scale.
+    overflow: BigInt,
     scale: u32,
     count: i128,
     average: bool,
 }
 
-impl Sum {
-    /// A value in the scale of the sum, which grows with it; `None` if it has too many digits.
-    fn scaled(&mut self, args: &Args<'_>) -> Outcome<Option<i128>> {
+impl ExactSum {
+    /// Returns the argument at the sum's scale, increasing that scale if needed. Returns `None` if it does
+    /// not fit in an `i128`.
+    fn scaled_argument(&mut self, args: &Args<'_>) -> FunctionResult<Option<i128>> {
         let out_of_range = || SqlError::value_out_of_range("DECIMAL", "the sum");
-        let (value, scale) = match Number::of(args.get(0)).ok_or(Stop::Null)? {
-            Number::Int(value) => (i128::from(value), 0),
-            Number::Dec(value, scale) => (value, scale),
-            Number::Long(_) => return Ok(None),
-            Number::Real(value) => parse_decimal(&format!("{value}")).ok_or_else(out_of_range)?,
+        let (value, scale) = match NumericValue::from_cell(args.get(0)).ok_or(EarlyExit::Null)? {
+            NumericValue::Int(value) => (i128::from(value), 0),
+            NumericValue::Decimal(value, scale) => (value, scale),
+            NumericValue::BigDecimal(_) => return Ok(None),
+            NumericValue::Real(value) => parse_decimal(&format!("{value}")).ok_or_else(out_of_range)?,
         };
-        self.grow(scale);
+        self.increase_scale(scale);
         Ok(rescale(value, scale, self.scale))
     }
-    fn grow(&mut self, scale: u32) {
+    fn increase_scale(&mut self, scale: u32) {
         if scale <= self.scale {
             return;
         }
         if let Some(total) = rescale(self.total, self.scale, scale) {
             self.total = total;
         } else {
-            self.large += std::mem::take(&mut self.total);
+            self.overflow += std::mem::take(&mut self.total);
         }
-        if self.large != BigInt::default() {
-            let large = Wide { digits: std::mem::take(&mut self.large), scale: self.scale };
-            self.large = large.at(scale, false);
+        if self.overflow != BigInt::default() {
+            let large = BigDecimal { digits: std::mem::take(&mut self.overflow), scale: self.scale };
+            self.overflow = large.digits_at_scale(scale, false);
         }
         self.scale = scale;
     }
-    fn add(&mut self, args: &Args<'_>, sign: i128) -> Outcome<()> {
-        let value = self.scaled(args)?.map(|value| value * sign);
+    fn add(&mut self, args: &Args<'_>, sign: i128) -> FunctionResult<()> {
+        let value = self.scaled_argument(args)?.map(|value| value * sign);
         if let Some(total) = value.and_then(|value| self.total.checked_add(value)) {
             self.total = total;
         } else {
-            let number = Wide::read(args.get(0)).ok_or(Stop::Null)?;
-            self.grow(number.scale);
-            self.large += number.at(self.scale, false) * sign;
+            let number = BigDecimal::parse(args.get(0)).ok_or(EarlyExit::Null)?;
+            self.increase_scale(number.scale);
+            self.overflow += number.digits_at_scale(self.scale, false) * sign;
         }
         self.count += sign;
         Ok(())
     }
 }
 
-impl Aggregate for Sum {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+impl Aggregate for ExactSum {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         self.add(args, 1)
     }
-    fn undo(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         self.add(args, -1)
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
-        let sum = if self.large == BigInt::default() {
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
+        let sum = if self.overflow == BigInt::default() {
             decimal_text(self.total, self.scale)
         } else {
-            Wide { digits: &self.large + self.total, scale: self.scale }.shown()?.text().into_owned()
+            BigDecimal { digits: &self.overflow + self.total, scale: self.scale }
+                .to_value()?
+                .text()
+                .into_owned()
         };
         Ok(match (self.count, self.average) {
             (0, _) => Value::Null,
@@ -119,17 +124,17 @@ struct RealSum {
 }
 
 impl Aggregate for RealSum {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         self.total += args.double(0)?;
         self.count += 1;
         Ok(())
     }
-    fn undo(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         self.total -= args.double(0)?;
         self.count -= 1;
         Ok(())
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         Ok(match (self.count, self.average) {
             (0, _) => Value::Null,
             (_, false) => self.total.into(),
@@ -138,47 +143,49 @@ impl Aggregate for RealSum {
     }
 }
 
-/// How many rows have each bit.
-struct Bits {
+/// BIT_AND, BIT_OR and BIT_XOR on integers, computed by counting the rows in which each bit is set.
+struct BitAggregate {
     ones: [u64; 64],
     rows: u64,
-    /// Whether the result has a bit that so many rows have, of so many.
-    set: fn(u64, u64) -> bool,
+    /// Decides a result bit from the number of rows that have it set and the total number of rows.
+    is_bit_set: fn(u64, u64) -> bool,
 }
 
-impl Bits {
-    fn with(set: fn(u64, u64) -> bool) -> Box<dyn Aggregate> {
-        Box::new(Self { ones: [0; 64], rows: 0, set })
+impl BitAggregate {
+    fn boxed(set: fn(u64, u64) -> bool) -> Box<dyn Aggregate> {
+        Box::new(Self { ones: [0; 64], rows: 0, is_bit_set: set })
     }
 }
 
-impl Aggregate for Bits {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+impl Aggregate for BitAggregate {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let value = args.int(0)?;
         self.ones.iter_mut().enumerate().for_each(|(bit, ones)| *ones += (value >> bit & 1) as u64);
         self.rows += 1;
         Ok(())
     }
-    fn undo(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let value = args.int(0)?;
         self.ones.iter_mut().enumerate().for_each(|(bit, ones)| *ones -= (value >> bit & 1) as u64);
         self.rows -= 1;
         Ok(())
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         let bits = self.ones.iter().enumerate();
-        Ok(unsigned(bits.fold(0, |all, (bit, ones)| all | i64::from((self.set)(*ones, self.rows)) << bit)))
+        Ok(unsigned_from_bits(
+            bits.fold(0, |all, (bit, ones)| all | i64::from((self.is_bit_set)(*ones, self.rows)) << bit),
+        ))
     }
 }
 
-/// The same of binary strings, which have to be equally long.
-struct BinaryBits {
+/// BIT_AND, BIT_OR and BIT_XOR on binary strings, which must have equal lengths.
+struct BinaryBitAggregate {
     all: Option<Vec<u8>>,
     join: fn(u8, u8) -> u8,
 }
 
-impl Aggregate for BinaryBits {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+impl Aggregate for BinaryBitAggregate {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let bytes = args.bytes(0)?;
         let join = self.join;
         match &mut self.all {
@@ -190,23 +197,23 @@ impl Aggregate for BinaryBits {
         }
         Ok(())
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         Ok(self.all.clone().map_or(Value::Null, Value::Bytes))
     }
 }
 
 /// Variance and standard deviation, in one pass without cancellation (Welford).
 #[derive(Default)]
-struct Spread {
+struct Variance {
     count: u64,
     mean: f64,
     squares: f64,
     sample: bool,
-    root: bool,
+    take_sqrt: bool,
 }
 
-impl Aggregate for Spread {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+impl Aggregate for Variance {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let value = args.double(0)?;
         self.count += 1;
         let from_old = value - self.mean;
@@ -214,7 +221,7 @@ impl Aggregate for Spread {
         self.squares += from_old * (value - self.mean);
         Ok(())
     }
-    fn undo(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn inverse(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let (value, count) = (args.double(0)?, self.count as f64);
         self.count -= 1;
         if self.count == 0 {
@@ -226,106 +233,106 @@ impl Aggregate for Spread {
         self.squares = (self.squares - from_new * (value - self.mean)).max(0.0);
         Ok(())
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
-        let over = self.count.saturating_sub(u64::from(self.sample));
-        if over == 0 {
-            return Err(Stop::Null);
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
+        let divisor = self.count.saturating_sub(u64::from(self.sample));
+        if divisor == 0 {
+            return Err(EarlyExit::Null);
         }
-        let variance = self.squares / over as f64;
+        let variance = self.squares / divisor as f64;
         if !variance.is_finite() {
             return Err(SqlError::new(1690, "DOUBLE value is out of range in 'std()'").into());
         }
-        Ok(if self.root { variance.sqrt() } else { variance }.into())
+        Ok(if self.take_sqrt { variance.sqrt() } else { variance }.into())
     }
 }
 
 struct AnyValue(Option<Value>);
 
 impl Aggregate for AnyValue {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
-        self.0.get_or_insert_with(|| args.get(0).value());
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
+        self.0.get_or_insert_with(|| args.get(0).to_value());
         Ok(())
     }
-    fn finish(&mut self, _: &Context) -> Outcome {
+    fn finish(&mut self, _: &SessionContext) -> FunctionResult {
         Ok(self.0.take().into())
     }
 }
 
-/// The value of a subquery that stands for one.
+/// Returns the value of a scalar subquery, and fails if it has more than one row.
 #[derive(Default)]
-struct OnlyRow {
+struct ScalarSubquery {
     value: Option<Value>,
-    several: bool,
+    multiple_rows: bool,
 }
 
-impl Aggregate for OnlyRow {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
-        self.several |= self.value.replace(args.get(0).value()).is_some();
+impl Aggregate for ScalarSubquery {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
+        self.multiple_rows |= self.value.replace(args.get(0).to_value()).is_some();
         Ok(())
     }
-    fn finish(&mut self, ctx: &Context) -> Outcome {
+    fn finish(&mut self, ctx: &SessionContext) -> FunctionResult {
         let value = self.value.take();
-        if !self.several {
+        if !self.multiple_rows {
             return Ok(value.into());
         }
         let error = SqlError::subquery_no_1_row();
         let mut session = ctx.session.lock();
-        if !session.ignores {
+        if !session.ignore_errors {
             return Err(error.into());
         }
-        session.note(Level::Warning, &error);
-        Err(Stop::Null)
+        session.add_condition(WarningLevel::Warning, &error);
+        Err(EarlyExit::Null)
     }
 }
 
-/// `my_group_concat(value, separator, collation to be distinct by, or '')`. Distinct values come in their order, or, with `=`
-/// before the collation, as they are given.
+/// `my_group_concat(value, separator, collation)`. A non-empty collation means DISTINCT. Distinct values are
+/// sorted, unless the collation is prefixed with `=`, which keeps the input order.
 #[derive(Default)]
 struct GroupConcat {
-    /// Bytes that are no text are none in the result either.
+    /// Held as bytes, so that invalid UTF-8 produces a binary result.
     text: Option<Vec<u8>>,
-    seen: HashSet<Vec<u8>>,
+    distinct_keys: HashSet<Vec<u8>>,
     sorted: BTreeMap<Vec<u8>, Vec<u8>>,
     separator: Vec<u8>,
-    gathered: usize,
-    /// Rows were left out because `MAX_GATHERED` was reached.
-    cut: bool,
+    buffered_bytes: usize,
+    /// Rows were omitted because `MAX_BUFFERED_BYTES` was reached.
+    truncated: bool,
 }
 
-/// Bytes that sort as the values of a column do.
+/// Returns a key that sorts like the value.
 fn sort_key(value: Cell<'_>, text: &[u8], collation: &str) -> Vec<u8> {
     let mut key = Vec::new();
     match (value, collation) {
         (Cell::Int(number), _) => key.extend((number ^ i64::MIN).to_be_bytes()),
         (Cell::Double(_), _) | (_, "dec") => push_decimal_key(text, &mut key),
         (_, "time") => key.extend((time_micros(text) ^ i64::MIN).to_be_bytes()),
-        _ => key = weights(text, collation),
+        _ => key = collation_weights(text, collation),
     }
     key
 }
 
-/// Most bytes gathered before `group_concat_max_len` is looked at.
-const MAX_GATHERED: usize = 64 << 20;
+/// Maximum bytes buffered before `group_concat_max_len` is applied.
+const MAX_BUFFERED_BYTES: usize = 64 << 20;
 
 impl Aggregate for GroupConcat {
-    fn step(&mut self, args: &Args<'_>) -> Outcome<()> {
+    fn step(&mut self, args: &Args<'_>) -> FunctionResult<()> {
         let (value, separator, distinct) = (args.bytes(0)?, args.bytes(1)?, args.text(2)?);
-        if self.gathered >= MAX_GATHERED {
-            self.cut = true;
+        if self.buffered_bytes >= MAX_BUFFERED_BYTES {
+            self.truncated = true;
             return Ok(());
         }
-        let before = self.gathered;
-        self.gathered += value.len() + separator.len();
-        large::hold(self.gathered)?;
+        let before = self.buffered_bytes;
+        self.buffered_bytes += value.len() + separator.len();
+        large_values::reserve_memory(self.buffered_bytes)?;
         if let Some(collation) = distinct.strip_prefix('=') {
-            if !self.seen.insert(weights(&value, collation)) {
-                self.gathered = before;
+            if !self.distinct_keys.insert(collation_weights(&value, collation)) {
+                self.buffered_bytes = before;
                 return Ok(());
             }
         } else if !distinct.is_empty() {
             let key = sort_key(args.get(0), &value, &distinct);
             if self.sorted.contains_key(&key) {
-                self.gathered = before;
+                self.buffered_bytes = before;
             }
             self.sorted.entry(key).or_insert_with(|| value.into_owned());
             self.separator = separator.into_owned();
@@ -340,18 +347,18 @@ impl Aggregate for GroupConcat {
         }
         Ok(())
     }
-    fn finish(&mut self, ctx: &Context) -> Outcome {
+    fn finish(&mut self, ctx: &SessionContext) -> FunctionResult {
         if !self.sorted.is_empty() {
             let values: Vec<Vec<u8>> = std::mem::take(&mut self.sorted).into_values().collect();
             self.text = Some(values.join(&*self.separator));
         }
-        let mut text = self.text.take().ok_or(Stop::Null)?;
+        let mut text = self.text.take().ok_or(EarlyExit::Null)?;
         let mut session = ctx.session.lock();
-        let limit = session.variables.number("group_concat_max_len");
-        let limit = usize::try_from(limit).unwrap_or(MAX_GATHERED);
-        if text.len() > limit || self.cut {
+        let limit = session.variables.get_int("group_concat_max_len");
+        let limit = usize::try_from(limit).unwrap_or(MAX_BUFFERED_BYTES);
+        if text.len() > limit || self.truncated {
             text.truncate(std::str::from_utf8(&text).map_or(limit, |text| text.floor_char_boundary(limit)));
-            session.warn(Level::Warning, 1260, "A row was cut by GROUP_CONCAT()");
+            session.warn(WarningLevel::Warning, 1260, "A row was cut by GROUP_CONCAT()");
         }
         Ok(text_or_bytes(text))
     }

@@ -1,61 +1,61 @@
-//! The present: of the statement, except SYSDATE().
+//! SQL functions for the current date and time. All except SYSDATE() return the statement's start time.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use node_sql_catalog::context::Context;
-use node_sql_types::locales::{self, Names};
-use node_sql_types::temporal::{DateTime, time_text};
-use node_sql_types::zone::Zone;
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::locales::{self, LocaleNames};
+use node_sql_types::temporal::{DateTime, format_time};
+use node_sql_types::time_zone::SqlTimeZone;
 
-use super::date::digits;
-use super::raw::{Args, Outcome, Scalar};
+use super::date::precision_arg;
+use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
 
-pub(super) const HELPERS: &[(&str, Scalar)] = &[
-    ("my_curdate", |_, ctx| Ok(local_now(ctx).date_text().into())),
-    ("my_curtime", |args, ctx| time_of_day(local_now(ctx), digits(args, 0))),
-    ("my_now", |args, ctx| date_and_time(local_now(ctx), digits(args, 0))),
-    ("my_utc_date", |_, ctx| Ok(utc_now(ctx).date_text().into())),
-    ("my_utc_time", |args, ctx| time_of_day(utc_now(ctx), digits(args, 0))),
-    ("my_utc_timestamp", |args, ctx| date_and_time(utc_now(ctx), digits(args, 0))),
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
+    ("my_curdate", |_, ctx| Ok(local_now(ctx).format_date().into())),
+    ("my_curtime", |args, ctx| time_result(local_now(ctx), precision_arg(args, 0))),
+    ("my_now", |args, ctx| datetime_result(local_now(ctx), precision_arg(args, 0))),
+    ("my_utc_date", |_, ctx| Ok(utc_now(ctx).format_date().into())),
+    ("my_utc_time", |args, ctx| time_result(utc_now(ctx), precision_arg(args, 0))),
+    ("my_utc_timestamp", |args, ctx| datetime_result(utc_now(ctx), precision_arg(args, 0))),
 ];
 
-/// Clocks are cut to their digits, not rounded: they never show a time to come.
-fn truncated(mut at: DateTime, fsp: u8) -> DateTime {
+/// Truncates rather than rounds, so that the result is never in the future.
+fn truncate_to_precision(mut at: DateTime, fsp: u8) -> DateTime {
     let unit = 10_u32.pow(6 - u32::from(fsp));
     at.micros = at.micros / unit * unit;
     at
 }
 
-fn date_and_time(at: DateTime, fsp: u8) -> Outcome {
-    Ok(truncated(at, fsp).text(fsp).into())
+fn datetime_result(at: DateTime, fsp: u8) -> FunctionResult {
+    Ok(truncate_to_precision(at, fsp).format(fsp).into())
 }
 
-fn time_of_day(at: DateTime, fsp: u8) -> Outcome {
-    Ok(time_text(truncated(at, fsp).time_micros(), fsp).into())
+fn time_result(at: DateTime, fsp: u8) -> FunctionResult {
+    Ok(format_time(truncate_to_precision(at, fsp).time_micros(), fsp).into())
 }
 
-fn utc_now(ctx: &Context) -> DateTime {
+fn utc_now(ctx: &SessionContext) -> DateTime {
     DateTime::from_micros(ctx.session.lock().statement_micros)
 }
 
-pub(super) fn zone(ctx: &Context) -> Zone {
+pub(super) fn session_zone(ctx: &SessionContext) -> SqlTimeZone {
     ctx.session.lock().variables.zone()
 }
 
-/// When the statement began, in the session's time zone.
-pub(super) fn local_now(ctx: &Context) -> DateTime {
-    zone(ctx).of_utc(utc_now(ctx))
+/// Returns the statement's start time in the session time zone.
+pub(super) fn local_now(ctx: &SessionContext) -> DateTime {
+    session_zone(ctx).utc_to_local(utc_now(ctx))
 }
 
-/// SYSDATE(): the time of the call itself.
-pub(super) fn sysdate(args: &Args<'_>, ctx: &Context) -> Outcome {
+/// SYSDATE(), which returns the time of the call.
+pub(super) fn sysdate(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let micros = i64::try_from(since.as_micros()).unwrap_or(i64::MAX / 2);
-    date_and_time(zone(ctx).of_utc(DateTime::from_micros(micros)), digits(args, 0))
+    datetime_result(session_zone(ctx).utc_to_local(DateTime::from_micros(micros)), precision_arg(args, 0))
 }
 
-/// What months and days are called in the session.
-pub(super) fn names_of_time(ctx: &Context) -> &'static Names {
+/// Returns the month and day names for the session's `lc_time_names`.
+pub(super) fn session_locale_names(ctx: &SessionContext) -> &'static LocaleNames {
     let chosen = ctx.session.lock().variables.get("lc_time_names");
-    locales::names(&chosen.map(|name| name.text().into_owned()).unwrap_or_default())
+    locales::locale_names(&chosen.map(|name| name.text().into_owned()).unwrap_or_default())
 }

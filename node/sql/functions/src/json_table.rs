@@ -1,31 +1,32 @@
-//! JSON_TABLE: a document as rows.
+//! JSON_TABLE, which converts a JSON document to rows.
 
 use std::iter::repeat_n;
 
 use node_sql_catalog::catalog::ColumnDef;
-use node_sql_catalog::context::{Context, Kill};
-use node_sql_catalog::convert::Conversion;
+use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_catalog::convert::ColumnConverter;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::json::Json;
-use node_sql_types::temporal::ZeroDates;
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::{ColumnType, Value};
-use node_sql_types::zone::Zone;
 use serde::{Deserialize, Serialize};
 
-use super::json::{document, found, parse_path};
-use super::raw::{Args, Outcome, Scalar, Stop};
+use super::json::{document, find_by_path, parse_path};
+use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
 
-/// `path COLUMNS (…)`.
+/// A `path COLUMNS (…)` clause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct JsonRows {
+pub struct JsonTableSpec {
     pub path: String,
-    pub columns: Vec<JsonColumn>,
+    pub columns: Vec<JsonTableColumn>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum JsonColumn {
+pub enum JsonTableColumn {
     /// FOR ORDINALITY.
-    Number(String),
+    #[serde(rename = "Number")]
+    Ordinality(String),
     /// EXISTS PATH.
     Exists {
         name: String,
@@ -36,67 +37,71 @@ pub enum JsonColumn {
         name: String,
         ty: ColumnType,
         path: String,
-        on_empty: Instead,
-        on_error: Instead,
+        on_empty: JsonTableFallback,
+        on_error: JsonTableFallback,
     },
-    Nested(JsonRows),
+    Nested(JsonTableSpec),
 }
 
-/// What a column is where there is no value for it.
+/// The action of an ON EMPTY or ON ERROR clause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Instead {
+pub enum JsonTableFallback {
     Null,
-    /// The text of a document.
+    /// The default value, as JSON text.
     Default(String),
     Error,
 }
 
-impl JsonRows {
-    /// Every column, with those of nested rows in their places.
+impl JsonTableSpec {
+    /// Returns all columns in order, including those of nested paths.
     pub fn columns(&self) -> Vec<(&str, &ColumnType)> {
         let mut all = Vec::new();
         for column in &self.columns {
             match column {
-                JsonColumn::Number(name) => all.push((name.as_str(), &ColumnType::INT)),
-                JsonColumn::Exists { name, ty, .. } | JsonColumn::Value { name, ty, .. } => {
+                JsonTableColumn::Ordinality(name) => all.push((name.as_str(), &ColumnType::INT)),
+                JsonTableColumn::Exists { name, ty, .. } | JsonTableColumn::Value { name, ty, .. } => {
                     all.push((name.as_str(), ty));
                 }
-                JsonColumn::Nested(rows) => all.extend(rows.columns()),
+                JsonTableColumn::Nested(rows) => all.extend(rows.columns()),
             }
         }
         all
     }
 
-    fn of(&self, document: &Json, kill: &Kill) -> Outcome<Vec<Vec<Json>>> {
+    fn evaluate_rows(&self, document: &Json, kill: &KillSignal) -> FunctionResult<Vec<Vec<Json>>> {
         let mut all = Vec::new();
-        for (item, number) in found(document, &parse_path(&self.path)?, kill)?.into_iter().zip(1_i64..) {
-            let (mut row, mut below) = (Vec::new(), Vec::new());
+        for (item, number) in find_by_path(document, &parse_path(&self.path)?, kill)?.into_iter().zip(1_i64..)
+        {
+            let (mut row, mut nested) = (Vec::new(), Vec::new());
             for column in &self.columns {
                 row.push(match column {
-                    JsonColumn::Number(_) => Json::from(number),
-                    JsonColumn::Exists { name, ty, path } => {
-                        let there = !found(item, &parse_path(path)?, kill)?.is_empty();
-                        fitted(Value::from(there), name, ty).map_err(Stop::Error)?
+                    JsonTableColumn::Ordinality(_) => Json::from(number),
+                    JsonTableColumn::Exists { name, ty, path } => {
+                        let exists = !find_by_path(item, &parse_path(path)?, kill)?.is_empty();
+                        convert_to_column(Value::from(exists), name, ty).map_err(EarlyExit::Error)?
                     }
-                    JsonColumn::Value { name, ty, path, on_empty, on_error } => {
-                        match found(item, &parse_path(path)?, kill)?.as_slice() {
-                            [] => instead(on_empty, name, ty, || SqlError::missing_json_table_value(name))?,
-                            values => cell(values, name, ty)
-                                .or_else(|error| instead(on_error, name, ty, || refused(error, name, ty)))?,
+                    JsonTableColumn::Value { name, ty, path, on_empty, on_error } => {
+                        match find_by_path(item, &parse_path(path)?, kill)?.as_slice() {
+                            [] => apply_fallback(on_empty, name, ty, || {
+                                SqlError::missing_json_table_value(name)
+                            })?,
+                            values => column_value(values, name, ty).or_else(|error| {
+                                apply_fallback(on_error, name, ty, || map_conversion_error(error, name, ty))
+                            })?,
                         }
                     }
-                    JsonColumn::Nested(rows) => {
-                        below.push((row.len(), rows.of(item, kill)?));
+                    JsonTableColumn::Nested(rows) => {
+                        nested.push((row.len(), rows.evaluate_rows(item, kill)?));
                         row.extend(repeat_n(Json::Null, rows.columns().len()));
                         continue;
                     }
                 });
             }
-            if below.iter().all(|(_, rows)| rows.is_empty()) {
+            if nested.iter().all(|(_, rows)| rows.is_empty()) {
                 all.push(row);
                 continue;
             }
-            for (at, rows) in below {
+            for (at, rows) in nested {
                 for inner in rows {
                     let mut one = row.clone();
                     one[at..at + inner.len()].clone_from_slice(&inner);
@@ -108,8 +113,8 @@ impl JsonRows {
     }
 }
 
-/// A column's value.
-fn cell(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
+/// Converts the values that a path matched to a column value.
+fn column_value(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
     let value = match values {
         [one] if *ty == ColumnType::Json => Value::Text(one.to_string()),
         many if *ty == ColumnType::Json => {
@@ -118,17 +123,17 @@ fn cell(values: &[&Json], name: &str, ty: &ColumnType) -> SqlResult<Json> {
         [Json::Null] => return Ok(Json::Null),
         [Json::Bool(value)] if ty.collation().is_none() => Value::from(*value),
         [Json::String(text)] => Value::from(text.as_str()),
-        [scalar @ (Json::Bool(_) | Json::Number(_))] => Value::Text(scalar.to_string()),
+        [scalar @ (Json::Bool(_) | Json::Numeric(_))] => Value::Text(scalar.to_string()),
         _ => {
-            let what = "Can't store an array or an object in the scalar JSON_TABLE column";
-            return Err(SqlError::wrong_json_table_value(what, name));
+            let message = "Can't store an array or an object in the scalar JSON_TABLE column";
+            return Err(SqlError::wrong_json_table_value(message, name));
         }
     };
-    fitted(value, name, ty)
+    convert_to_column(value, name, ty)
 }
 
-/// What MySQL says of a value that the column does not take.
-fn refused(error: SqlError, name: &str, ty: &ColumnType) -> SqlError {
+/// Maps a conversion error to the error that MySQL reports for JSON_TABLE.
+fn map_conversion_error(error: SqlError, name: &str, ty: &ColumnType) -> SqlError {
     match error.code {
         1366 if ty.collation().is_none() => {
             let kind = match ty {
@@ -143,13 +148,19 @@ fn refused(error: SqlError, name: &str, ty: &ColumnType) -> SqlError {
     }
 }
 
-/// A value in the column's type, in a form that SQLite reads back.
-fn fitted(value: Value, name: &str, ty: &ColumnType) -> SqlResult<Json> {
+/// Converts a value to the column's type, encoded as JSON for SQLite to read back.
+fn convert_to_column(value: Value, name: &str, ty: &ColumnType) -> SqlResult<Json> {
     let column = ColumnDef::new(name, ty.clone());
-    let zeros = ZeroDates::default();
-    let fitted = Conversion { strict: true, row: 1, zone: Zone::UTC, zeros, warn: &mut |_, _| {} }
-        .convert(value, &column)?;
-    Ok(match fitted {
+    let zeros = AllowedZeroDates::default();
+    let converted = ColumnConverter {
+        strict: true,
+        row: 1,
+        zone: SqlTimeZone::UTC,
+        zero_dates: zeros,
+        warn: &mut |_, _| {},
+    }
+    .convert(value, &column)?;
+    Ok(match converted {
         Value::Null => Json::Null,
         Value::Int(value) => value.into(),
         Value::UInt(value) => value.into(),
@@ -158,26 +169,35 @@ fn fitted(value: Value, name: &str, ty: &ColumnType) -> SqlResult<Json> {
     })
 }
 
-fn instead(what: &Instead, name: &str, ty: &ColumnType, error: impl FnOnce() -> SqlError) -> Outcome<Json> {
-    match what {
-        Instead::Null => Ok(Json::Null),
-        Instead::Error => Err(Stop::Error(error())),
-        Instead::Default(text) => {
+fn apply_fallback(
+    fallback: &JsonTableFallback,
+    name: &str,
+    ty: &ColumnType,
+    error: impl FnOnce() -> SqlError,
+) -> FunctionResult<Json> {
+    match fallback {
+        JsonTableFallback::Null => Ok(Json::Null),
+        JsonTableFallback::Error => Err(EarlyExit::Error(error())),
+        JsonTableFallback::Default(text) => {
             let value = Json::parse(text).map_err(|_| {
-                let why = "\"Invalid value.\" at position 0.";
-                SqlError::new(3141, format!("Invalid JSON text in argument 1 to function JSON_TABLE: {why}"))
+                let reason = "\"Invalid value.\" at position 0.";
+                SqlError::new(
+                    3141,
+                    format!("Invalid JSON text in argument 1 to function JSON_TABLE: {reason}"),
+                )
             })?;
-            cell(&[&value], name, ty).map_err(|error| Stop::Error(refused(error, name, ty)))
+            column_value(&[&value], name, ty)
+                .map_err(|error| EarlyExit::Error(map_conversion_error(error, name, ty)))
         }
     }
 }
 
-/// `json_rows(document, rows)`: an array with an array for each row.
-fn json_rows(args: &Args<'_>, _: &Context) -> Outcome {
+/// `json_rows(document, spec)`: returns the rows as an array of arrays.
+fn json_rows(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let document = document(args, 0)?;
-    let rows: JsonRows = serde_json::from_str(&args.text(1)?).map_err(SqlError::internal)?;
-    let rows = rows.of(&document, args.kill())?;
+    let rows: JsonTableSpec = serde_json::from_str(&args.text(1)?).map_err(SqlError::internal)?;
+    let rows = rows.evaluate_rows(&document, args.kill_signal())?;
     Ok(Json::Array(rows.into_iter().map(Json::Array).collect()).to_string().into())
 }
 
-pub(super) const HELPERS: &[(&str, Scalar)] = &[("json_rows", json_rows)];
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("json_rows", json_rows)];

@@ -1,125 +1,143 @@
-//! MySQL's functions for SQLite: what the translator writes into SQL is here under one name each.
+//! MySQL's built-in functions, implemented as SQLite functions under the names that the translator emits.
 #![allow(
     missing_docs,
-    reason = "only the crates of the SQL layer use it: comments stand where names do not tell"
+    reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
 mod aggregate;
+mod big_decimal;
 mod calendar;
 mod clock;
+mod crypto;
 mod date;
-mod digest;
-mod documents;
-mod format;
+mod date_format;
 mod geometry;
-mod info;
+mod hashing;
 mod json;
+mod json_documents;
 mod json_table;
 mod large_results;
 mod number;
-mod packet;
-mod pattern;
-mod raw;
-mod secret;
+mod regexp;
+mod result_limits;
+mod session_info;
 mod signature;
-mod text;
-mod wide;
+mod sqlite_binding;
+mod string;
 mod xml;
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::c_int;
 use std::sync::OnceLock;
 
-use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_types::error::SqlResult;
 use rusqlite::Connection;
 
-pub use digest::base64;
+pub use date_format::max_formatted_length;
 pub use flate2::Crc;
-pub use format::formatted;
-pub use json_table::{Instead, JsonColumn, JsonRows};
-pub use large_results::{SHARED_BYTES_MIN, set_large_result};
-pub use raw::{Args, Outcome, Scalar};
-use raw::{DOCUMENT, Function, Kind, STABLE, TELLS_DOCUMENTS};
+pub use hashing::base64;
+pub use json_table::{JsonTableColumn, JsonTableFallback, JsonTableSpec};
+pub use large_results::{MIN_SHARED_BYTES, set_large_result};
 pub use signature::{
-    Facts, Gives, Length, LengthOf, MANY, Nullable, Operand, Operands, PASSED, Signature, Takes, signatures,
+    ArgType, MAX_DIRECT_ARGS, MaxLengthFn, Nullability, OperandInfo, Operands, ResultLength, ResultMetadata,
+    ReturnType, Signature, UNLIMITED_ARGS, signatures,
 };
+pub use sqlite_binding::{Args, FunctionResult, ScalarFn};
+use sqlite_binding::{DETERMINISTIC, FunctionKind, READS_JSON_SUBTYPE, RETURNS_JSON, SqliteFunction};
 
-/// Of a string that is not all of the kind, or too long for it, the statement takes the beginning, and warns.
-fn warn_of_cut(ctx: &Context, kind: &str, text: &str) {
-    ctx.session.lock().warn(Level::Warning, 1292, format!("Truncated incorrect {kind} value: '{text}'"));
+/// Raises warning 1292 for a string of which only a prefix was used, because the rest was invalid or too
+/// long.
+fn warn_truncated(ctx: &SessionContext, kind: &str, value: &str) {
+    ctx.session.lock().warn(
+        WarningLevel::Warning,
+        1292,
+        format!("Truncated incorrect {kind} value: '{value}'"),
+    );
 }
 
-/// What a file has: MySQL's functions, what the translator asks for beside them, how SQLite is to treat both, and whether they
-/// know nothing but what they are given.
-type File = (&'static [signature::Function], &'static [(&'static str, Scalar)], c_int, bool);
+/// One module's MySQL functions, its internal helper functions, their SQLite flags, and whether they are
+/// pure.
+type FunctionGroup =
+    (&'static [signature::BuiltinFunction], &'static [(&'static str, ScalarFn)], c_int, bool);
 
-const FILES: &[File] = &[
-    (calendar::FUNCTIONS, calendar::HELPERS, STABLE, true),
-    (date::FUNCTIONS, date::HELPERS, STABLE, true),
-    (digest::FUNCTIONS, digest::HELPERS, STABLE, true),
-    (format::FUNCTIONS, format::HELPERS, STABLE, true),
-    (number::FUNCTIONS, number::HELPERS, STABLE, true),
-    (&[], pattern::HELPERS, STABLE, true),
-    (text::FUNCTIONS, text::HELPERS, STABLE, true),
-    (&[], clock::HELPERS, STABLE, false),
-    (geometry::FUNCTIONS, &[], STABLE, false),
-    (info::FUNCTIONS, info::HELPERS, STABLE, false),
-    (info::VOLATILE, info::VOLATILE_HELPERS, 0, false),
-    (secret::FUNCTIONS, &[], STABLE, false),
-    (secret::VOLATILE, &[], 0, false),
-    (xml::FUNCTIONS, &[], STABLE, false),
-    (documents::FUNCTIONS, json_table::HELPERS, STABLE | TELLS_DOCUMENTS, false),
-    (json::FUNCTIONS, json::HELPERS, STABLE | TELLS_DOCUMENTS, false),
-    (&[], json::DOCUMENTS, STABLE | DOCUMENT, false),
+const FUNCTION_GROUPS: &[FunctionGroup] = &[
+    (calendar::FUNCTIONS, calendar::HELPERS, DETERMINISTIC, true),
+    (date::FUNCTIONS, date::HELPERS, DETERMINISTIC, true),
+    (hashing::FUNCTIONS, hashing::HELPERS, DETERMINISTIC, true),
+    (date_format::FUNCTIONS, date_format::HELPERS, DETERMINISTIC, true),
+    (number::FUNCTIONS, number::HELPERS, DETERMINISTIC, true),
+    (&[], regexp::HELPERS, DETERMINISTIC, true),
+    (string::FUNCTIONS, string::HELPERS, DETERMINISTIC, true),
+    (&[], clock::HELPERS, DETERMINISTIC, false),
+    (geometry::FUNCTIONS, &[], DETERMINISTIC, false),
+    (session_info::FUNCTIONS, session_info::HELPERS, DETERMINISTIC, false),
+    (session_info::VOLATILE, session_info::VOLATILE_HELPERS, 0, false),
+    (crypto::FUNCTIONS, &[], DETERMINISTIC, false),
+    (crypto::VOLATILE, &[], 0, false),
+    (xml::FUNCTIONS, &[], DETERMINISTIC, false),
+    (json_documents::FUNCTIONS, json_table::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (json::FUNCTIONS, json::HELPERS, DETERMINISTIC | READS_JSON_SUBTYPE, false),
+    (&[], json::JSON_RESULT_HELPERS, DETERMINISTIC | RETURNS_JSON, false),
 ];
 
-/// What SQLite may be asked for, by its name there.
-fn all() -> &'static HashMap<String, Vec<Function>> {
-    static ALL: OnceLock<HashMap<String, Vec<Function>>> = OnceLock::new();
+/// Returns all function implementations, keyed by their SQLite name.
+fn function_registry() -> &'static HashMap<String, Vec<SqliteFunction>> {
+    static ALL: OnceLock<HashMap<String, Vec<SqliteFunction>>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let mut all: HashMap<String, Vec<Function>> = HashMap::new();
-        let mut add = |name: String, function| all.entry(name).or_default().push(function);
-        for (functions, helpers, flags, looks_at_operands) in FILES.iter().copied() {
-            let scalar = |call, flags| Function { looks_at_operands, ..Function::of_rows(call, flags) };
+        let mut registry: HashMap<String, Vec<SqliteFunction>> = HashMap::new();
+        let mut add = |name: String, function| registry.entry(name).or_default().push(function);
+        for (functions, helpers, flags, is_pure) in FUNCTION_GROUPS.iter().copied() {
+            let scalar = |call, flags| SqliteFunction { is_pure, ..SqliteFunction::scalar(call, flags) };
             for function in functions {
-                let gives = function.signature().map(|signature| signature.gives);
-                let flags = flags | if let Some(Gives::Json) = gives { DOCUMENT } else { 0 };
+                let return_type = function.signature().map(|signature| signature.return_type);
+                let flags =
+                    flags | if let Some(ReturnType::JsonDocument) = return_type { RETURNS_JSON } else { 0 };
                 function.names().for_each(|name| add(format!("my_{name}"), scalar(function.call, flags)));
             }
             helpers.iter().for_each(|(name, call)| add((*name).to_owned(), scalar(*call, flags)));
         }
-        add("many_arguments".to_owned(), Function::new(Kind::Gathered, -1, STABLE | TELLS_DOCUMENTS));
-        for (flags, functions) in [(0, aggregate::AGGREGATES), (DOCUMENT, json::AGGREGATES)] {
+        add(
+            "many_arguments".to_owned(),
+            SqliteFunction::new(FunctionKind::ArgumentPack, -1, DETERMINISTIC | READS_JSON_SUBTYPE),
+        );
+        for (flags, functions) in [(0, aggregate::AGGREGATES), (RETURNS_JSON, json::AGGREGATES)] {
             for (name, arguments, make) in functions {
-                add((*name).to_owned(), Function::new(Kind::Aggregate(*make), *arguments, flags));
+                add(
+                    (*name).to_owned(),
+                    SqliteFunction::new(FunctionKind::Aggregate(*make), *arguments, flags),
+                );
             }
         }
-        all
+        registry
     })
 }
 
-fn functions() -> impl Iterator<Item = &'static signature::Function> {
-    FILES.iter().flat_map(|(functions, ..)| *functions)
+fn functions() -> impl Iterator<Item = &'static signature::BuiltinFunction> {
+    FUNCTION_GROUPS.iter().flat_map(|(functions, ..)| *functions)
 }
 
-/// Whether a function looks at something else than its arguments, or at chance.
-pub fn looks_around(name: &str) -> bool {
-    let all = [info::FUNCTIONS, info::VOLATILE, secret::VOLATILE];
-    all.into_iter().flatten().any(|function| function.names().any(|own| own == name))
+/// Returns whether a function depends on session state or randomness.
+pub fn is_session_dependent(name: &str) -> bool {
+    let groups = [session_info::FUNCTIONS, session_info::VOLATILE, crypto::VOLATILE];
+    groups.into_iter().flatten().any(|function| function.names().any(|own| own == name))
 }
 
-/// Whether the functions in a statement know nothing but what they are given.
-pub fn looks_at_operands(sql: &str) -> bool {
-    words(sql).filter_map(|word| all().get(word)).flatten().all(|function| function.looks_at_operands)
+/// Returns whether every function in the SQL text depends only on its arguments.
+pub fn uses_only_pure_functions(sql: &str) -> bool {
+    identifiers(sql)
+        .filter_map(|word| function_registry().get(word))
+        .flatten()
+        .all(|function| function.is_pure)
 }
 
-fn words(sql: &str) -> impl Iterator<Item = &str> {
+fn identifiers(sql: &str) -> impl Iterator<Item = &str> {
     sql.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
 }
 
-/// Those that SQLite would answer itself, in its own way, if ours were not there.
-fn of_sqlite() -> &'static [&'static str] {
+/// Returns our functions that have the same name as a SQLite built-in, which SQLite would otherwise use
+/// silently.
+fn sqlite_builtin_overrides() -> &'static [&'static str] {
     static SHARED: OnceLock<Vec<&'static str>> = OnceLock::new();
     SHARED.get_or_init(|| {
         let names = || -> rusqlite::Result<Vec<String>> {
@@ -128,51 +146,72 @@ fn of_sqlite() -> &'static [&'static str] {
             listed.query_map((), |row| row.get(0))?.collect()
         };
         let names = names().expect("SQLite lists its functions");
-        all().keys().map(String::as_str).filter(|name| names.iter().any(|own| own == name)).collect()
+        function_registry()
+            .keys()
+            .map(String::as_str)
+            .filter(|name| names.iter().any(|own| own == name))
+            .collect()
     })
 }
 
-/// Functions that only one kind of connection has, by their names.
-pub type Others = &'static [(&'static str, Scalar)];
+/// Additional functions, by name, that only one kind of connection has.
+pub type ExtraFunctions = &'static [(&'static str, ScalarFn)];
 
-/// The functions that a connection has. Hundreds of them took most of an idle session's memory, so it gets those that its
-/// statements name.
-pub struct Registered {
+/// The functions registered on a SQLite connection. They are registered on first use, because registering
+/// hundreds up front would dominate an idle session's memory.
+pub struct RegisteredFunctions {
     names: HashSet<&'static str>,
-    others: Others,
+    extra_functions: ExtraFunctions,
 }
 
-impl Registered {
-    /// Begins with those that must not be missed.
+impl RegisteredFunctions {
+    /// Registers the functions that override SQLite built-ins.
     ///
     /// # Errors
     ///
-    /// Those of SQLite, which there are none of in practice.
-    pub fn new(connection: &Connection, context: &Context, others: Others) -> SqlResult<Registered> {
-        let mut registered = Registered { names: HashSet::new(), others };
-        of_sqlite().iter().try_for_each(|name| registered.add(connection, context, name))?;
+    /// SQLite registration errors, which do not occur in practice.
+    pub fn new(
+        connection: &Connection,
+        context: &SessionContext,
+        extra_functions: ExtraFunctions,
+    ) -> SqlResult<RegisteredFunctions> {
+        let mut registered = RegisteredFunctions { names: HashSet::new(), extra_functions };
+        sqlite_builtin_overrides()
+            .iter()
+            .try_for_each(|name| registered.register(connection, context, name))?;
         Ok(registered)
     }
-    fn add(&mut self, connection: &Connection, context: &Context, name: &'static str) -> SqlResult<()> {
+    fn register(
+        &mut self,
+        connection: &Connection,
+        context: &SessionContext,
+        name: &'static str,
+    ) -> SqlResult<()> {
         self.names.insert(name);
-        all()[name].iter().try_for_each(|function| function.register(connection, context, name))
+        function_registry()[name].iter().try_for_each(|function| function.register(connection, context, name))
     }
-    /// Adds those that a statement names, for one that SQLite has refused. False if none was missing.
+    /// Registers the functions named in a statement that SQLite failed to prepare. Returns false if none was
+    /// missing.
     ///
     /// # Errors
     ///
-    /// As [`Registered::new`].
-    pub fn add_named(&mut self, connection: &Connection, context: &Context, sql: &str) -> SqlResult<bool> {
+    /// The same as [`RegisteredFunctions::new`].
+    pub fn register_referenced(
+        &mut self,
+        connection: &Connection,
+        context: &SessionContext,
+        sql: &str,
+    ) -> SqlResult<bool> {
         let before = self.names.len();
-        for word in words(sql) {
+        for word in identifiers(sql) {
             if self.names.contains(word) {
                 continue;
             }
-            if let Some((name, _)) = all().get_key_value(word) {
-                self.add(connection, context, name)?;
-            } else if let Some((name, call)) = self.others.iter().find(|(name, _)| *name == word) {
+            if let Some((name, _)) = function_registry().get_key_value(word) {
+                self.register(connection, context, name)?;
+            } else if let Some((name, call)) = self.extra_functions.iter().find(|(name, _)| *name == word) {
                 self.names.insert(name);
-                Function::of_rows(*call, STABLE).register(connection, context, name)?;
+                SqliteFunction::scalar(*call, DETERMINISTIC).register(connection, context, name)?;
             }
         }
         Ok(self.names.len() > before)

@@ -1,6 +1,6 @@
-//! Numbers: exact decimals as text, integers that do not overflow silently.
+//! Numeric SQL functions. Exact decimals are passed as strings, and integer overflow is an error.
 
-use node_sql_catalog::context::{Context, Level};
+use node_sql_catalog::context::{SessionContext, WarningLevel};
 use node_sql_catalog::convert::integer_value;
 use node_sql_catalog::encoding::Cell;
 use node_sql_types::error::SqlError;
@@ -8,20 +8,20 @@ use node_sql_types::numeric_order::{leading_double, leading_number};
 use node_sql_types::types::{Value, format_float};
 use num_bigint::BigInt;
 
-use super::raw::{Args, Outcome, Scalar, Stop};
-use super::signature::{Function, function};
-use super::text::count;
-use super::wide::{Wide, out_of_range};
+use super::big_decimal::{BigDecimal, decimal_overflow_error};
+use super::signature::{BuiltinFunction, function};
+use super::sqlite_binding::{Args, EarlyExit, FunctionResult, ScalarFn};
+use super::string::count;
 
-/// MySQL's, each with what evaluates it.
-pub(super) const FUNCTIONS: &[Function] = &[
-    function("acos(real) double?", |args, _| real(args, f64::acos)),
-    function("asin(real) double?", |args, _| real(args, f64::asin)),
+/// The MySQL functions in this module, with their signatures and implementations.
+pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
+    function("acos(real) double?", |args, _| apply_real(args, f64::acos)),
+    function("asin(real) double?", |args, _| apply_real(args, f64::asin)),
     function("atan atan2(real[, real]) double?", |args, _| match args.len() {
         2 => Ok(args.double(0)?.atan2(args.double(1)?).into()),
-        _ => real(args, f64::atan),
+        _ => apply_real(args, f64::atan),
     }),
-    function("bin(text) text? 64", |args, ctx| in_base(&args.text(0)?, 10, 2, ctx)).length(|_| Some(65)),
+    function("bin(text) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 2, ctx)).length(|_| Some(65)),
     function("bit_count(text) int", |args, _| {
         let ones = match args.get(0) {
             Cell::Bytes(bytes) => bytes.iter().map(|byte| byte.count_ones()).sum(),
@@ -31,43 +31,43 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     // `CONV(digits, from, to)`
     function("conv(text, whole, whole) text? 64", |args, ctx| {
-        // Of a base MySQL keeps 32 bits.
+        // MySQL truncates the base to 32 bits.
         let base = |at: usize| args.int(at).map(|base| i64::from(base as i32));
-        in_base(&args.text(0)?, base(1)?, base(2)?, ctx)
+        convert_base(&args.text(0)?, base(1)?, base(2)?, ctx)
     })
     .length(|_| Some(65)),
-    function("cos(real) double?", |args, _| real(args, f64::cos)),
-    function("cot(real) double?", |args, _| real(args, |x| 1.0 / x.tan())),
-    function("degrees(real) double", |args, _| real(args, f64::to_degrees)),
-    function("exp(real) double?", |args, _| real(args, f64::exp)),
-    function("format(whole, whole[, text]) text 120", format)
-        .length(|it| Some(it.characters(0) / 3 + 32 + it.characters(0))),
+    function("cos(real) double?", |args, _| apply_real(args, f64::cos)),
+    function("cot(real) double?", |args, _| apply_real(args, |x| 1.0 / x.tan())),
+    function("degrees(real) double", |args, _| apply_real(args, f64::to_degrees)),
+    function("exp(real) double?", |args, _| apply_real(args, f64::exp)),
+    function("format(whole, whole[, text]) text 120", format_number)
+        .length(|it| Some(it.max_chars(0) / 3 + 32 + it.max_chars(0))),
     function("ln(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::ln, ctx)?.into())),
     function("log(real[, real]) double?", |args, ctx| {
         let first = logarithm(args, 0, f64::ln, ctx)?;
         match args.len() {
-            2 if first == 0.0 => Err(by_zero(ctx)),
+            2 if first == 0.0 => Err(division_by_zero(ctx)),
             2 => Ok((logarithm(args, 1, f64::ln, ctx)? / first).into()),
             _ => Ok(first.into()),
         }
     }),
     function("log10(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::log10, ctx)?.into())),
     function("log2(real) double?", |args, ctx| Ok(logarithm(args, 0, f64::log2, ctx)?.into())),
-    function("oct(text) text? 64", |args, ctx| in_base(&args.text(0)?, 10, 8, ctx)).length(|_| Some(65)),
+    function("oct(text) text? 64", |args, ctx| convert_base(&args.text(0)?, 10, 8, ctx)).length(|_| Some(65)),
     function("pi() double!", |_, _| Ok(std::f64::consts::PI.into())),
     function("pow power(real, real) double?", |args, _| {
         let value = args.double(0)?.powf(args.double(1)?);
         let error = SqlError::value_out_of_range;
         if value.is_finite() { Ok(Value::Double(value)) } else { Err(error("DOUBLE", "pow()").into()) }
     }),
-    function("radians(real) double", |args, _| real(args, f64::to_radians)),
-    function("sin(real) double?", |args, _| real(args, f64::sin)),
-    function("sqrt(real) double?", |args, _| real(args, f64::sqrt)),
-    function("tan(real) double?", |args, _| real(args, f64::tan)),
+    function("radians(real) double", |args, _| apply_real(args, f64::to_radians)),
+    function("sin(real) double?", |args, _| apply_real(args, f64::sin)),
+    function("sqrt(real) double?", |args, _| apply_real(args, f64::sqrt)),
+    function("tan(real) double?", |args, _| apply_real(args, f64::tan)),
 ];
 
-/// What the translator asks for beside them.
-pub(super) const HELPERS: &[(&str, Scalar)] = &[
+/// Internal SQL functions that the translator emits.
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[
     ("bit_xor_of", |args, _| Ok(Value::Int(args.int(0)? ^ args.int(1)?))),
     ("to_float", |args, _| match args.double(0)? as f32 {
         value if value.is_finite() => Ok(f64::from(value).into()),
@@ -75,65 +75,72 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     }),
     ("in_bigint", |args, _| match args.double(0)? {
         value if value.abs() < 2_f64.powi(63) => Ok(value.into()),
-        _ => Err(big()),
+        _ => Err(bigint_overflow_error()),
     }),
-    // `in_range(number, low, high, column)`: as strict as a column of a table.
+    // `in_range(number, low, high, column)`: clamps a number, or fails in strict mode, as a table column
+    // would.
     ("in_range", |args, ctx| {
         let (number, low, high) = (args.int(0)?, args.int(1)?, args.int(2)?);
-        if (low..=high).contains(&number) || !ctx.session.lock().variables.strict() {
+        if (low..=high).contains(&number) || !ctx.session.lock().variables.is_strict() {
             return Ok(Value::Int(number.clamp(low, high)));
         }
         Err(SqlError::out_of_range(&args.text(3)?, 1).into())
     }),
     ("cast_int", |args, _| Ok(Value::Int(cast_integer(args, i64::MAX.into())? as i64))),
-    ("cast_unsigned", |args, _| Ok(unsigned(cast_integer(args, u64::MAX.into())? as i64))),
-    // `number_text(number, digits, decimals)`: with zeros in front, or so many digits after the point.
+    ("cast_unsigned", |args, _| Ok(unsigned_from_bits(cast_integer(args, u64::MAX.into())? as i64))),
+    // `number_text(number, digits, decimals)`: pads an integer with zeros, or formats a double with fixed
+    // decimals.
     ("number_text", |args, _| {
         let (digits, decimals) = (count(args, 1)?, count(args, 2)?);
         Ok(match args.get(0) {
-            Cell::Double(number) => fixed_text(number, decimals).into(),
+            Cell::Double(number) => format_fixed(number, decimals).into(),
             _ => format!("{:0>digits$}", args.text(0)?).into(),
         })
     }),
     ("dec_average", average),
     ("dec_cast", cast_decimal),
-    // `dec_shown(x, scale)`: of the client's parameters some make a quotient a double, which it stays.
+    // `dec_shown(x, scale)`: rounds a decimal to its display scale. A quotient that a client parameter made a
+    // double stays a double.
     ("dec_shown", |args, _| {
         let scale = args.get(1).int().unwrap_or(0).clamp(0, 30) as u32;
         let number = number(args, 0)?;
-        match number.parts().and_then(|(value, from)| rescale(value, from, scale)) {
-            Some(value) => decimal(value, scale),
+        match number.decimal_parts().and_then(|(value, from)| rescale(value, from, scale)) {
+            Some(value) => decimal_result(value, scale),
             None if number.is_real() => Ok(args.double(0)?.into()),
-            None => wide(args, 0)?.rounded(scale).shown(),
+            None => big_decimal_arg(args, 0)?.rounded(scale).to_value(),
         }
     }),
     ("float_text", |args, _| Ok(format_float(args.double(0)? as f32).into())),
     ("my_interval", |args, _| {
         let Ok(value) = args.double(0) else { return Ok(Value::Int(-1)) };
-        // One that is NULL is passed over.
+        // NULL limits are skipped.
         let reached = |n: &usize| args.get(*n).double().is_none_or(|limit| value >= limit);
         Ok(Value::Int((1..args.len()).take_while(reached).count() as i64))
     }),
     ("my_num", my_num),
-    ("num_abs", |args, _| with_sign(args, i64::checked_abs, i128::abs, f64::abs)),
-    ("num_add", |args, _| sum(args, i64::checked_add, i128::checked_add, |x, y| x + y, |x, y| x + y)),
-    ("num_ceil", |args, _| to_whole(args, |value, unit| -(-value).div_euclid(unit), f64::ceil)),
+    ("num_abs", |args, _| map_sign(args, i64::checked_abs, i128::abs, f64::abs)),
+    ("num_add", |args, _| {
+        add_or_subtract(args, i64::checked_add, i128::checked_add, |x, y| x + y, |x, y| x + y)
+    }),
+    ("num_ceil", |args, _| round_to_integer(args, |value, unit| -(-value).div_euclid(unit), f64::ceil)),
     ("num_div", div),
-    ("num_floor", |args, _| to_whole(args, i128::div_euclid, f64::floor)),
+    ("num_floor", |args, _| round_to_integer(args, i128::div_euclid, f64::floor)),
     ("num_idiv", integer_divide),
     ("num_mod", modulo),
     ("num_mul", mul),
-    ("num_neg", |args, _| with_sign(args, i64::checked_neg, |x| -x, |x| -x)),
-    ("num_round", |args, _| shorten(args, divide_rounded, f64::round_ties_even)),
+    ("num_neg", |args, _| map_sign(args, i64::checked_neg, |x| -x, |x| -x)),
+    ("num_round", |args, _| round_or_truncate(args, divide_rounded, f64::round_ties_even)),
     ("num_sign", |args, _| {
-        let value = number(args, 0)?.double();
+        let value = number(args, 0)?.to_f64();
         Ok(Value::Int(i64::from(value > 0.0) - i64::from(value < 0.0)))
     }),
-    ("num_sub", |args, _| sum(args, i64::checked_sub, i128::checked_sub, |x, y| x - y, |x, y| x - y)),
-    ("num_truncate", |args, _| shorten(args, |value, unit| value / unit, f64::trunc)),
-    ("of_bits", |args, _| Ok(unsigned(args.int(0)?))),
-    // `quantified(all, found, rows)`: what ALL or ANY says once it is known whether the comparison with the least or greatest
-    // row holds, and whether there are rows: 0 for none, NULL if one is.
+    ("num_sub", |args, _| {
+        add_or_subtract(args, i64::checked_sub, i128::checked_sub, |x, y| x - y, |x, y| x - y)
+    }),
+    ("num_truncate", |args, _| round_or_truncate(args, |value, unit| value / unit, f64::trunc)),
+    ("of_bits", |args, _| Ok(unsigned_from_bits(args.int(0)?))),
+    // `quantified(all, found, rows)`: the result of an ALL or ANY comparison. `found` is the comparison with
+    // the least or greatest row. `rows` is 0 if there are no rows, and NULL if any row is NULL.
     ("quantified", |args, _| {
         let (all, found) = (args.int(0)?, args.get(1));
         Ok(match (found.int(), args.get(2).int()) {
@@ -143,17 +150,17 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
             _ => Value::Null,
         })
     }),
-    // `set_number(value, 'member,…')`: its bits.
+    // `set_number(value, 'member,…')`: the bit mask of a SET value.
     ("set_number", |args, _| {
         let (value, members) = (args.text(0)?, args.text(1)?);
         if value.is_empty() {
             return Ok(Value::Int(0));
         }
         let held = |member: &str| value.split(',').any(|one| one == member);
-        let bit = |(place, member): (usize, &str)| u64::from(held(member)) << place;
-        Ok(unsigned(members.split(',').enumerate().map(bit).sum::<u64>() as i64))
+        let bit = |(position, member): (usize, &str)| u64::from(held(member)) << position;
+        Ok(unsigned_from_bits(members.split(',').enumerate().map(bit).sum::<u64>() as i64))
     }),
-    // `set_text(value)`: without the member that is ''.
+    // `set_text(value)`: a SET value without its empty member.
     ("set_text", |args, _| {
         let text = args.text(0)?;
         let members: Vec<&str> = text.split(',').filter(|member| !member.is_empty()).collect();
@@ -163,73 +170,74 @@ pub(super) const HELPERS: &[(&str, Scalar)] = &[
     ("shift_right", |args, _| shift(args, u64::checked_shr)),
     ("to_bits", |args, ctx| Ok(Value::Int(to_bits(args, ctx)?))),
     ("unsigned_math", unsigned_math),
-    // What integers above i64::MAX are compared with.
+    // Converts a value for comparison with integers above `i64::MAX`.
     ("unsigned_operand", |args, _| {
-        let whole = match number(args, 0)? {
-            Number::Int(value) => return Ok(Value::Int(value)),
-            Number::Dec(value, scale) => {
-                power(scale).filter(|unit| value % unit == 0).map(|unit| value / unit)
+        let integer = match number(args, 0)? {
+            NumericValue::Int(value) => return Ok(Value::Int(value)),
+            NumericValue::Decimal(value, scale) => {
+                power_of_ten(scale).filter(|unit| value % unit == 0).map(|unit| value / unit)
             }
-            Number::Long(_) | Number::Real(_) => None,
+            NumericValue::BigDecimal(_) | NumericValue::Real(_) => None,
         };
-        match whole {
-            Some(whole) if whole <= i128::from(u64::MAX) => Ok(integer_value(whole)),
-            _ => Ok(number(args, 0)?.double().into()),
+        match integer {
+            Some(integer) if integer <= i128::from(u64::MAX) => Ok(integer_value(integer)),
+            _ => Ok(number(args, 0)?.to_f64().into()),
         }
     }),
-    // `my_num`, but an integer that no double is stays one.
+    // Like `my_num`, but preserves an integer that a double cannot represent exactly.
     ("whole_num", |args, ctx| {
         let text = args.text(0)?;
         match text.trim_ascii().parse::<i64>() {
-            Ok(whole) if whole.unsigned_abs() > 1 << 53 => Ok(Value::Int(whole)),
+            Ok(integer) if integer.unsigned_abs() > 1 << 53 => Ok(Value::Int(integer)),
             _ => my_num(args, ctx),
         }
     }),
 ];
 
-/// `my_num(text, 'all' | 'two')`: the number that a text begins with, and what may follow it without a warning.
-fn my_num(args: &Args<'_>, ctx: &Context) -> Outcome {
-    let (Cell::Text(bytes) | Cell::Bytes(bytes)) = args.get(0) else { return real(args, |x| x) };
+/// `my_num(text, 'all' | 'two')`: parses the numeric prefix of a string. The second argument suppresses the
+/// warning for any trailing text, or for exactly two trailing bytes.
+fn my_num(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let (Cell::Text(bytes) | Cell::Bytes(bytes)) = args.get(0) else { return apply_real(args, |x| x) };
     let text = String::from_utf8_lossy(bytes);
-    let (number, whole, rest) = leading_number(&text);
-    let overlooked = match args.get(1).text().as_deref() {
+    let (number, integer, rest) = leading_number(&text);
+    let ignore_rest = match args.get(1).text().as_deref() {
         Some("all") => true,
         Some(_) => rest.len() == 2,
         None => false,
     };
-    if !whole && !overlooked && !text.trim_ascii().is_empty() {
-        super::warn_of_cut(ctx, "DOUBLE", &text);
+    if !integer && !ignore_rest && !text.trim_ascii().is_empty() {
+        super::warn_truncated(ctx, "DOUBLE", &text);
     }
-    // The text of one that is too large.
+    // Clamp a string that overflows a double.
     Ok(number.clamp(f64::MIN, f64::MAX).into())
 }
 
-/// A number of any kind.
+/// An integer, decimal or floating-point operand.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Number {
+pub(super) enum NumericValue {
     Int(i64),
-    /// `(digits, scale)`: digits / 10^scale.
-    Dec(i128, u32),
-    /// An exact one with more digits than that, and what it is about: see [`Wide`].
-    Long(f64),
+    /// `(digits, scale)`, representing digits / 10^scale.
+    Decimal(i128, u32),
+    /// An exact number too long for an `i128`, with its approximate value; see [`BigDecimal`].
+    BigDecimal(f64),
     Real(f64),
 }
 
-fn power(n: u32) -> Option<i128> {
+fn power_of_ten(n: u32) -> Option<i128> {
     10_i128.checked_pow(n)
 }
 
-/// The same of up to 18 digits and nothing around them, as nearly all decimals are.
-fn parse_short(text: &[u8]) -> Option<(i64, u32)> {
+/// A fast path of `parse_decimal` for up to 18 digits without whitespace, which covers almost all decimals.
+fn parse_short_decimal(text: &[u8]) -> Option<(i64, u32)> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     if digits.len() > 18 {
         return None;
     }
     let (mut value, mut point) = (0, None);
-    for (place, c) in digits.iter().enumerate() {
+    for (position, c) in digits.iter().enumerate() {
         match c {
             b'0'..=b'9' => value = value * 10 + i64::from(c - b'0'),
-            b'.' if point.is_none() => point = Some(place),
+            b'.' if point.is_none() => point = Some(position),
             _ => return None,
         }
     }
@@ -238,7 +246,7 @@ fn parse_short(text: &[u8]) -> Option<(i64, u32)> {
     any.then_some((if digits.len() < text.len() { -value } else { value }, scale as u32))
 }
 
-/// Reads `[-]digits[.digits]`; `None` for anything else or more digits than 38.
+/// Parses `[-]digits[.digits]`. Returns `None` for other input or more than 38 digits.
 pub(super) fn parse_decimal(text: &str) -> Option<(i128, u32)> {
     let text = text.trim();
     let (negative, digits) = (text.starts_with('-'), text.strip_prefix(['-', '+']).unwrap_or(text));
@@ -257,17 +265,17 @@ pub(super) fn parse_decimal(text: &str) -> Option<(i128, u32)> {
     any.then_some((if negative { -value } else { value }, scale))
 }
 
-/// The canonical text of a decimal.
+/// Formats a decimal in canonical form.
 pub(super) fn decimal_text(value: i128, scale: u32) -> String {
     let scale = scale as usize;
     let digits = format!("{:0>width$}", value.unsigned_abs(), width = scale + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
+    let (integer, fraction) = digits.split_at(digits.len() - scale);
     let sign = if value < 0 { "-" } else { "" };
-    if scale == 0 { format!("{sign}{whole}") } else { format!("{sign}{whole}.{fraction}") }
+    if scale == 0 { format!("{sign}{integer}") } else { format!("{sign}{integer}.{fraction}") }
 }
 
-/// A double with so many digits after the point: zeros follow those that tell it from all others.
-fn fixed_text(value: f64, decimals: usize) -> String {
+/// Formats a double with a fixed number of decimals, padding its shortest representation with zeros.
+fn format_fixed(value: f64, decimals: usize) -> String {
     let shortest = value.to_string();
     let own = shortest.split_once('.').map_or(0, |(_, fraction)| fraction.len());
     match own <= decimals {
@@ -284,357 +292,385 @@ fn divide_rounded(value: i128, by: i128) -> i128 {
     if away { quotient + (if (value < 0) == (by < 0) { 1 } else { -1 }) } else { quotient }
 }
 
-/// Brings a decimal to a scale, rounding half away from zero.
+/// Changes a decimal's scale, rounding half away from zero.
 pub(super) fn rescale(value: i128, from: u32, to: u32) -> Option<i128> {
     if to == from {
         Some(value)
     } else if to > from {
-        value.checked_mul(power(to - from)?)
+        value.checked_mul(power_of_ten(to - from)?)
     } else {
-        Some(divide_rounded(value, power(from - to)?))
+        Some(divide_rounded(value, power_of_ten(from - to)?))
     }
 }
 
-fn big() -> Stop {
+fn bigint_overflow_error() -> EarlyExit {
     SqlError::value_out_of_range("BIGINT", "the expression").into()
 }
 
-fn bigint(value: i128) -> Outcome {
-    i64::try_from(value).map(Value::Int).map_err(|_| big())
+fn bigint(value: i128) -> FunctionResult {
+    i64::try_from(value).map(Value::Int).map_err(|_| bigint_overflow_error())
 }
 
-impl Number {
-    pub(super) fn of(arg: Cell<'_>) -> Option<Self> {
+impl NumericValue {
+    pub(super) fn from_cell(arg: Cell<'_>) -> Option<Self> {
         Some(match arg {
             Cell::Null => return None,
             Cell::Int(value) => Self::Int(value),
             Cell::Double(value) => Self::Real(value),
             Cell::Text(bytes) | Cell::Bytes(bytes) => {
-                if let Some((value, scale)) = parse_short(bytes) {
-                    return Some(Self::Dec(i128::from(value), scale));
+                if let Some((value, scale)) = parse_short_decimal(bytes) {
+                    return Some(Self::Decimal(i128::from(value), scale));
                 }
                 let text = String::from_utf8_lossy(bytes);
                 match parse_decimal(&text) {
-                    Some((value, scale)) => Self::Dec(value, scale),
-                    None if Wide::read(arg).is_some() => Self::Long(leading_double(&text)),
+                    Some((value, scale)) => Self::Decimal(value, scale),
+                    None if BigDecimal::parse(arg).is_some() => Self::BigDecimal(leading_double(&text)),
                     None => Self::Real(leading_double(&text)),
                 }
             }
         })
     }
-    fn double(self) -> f64 {
+    fn to_f64(self) -> f64 {
         match self {
             Self::Int(value) => value as f64,
-            Self::Dec(value, scale) => decimal_text(value, scale).parse().unwrap_or(0.0),
-            Self::Long(value) | Self::Real(value) => value,
+            Self::Decimal(value, scale) => decimal_text(value, scale).parse().unwrap_or(0.0),
+            Self::BigDecimal(value) | Self::Real(value) => value,
         }
     }
     fn is_real(self) -> bool {
         matches!(self, Self::Real(_))
     }
-    fn parts(self) -> Option<(i128, u32)> {
+    fn decimal_parts(self) -> Option<(i128, u32)> {
         match self {
             Self::Int(value) => Some((i128::from(value), 0)),
-            Self::Dec(value, scale) => Some((value, scale)),
-            Self::Long(_) | Self::Real(_) => None,
+            Self::Decimal(value, scale) => Some((value, scale)),
+            Self::BigDecimal(_) | Self::Real(_) => None,
         }
     }
 }
 
-/// The same with room for all its digits.
-fn wide(args: &Args<'_>, at: usize) -> Outcome<Wide> {
-    Wide::read(args.get(at)).ok_or(Stop::Null)
+/// Reads an argument as an arbitrary-precision decimal.
+fn big_decimal_arg(args: &Args<'_>, at: usize) -> FunctionResult<BigDecimal> {
+    BigDecimal::parse(args.get(at)).ok_or(EarlyExit::Null)
 }
 
-/// Two of them at one scale.
-fn wide_aligned(args: &Args<'_>) -> Outcome<(BigInt, BigInt, u32)> {
-    let (a, b) = (wide(args, 0)?, wide(args, 1)?);
+/// Reads the first two arguments as arbitrary-precision decimals with a common scale.
+fn aligned_big_decimals(args: &Args<'_>) -> FunctionResult<(BigInt, BigInt, u32)> {
+    let (a, b) = (big_decimal_arg(args, 0)?, big_decimal_arg(args, 1)?);
     let scale = a.scale.max(b.scale);
-    Ok((a.at(scale, false), b.at(scale, false), scale))
+    Ok((a.digits_at_scale(scale, false), b.digits_at_scale(scale, false), scale))
 }
 
-fn number(args: &Args<'_>, at: usize) -> Outcome<Number> {
-    Number::of(args.get(at)).ok_or(Stop::Null)
+fn number(args: &Args<'_>, at: usize) -> FunctionResult<NumericValue> {
+    NumericValue::from_cell(args.get(at)).ok_or(EarlyExit::Null)
 }
 
-fn decimal(value: i128, scale: u32) -> Outcome {
+fn decimal_result(value: i128, scale: u32) -> FunctionResult {
     Ok(Value::Text(decimal_text(value, scale)))
 }
 
-/// 1690 for a real number that is too large.
-fn finite(value: f64) -> Outcome {
+/// Returns a double result, or error 1690 if it overflowed.
+fn finite_result(value: f64) -> FunctionResult {
     if value.is_infinite() {
         return Err(SqlError::value_out_of_range("DOUBLE", "the expression").into());
     }
     Ok(value.into())
 }
 
-/// A function of a real number: NULL where there is no result, an error where it is too large.
-fn real(args: &Args<'_>, function: fn(f64) -> f64) -> Outcome {
-    finite(function(args.double(0)?))
+/// Applies a floating-point function. An undefined result is NULL, and overflow is an error.
+fn apply_real(args: &Args<'_>, function: fn(f64) -> f64) -> FunctionResult {
+    finite_result(function(args.double(0)?))
 }
 
-/// NULL and a warning for what has none.
-fn logarithm(args: &Args<'_>, at: usize, function: fn(f64) -> f64, ctx: &Context) -> Outcome<f64> {
+/// Computes a logarithm. A non-positive argument yields NULL and a warning.
+fn logarithm(
+    args: &Args<'_>,
+    at: usize,
+    function: fn(f64) -> f64,
+    ctx: &SessionContext,
+) -> FunctionResult<f64> {
     let x = args.double(at)?;
     if x > 0.0 {
         return Ok(function(x));
     }
-    ctx.session.lock().warn(Level::Warning, 3020, "Invalid argument for logarithm");
-    Err(Stop::Null)
+    ctx.session.lock().warn(WarningLevel::Warning, 3020, "Invalid argument for logarithm");
+    Err(EarlyExit::Null)
 }
 
-fn pair(args: &Args<'_>) -> Outcome<(Number, Number)> {
+fn number_pair(args: &Args<'_>) -> FunctionResult<(NumericValue, NumericValue)> {
     Ok((number(args, 0)?, number(args, 1)?))
 }
 
-/// Bits moved by so many places; by more than there are, or by less than none, all are gone.
-fn shift(args: &Args<'_>, by: fn(u64, u32) -> Option<u64>) -> Outcome {
+/// Shifts bits. A negative count, or one of 64 or more, yields 0.
+fn shift(args: &Args<'_>, by: fn(u64, u32) -> Option<u64>) -> FunctionResult {
     let (value, places) = (args.int(0)? as u64, u32::try_from(args.int(1)?).unwrap_or(64));
     Ok(Value::Int(by(value, places).unwrap_or(0) as i64))
 }
 
-/// What is divided by zero is NULL.
-fn by_zero(ctx: &Context) -> Stop {
+/// Yields NULL, with a warning if `sql_mode` has ERROR_FOR_DIVISION_BY_ZERO.
+fn division_by_zero(ctx: &SessionContext) -> EarlyExit {
     let mut session = ctx.session.lock();
     if session.variables.sql_mode().contains("ERROR_FOR_DIVISION_BY_ZERO") {
-        session.warn(Level::Warning, 1365, "Division by 0");
+        session.warn(WarningLevel::Warning, 1365, "Division by 0");
     }
-    Stop::Null
+    EarlyExit::Null
 }
 
-/// A number and what it is divided by.
-fn dividend_and_divisor(args: &Args<'_>, ctx: &Context) -> Outcome<(Number, Number)> {
-    let (a, b) = pair(args)?;
-    let zero = b.parts().map_or_else(|| b.double() == 0.0, |(value, _)| value == 0);
-    if zero { Err(by_zero(ctx)) } else { Ok((a, b)) }
+/// Reads the operands of a division, and yields NULL if the divisor is zero.
+fn dividend_and_divisor(
+    args: &Args<'_>,
+    ctx: &SessionContext,
+) -> FunctionResult<(NumericValue, NumericValue)> {
+    let (a, b) = number_pair(args)?;
+    let zero = b.decimal_parts().map_or_else(|| b.to_f64() == 0.0, |(value, _)| value == 0);
+    if zero { Err(division_by_zero(ctx)) } else { Ok((a, b)) }
 }
 
-/// Two exact numbers at one scale.
-fn aligned(a: Number, b: Number) -> Option<(i128, i128, u32)> {
-    let ((x, s), (y, t)) = (a.parts()?, b.parts()?);
+/// Converts two exact numbers to a common scale.
+fn align_scales(a: NumericValue, b: NumericValue) -> Option<(i128, i128, u32)> {
+    let ((x, s), (y, t)) = (a.decimal_parts()?, b.decimal_parts()?);
     let scale = s.max(t);
-    Some((x.checked_mul(power(scale - s)?)?, y.checked_mul(power(scale - t)?)?, scale))
+    Some((x.checked_mul(power_of_ten(scale - s)?)?, y.checked_mul(power_of_ten(scale - t)?)?, scale))
 }
 
-/// `a + b`, `a - b`.
-fn sum(
+fn add_or_subtract(
     args: &Args<'_>,
     integers: fn(i64, i64) -> Option<i64>,
     decimals: fn(i128, i128) -> Option<i128>,
-    wides: fn(BigInt, BigInt) -> BigInt,
+    big_decimals: fn(BigInt, BigInt) -> BigInt,
     reals: fn(f64, f64) -> f64,
-) -> Outcome {
-    match pair(args)? {
-        (Number::Int(x), Number::Int(y)) => integers(x, y).map(Value::Int).ok_or_else(big),
-        (a @ Number::Real(_), b) | (a, b @ Number::Real(_)) => finite(reals(a.double(), b.double())),
-        (a, b) => match aligned(a, b).and_then(|(x, y, scale)| Some((decimals(x, y)?, scale))) {
-            Some((value, scale)) => decimal(value, scale),
+) -> FunctionResult {
+    match number_pair(args)? {
+        (NumericValue::Int(x), NumericValue::Int(y)) => {
+            integers(x, y).map(Value::Int).ok_or_else(bigint_overflow_error)
+        }
+        (a @ NumericValue::Real(_), b) | (a, b @ NumericValue::Real(_)) => {
+            finite_result(reals(a.to_f64(), b.to_f64()))
+        }
+        (a, b) => match align_scales(a, b).and_then(|(x, y, scale)| Some((decimals(x, y)?, scale))) {
+            Some((value, scale)) => decimal_result(value, scale),
             None => {
-                let (x, y, scale) = wide_aligned(args)?;
-                Wide { digits: wides(x, y), scale }.shown()
+                let (x, y, scale) = aligned_big_decimals(args)?;
+                BigDecimal { digits: big_decimals(x, y), scale }.to_value()
             }
         },
     }
 }
 
-fn mul(args: &Args<'_>, _: &Context) -> Outcome {
-    let (a, b) = pair(args)?;
-    if let (Number::Int(x), Number::Int(y)) = (a, b) {
-        return x.checked_mul(y).map(Value::Int).ok_or_else(big);
+fn mul(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
+    let (a, b) = number_pair(args)?;
+    if let (NumericValue::Int(x), NumericValue::Int(y)) = (a, b) {
+        return x.checked_mul(y).map(Value::Int).ok_or_else(bigint_overflow_error);
     }
     if a.is_real() || b.is_real() {
-        return finite(a.double() * b.double());
+        return finite_result(a.to_f64() * b.to_f64());
     }
-    let exact = a.parts().zip(b.parts()).and_then(|((x, s), (y, t))| {
+    let exact = a.decimal_parts().zip(b.decimal_parts()).and_then(|((x, s), (y, t))| {
         let scale = (s + t).min(30);
         Some((rescale(x.checked_mul(y)?, s + t, scale)?, scale))
     });
     if let Some((product, scale)) = exact {
-        return decimal(product, scale);
+        return decimal_result(product, scale);
     }
-    let (a, b) = (wide(args, 0)?, wide(args, 1)?);
-    let product = Wide { digits: a.digits * b.digits, scale: a.scale + b.scale };
-    product.rounded(product.scale.min(30)).shown()
+    let (a, b) = (big_decimal_arg(args, 0)?, big_decimal_arg(args, 1)?);
+    let product = BigDecimal { digits: a.digits * b.digits, scale: a.scale + b.scale };
+    product.rounded(product.scale.min(30)).to_value()
 }
 
-/// `num_div(a, b, digits)`: those after the last are cut.
-fn div(args: &Args<'_>, ctx: &Context) -> Outcome {
+/// `num_div(a, b, digits)`: divides and truncates to `digits` decimals.
+fn div(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (a, b) = dividend_and_divisor(args, ctx)?;
     let scale = args.get(2).int().and_then(|s| u32::try_from(s).ok()).unwrap_or(4);
     if a.is_real() || b.is_real() {
-        return finite(a.double() / b.double());
+        return finite_result(a.to_f64() / b.to_f64());
     }
-    let parts = a.parts().zip(b.parts());
-    match parts
-        .and_then(|((x, s), (y, t))| Some(x.checked_mul(power(t + scale)?)? / y.checked_mul(power(s)?)?))
-    {
-        Some(value) => decimal(value, scale),
-        None => wide(args, 0)?.over(&wide(args, 1)?, scale).shown(),
+    let parts = a.decimal_parts().zip(b.decimal_parts());
+    match parts.and_then(|((x, s), (y, t))| {
+        Some(x.checked_mul(power_of_ten(t + scale)?)? / y.checked_mul(power_of_ten(s)?)?)
+    }) {
+        Some(value) => decimal_result(value, scale),
+        None => big_decimal_arg(args, 0)?.divide(&big_decimal_arg(args, 1)?, scale).to_value(),
     }
 }
 
-fn integer_divide(args: &Args<'_>, ctx: &Context) -> Outcome {
+fn integer_divide(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (a, b) = dividend_and_divisor(args, ctx)?;
-    if let Some((x, y, _)) = aligned(a, b) {
+    if let Some((x, y, _)) = align_scales(a, b) {
         return bigint(x / y);
     }
-    // The digits that reals show are divided.
-    let digits = |number: Number, at: usize| match number {
-        Number::Real(value) => Wide::read(Cell::Text(value.to_string().as_bytes())).ok_or_else(big),
-        _ => wide(args, at),
+    // Doubles are divided using their shortest decimal representation.
+    let digits = |number: NumericValue, at: usize| match number {
+        NumericValue::Real(value) => {
+            BigDecimal::parse(Cell::Text(value.to_string().as_bytes())).ok_or_else(bigint_overflow_error)
+        }
+        _ => big_decimal_arg(args, at),
     };
-    i64::try_from(digits(a, 0)?.over(&digits(b, 1)?, 0).digits).map(Value::Int).map_err(|_| big())
+    i64::try_from(digits(a, 0)?.divide(&digits(b, 1)?, 0).digits)
+        .map(Value::Int)
+        .map_err(|_| bigint_overflow_error())
 }
 
-fn modulo(args: &Args<'_>, ctx: &Context) -> Outcome {
+fn modulo(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let (a, b) = dividend_and_divisor(args, ctx)?;
-    if let (Number::Int(x), Number::Int(y)) = (a, b) {
+    if let (NumericValue::Int(x), NumericValue::Int(y)) = (a, b) {
         return Ok(Value::Int(x.wrapping_rem(y)));
     }
-    match aligned(a, b) {
-        Some((x, y, scale)) => decimal(x % y, scale),
-        None if a.is_real() || b.is_real() => Ok((a.double() % b.double()).into()),
+    match align_scales(a, b) {
+        Some((x, y, scale)) => decimal_result(x % y, scale),
+        None if a.is_real() || b.is_real() => Ok((a.to_f64() % b.to_f64()).into()),
         None => {
-            let (x, y, scale) = wide_aligned(args)?;
-            Wide { digits: x % y, scale }.shown()
+            let (x, y, scale) = aligned_big_decimals(args)?;
+            BigDecimal { digits: x % y, scale }.to_value()
         }
     }
 }
 
-fn with_sign(
+fn map_sign(
     args: &Args<'_>,
     integers: fn(i64) -> Option<i64>,
     decimals: fn(i128) -> i128,
     reals: fn(f64) -> f64,
-) -> Outcome {
+) -> FunctionResult {
     match number(args, 0)? {
-        Number::Int(value) => integers(value).map(Value::Int).ok_or_else(big),
-        Number::Dec(value, scale) => decimal(decimals(value), scale),
-        Number::Long(value) => {
-            let number = wide(args, 0)?;
+        NumericValue::Int(value) => integers(value).map(Value::Int).ok_or_else(bigint_overflow_error),
+        NumericValue::Decimal(value, scale) => decimal_result(decimals(value), scale),
+        NumericValue::BigDecimal(value) => {
+            let number = big_decimal_arg(args, 0)?;
             let changes = (reals(value) < 0.0) != (value < 0.0);
-            Wide { digits: if changes { -number.digits } else { number.digits }, ..number }.shown()
+            BigDecimal { digits: if changes { -number.digits } else { number.digits }, ..number }.to_value()
         }
-        Number::Real(value) => Ok(Value::Double(reals(value))),
+        NumericValue::Real(value) => Ok(Value::Double(reals(value))),
     }
 }
 
-/// FLOOR and CEILING. What no BIGINT holds stays a decimal.
-fn to_whole(args: &Args<'_>, decimals: fn(i128, i128) -> i128, reals: fn(f64) -> f64) -> Outcome {
+/// Implements FLOOR and CEILING. A result outside the BIGINT range stays a decimal.
+fn round_to_integer(
+    args: &Args<'_>,
+    decimals: fn(i128, i128) -> i128,
+    reals: fn(f64) -> f64,
+) -> FunctionResult {
     match number(args, 0)? {
-        Number::Int(value) => Ok(Value::Int(value)),
-        Number::Dec(value, scale) => {
-            Ok(integer_value(decimals(value, power(scale).ok_or_else(out_of_range)?)))
+        NumericValue::Int(value) => Ok(Value::Int(value)),
+        NumericValue::Decimal(value, scale) => {
+            Ok(integer_value(decimals(value, power_of_ten(scale).ok_or_else(decimal_overflow_error)?)))
         }
-        Number::Long(_) => {
-            let number = wide(args, 0)?;
-            let cut = number.at(0, true);
-            let rest = &number.digits - &cut * Wide { digits: 1.into(), scale: 0 }.at(number.scale, true);
-            // One more or one less where that is the way and something was cut.
+        NumericValue::BigDecimal(_) => {
+            let number = big_decimal_arg(args, 0)?;
+            let cut = number.digits_at_scale(0, true);
+            let rest = &number.digits
+                - &cut * BigDecimal { digits: 1.into(), scale: 0 }.digits_at_scale(number.scale, true);
+            // If a fraction was dropped, adjust by one in the rounding direction.
             let step = decimals(if rest < BigInt::default() { -1 } else { 1 }, 2);
-            let whole = if rest == BigInt::default() { cut } else { cut + step };
-            Wide { digits: whole, scale: 0 }.shown()
+            let integer = if rest == BigInt::default() { cut } else { cut + step };
+            BigDecimal { digits: integer, scale: 0 }.to_value()
         }
-        Number::Real(value) => Ok(reals(value).into()),
+        NumericValue::Real(value) => Ok(reals(value).into()),
     }
 }
 
-/// ROUND and TRUNCATE to so many digits: `divide` drops places of exact numbers, `whole` those of others.
-fn shorten(args: &Args<'_>, divide: fn(i128, i128) -> i128, whole: fn(f64) -> f64) -> Outcome {
+/// Implements ROUND and TRUNCATE. `divide` drops digits of exact numbers, and `round_real` those of doubles.
+fn round_or_truncate(
+    args: &Args<'_>,
+    divide: fn(i128, i128) -> i128,
+    round_real: fn(f64) -> f64,
+) -> FunctionResult {
     let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(-81, 81) as i32);
-    let without = |value: i128, places: u32| power(places).map_or(0, |unit| divide(value, unit) * unit);
+    let without =
+        |value: i128, places: u32| power_of_ten(places).map_or(0, |unit| divide(value, unit) * unit);
     match number {
-        Number::Int(value) if digits >= 0 => Ok(Value::Int(value)),
-        Number::Int(value) => bigint(without(i128::from(value), digits.unsigned_abs())),
-        // What rounds makes one of a half and more.
-        Number::Dec(..) | Number::Long(_) => wide(args, 0)?.shortened(digits, divide(1, 2) == 0).shown(),
-        Number::Real(value) => {
+        NumericValue::Int(value) if digits >= 0 => Ok(Value::Int(value)),
+        NumericValue::Int(value) => bigint(without(i128::from(value), digits.unsigned_abs())),
+        // `divide(1, 2)` is 0 when truncating and 1 when rounding.
+        NumericValue::Decimal(..) | NumericValue::BigDecimal(_) => {
+            big_decimal_arg(args, 0)?.round_or_truncate(digits, divide(1, 2) == 0).to_value()
+        }
+        NumericValue::Real(value) => {
             let factor = 10_f64.powi(digits);
             let scaled = value * factor;
             let shortened = scaled.is_finite() && factor != 0.0;
-            Ok(if shortened { whole(scaled) / factor } else { value }.into())
+            Ok(if shortened { round_real(scaled) / factor } else { value }.into())
         }
     }
 }
 
-/// `dec_cast(x, precision, scale)`: beyond the precision, the largest there is.
-fn cast_decimal(args: &Args<'_>, ctx: &Context) -> Outcome {
+/// `dec_cast(x, precision, scale)`: casts to DECIMAL, clamping values that exceed the precision.
+fn cast_decimal(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
     let number = number(args, 0)?;
-    if let (Number::Real(_), Cell::Text(bytes)) = (number, args.get(0)) {
+    if let (NumericValue::Real(_), Cell::Text(bytes)) = (number, args.get(0)) {
         let text = String::from_utf8_lossy(bytes);
         if !leading_number(&text).1 {
-            super::warn_of_cut(ctx, "DECIMAL", &text);
+            super::warn_truncated(ctx, "DECIMAL", &text);
         }
     }
     let precision = args.get(1).int().unwrap_or(65).clamp(1, 65) as u32;
     let scale = args.get(2).int().unwrap_or(0).clamp(0, 30) as u32;
-    if let Some(value) = number.parts().and_then(|(value, from)| rescale(value, from, scale))
-        && let Some(limit) = power(precision)
+    if let Some(value) = number.decimal_parts().and_then(|(value, from)| rescale(value, from, scale))
+        && let Some(limit) = power_of_ten(precision)
     {
         if value.abs() >= limit {
-            warn_of_range(ctx);
+            warn_out_of_range(ctx);
         }
-        return decimal(value.clamp(1 - limit, limit - 1), scale);
+        return decimal_result(value.clamp(1 - limit, limit - 1), scale);
     }
     let number = match number {
-        // Its shortest digits are rounded, not the binary ones.
-        Number::Real(value) => Wide::read(Cell::Text(value.to_string().as_bytes())),
-        _ => Wide::read(args.get(0)),
+        // Round the shortest decimal representation, not the binary value.
+        NumericValue::Real(value) => BigDecimal::parse(Cell::Text(value.to_string().as_bytes())),
+        _ => BigDecimal::parse(args.get(0)),
     };
-    let number = number.ok_or(Stop::Null)?.rounded(scale);
-    let nearest = number.clone().within(precision);
+    let number = number.ok_or(EarlyExit::Null)?.rounded(scale);
+    let nearest = number.clone().clamp_to_precision(precision);
     if nearest != number {
-        warn_of_range(ctx);
+        warn_out_of_range(ctx);
     }
-    nearest.shown()
+    nearest.to_value()
 }
 
-fn warn_of_range(ctx: &Context) {
+fn warn_out_of_range(ctx: &SessionContext) {
     let text = "Out of range value for column '(null)' at row 1";
-    ctx.session.lock().warn(Level::Warning, 1264, text);
+    ctx.session.lock().warn(WarningLevel::Warning, 1264, text);
 }
 
-/// `unsigned_math(operator, a, b)` of integers, one of them unsigned: and so is the result.
-fn unsigned_math(args: &Args<'_>, ctx: &Context) -> Outcome {
-    let out_of_range = || Stop::from(SqlError::value_out_of_range("BIGINT UNSIGNED", "the expression"));
-    let whole = |at: usize| -> Outcome<i128> {
-        let (value, scale) = number(args, at)?.parts().ok_or_else(out_of_range)?;
+/// `unsigned_math(operator, a, b)`: integer arithmetic where one operand, and therefore the result, is
+/// unsigned.
+fn unsigned_math(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let out_of_range = || EarlyExit::from(SqlError::value_out_of_range("BIGINT UNSIGNED", "the expression"));
+    let integer = |at: usize| -> FunctionResult<i128> {
+        let (value, scale) = number(args, at)?.decimal_parts().ok_or_else(out_of_range)?;
         rescale(value, scale, 0).ok_or_else(out_of_range)
     };
-    let (a, b) = (whole(1)?, whole(2)?);
+    let (a, b) = (integer(1)?, integer(2)?);
     let result = match &*args.text(0)? {
-        "/" | "%" if b == 0 => return Err(by_zero(ctx)),
+        "/" | "%" if b == 0 => return Err(division_by_zero(ctx)),
         "+" => a + b,
         "-" => a - b,
         "*" => a.checked_mul(b).ok_or_else(out_of_range)?,
         "/" => a / b,
-        // It has the sign of what is divided, which may be a signed number.
+        // The remainder has the sign of the dividend, which may be signed.
         _ => return Ok(integer_value(a % b)),
     };
     u64::try_from(result).map(|_| integer_value(result)).map_err(|_| out_of_range())
 }
 
-/// A decimal as an integer: rounded, and the nearest there is.
-fn cast_integer(args: &Args<'_>, largest: i128) -> Outcome<i128> {
+/// Rounds a decimal to an integer and clamps it to the target range.
+fn cast_integer(args: &Args<'_>, largest: i128) -> FunctionResult<i128> {
     let Cell::Text(bytes) = args.get(0) else { return Ok(args.int(0)?.into()) };
     let text = String::from_utf8_lossy(bytes);
-    let whole = parse_decimal(&text).and_then(|(value, scale)| rescale(value, scale, 0));
-    let whole = whole.unwrap_or_else(|| leading_integer(&text));
-    Ok(whole.clamp(i128::from(i64::MIN), largest))
+    let integer = parse_decimal(&text).and_then(|(value, scale)| rescale(value, scale, 0));
+    let integer = integer.unwrap_or_else(|| leading_integer(&text));
+    Ok(integer.clamp(i128::from(i64::MIN), largest))
 }
 
-/// The 64 bits of what is wanted as an integer: of text its leading integer (up to 2^64 - 1, of which the
-/// upper half shows as negative).
-fn to_bits(args: &Args<'_>, ctx: &Context) -> Outcome<i64> {
+/// Converts an argument to a 64-bit pattern, using the leading integer of a string. Values from 2^63 to 2^64 -
+/// 1 appear negative.
+fn to_bits(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<i64> {
     let text = match args.get(0) {
         Cell::Text(bytes) | Cell::Bytes(bytes) => String::from_utf8_lossy(bytes),
         _ => return args.int(0),
     };
     if text.trim_ascii().parse::<i64>().is_err() && text.trim_ascii().parse::<u64>().is_err() {
-        super::warn_of_cut(ctx, "INTEGER", &text);
+        super::warn_truncated(ctx, "INTEGER", &text);
     }
-    // The upper half keeps its bits.
+    // Values above `i64::MAX` keep their bit pattern.
     Ok(leading_integer(&text).clamp(i128::from(i64::MIN), i128::from(u64::MAX)) as i64)
 }
 
@@ -646,22 +682,22 @@ fn leading_integer(text: &str) -> i128 {
     if text.starts_with('-') { -size } else { size }
 }
 
-/// An unsigned integer by its 64 bits. What no integer of SQLite holds is text, which is also greater than any
-/// of its integers.
-pub(super) fn unsigned(bits: i64) -> Value {
+/// Interprets 64 bits as an unsigned integer. A value above `i64::MAX` becomes a string, which SQLite sorts
+/// after all integers.
+pub(super) fn unsigned_from_bits(bits: i64) -> Value {
     if bits >= 0 { Value::Int(bits) } else { Value::Text((bits as u64).to_string()) }
 }
 
-/// Digits of one base in another; bases below zero are of numbers with a sign.
-fn in_base(text: &str, from: i64, to: i64, ctx: &Context) -> Outcome {
+/// Converts a number between bases. A negative base means that the number is signed.
+fn convert_base(text: &str, from: i64, to: i64, ctx: &SessionContext) -> FunctionResult {
     if text.is_empty() || ![from, to].iter().all(|base| (2..=36).contains(&base.abs())) {
-        return Err(Stop::Null);
+        return Err(EarlyExit::Null);
     }
     let text = text.trim();
     let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let base = from.unsigned_abs() as u32;
     if !digits.starts_with(|c: char| c.is_digit(base)) {
-        super::warn_of_cut(ctx, "DECIMAL", text);
+        super::warn_truncated(ctx, "DECIMAL", text);
     }
     let magnitude = digits
         .chars()
@@ -670,7 +706,7 @@ fn in_base(text: &str, from: i64, to: i64, ctx: &Context) -> Outcome {
     let value = if negative { (magnitude as i64).wrapping_neg() as u64 } else { magnitude };
     let signed = to < 0 && (value as i64) < 0;
     let mut rest = if signed { (value as i64).unsigned_abs() } else { value };
-    // From the last digit.
+    // Digits are generated least significant first.
     let mut digits = Vec::new();
     while rest > 0 || digits.is_empty() {
         let digit = char::from_digit((rest % to.unsigned_abs()) as u32, 36).unwrap_or('0');
@@ -681,21 +717,23 @@ fn in_base(text: &str, from: i64, to: i64, ctx: &Context) -> Outcome {
     Ok(digits.iter().rev().collect::<String>().into())
 }
 
-/// `FORMAT(x, digits[, locale])`: with separators of thousands.
-fn format(args: &Args<'_>, _: &Context) -> Outcome {
+/// `FORMAT(x, digits[, locale])`: formats a number with thousands separators.
+fn format_number(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (number, digits) = (number(args, 0)?, args.int(1)?.clamp(0, 30) as u32);
     let text = match number {
-        Number::Real(value) => fixed_text(value, digits as usize),
-        _ => wide(args, 0)?.rounded(digits).shown()?.text().into_owned(),
+        NumericValue::Real(value) => format_fixed(value, digits as usize),
+        _ => big_decimal_arg(args, 0)?.rounded(digits).to_value()?.text().into_owned(),
     };
     let locale = args.get(2).text().unwrap_or_default();
-    let style = STYLES.iter().find(|(.., of)| of.split(' ').any(|one| one.eq_ignore_ascii_case(&locale)));
+    let style = LOCALE_NUMBER_FORMATS
+        .iter()
+        .find(|(.., of)| of.split(' ').any(|one| one.eq_ignore_ascii_case(&locale)));
     let (point, separator, groups, _) = style.copied().unwrap_or(('.', ",", 3, ""));
-    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    let (sign, whole) = whole.split_at(usize::from(whole.starts_with('-')));
+    let (integer, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    let (sign, integer) = integer.split_at(usize::from(integer.starts_with('-')));
     let mut grouped = sign.to_owned();
-    for (n, c) in whole.char_indices() {
-        let left = whole.len() - n;
+    for (n, c) in integer.char_indices() {
+        let left = integer.len() - n;
         let begins = left == 3 || left > 3 && (left - 3).is_multiple_of(groups);
         grouped.push_str(if n > 0 && begins { separator } else { "" });
         grouped.push(c);
@@ -707,8 +745,9 @@ fn format(args: &Args<'_>, _: &Context) -> Outcome {
     Ok(grouped.into())
 }
 
-/// What locales put before fractions and between thousands, and how many digits stand together above those.
-const STYLES: &[(char, &str, usize, &str)] = &[
+/// The decimal point, the group separator, the size of digit groups above the first thousand, and the locales
+/// that use them.
+const LOCALE_NUMBER_FORMATS: &[(char, &str, usize, &str)] = &[
     ('.', ",", 2, "en_IN ta_IN te_IN"),
     ('.', "", 3, "ar_SA sr_RS sr_YU"),
     ('.', "'", 3, "de_CH"),
@@ -723,13 +762,13 @@ const STYLES: &[(char, &str, usize, &str)] = &[
 ];
 
 /// `dec_average('sum count', scale)`.
-fn average(args: &Args<'_>, _: &Context) -> Outcome {
+fn average(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let text = args.text(0)?;
     let scale = args.get(1).int().unwrap_or(4).clamp(0, 30) as u32;
-    let (sum, count) = text.split_once(' ').ok_or(Stop::Null)?;
-    let [sum, count] = [sum, count].map(|number| Wide::read(Cell::Text(number.as_bytes())));
-    let (sum, count) = sum.zip(count).ok_or(Stop::Null)?;
-    sum.over(&count, scale.max(sum.scale)).shown()
+    let (total, count) = text.split_once(' ').ok_or(EarlyExit::Null)?;
+    let [total, count] = [total, count].map(|number| BigDecimal::parse(Cell::Text(number.as_bytes())));
+    let (total, count) = total.zip(count).ok_or(EarlyExit::Null)?;
+    total.divide(&count, scale.max(total.scale)).to_value()
 }
 
 #[cfg(test)]
@@ -737,7 +776,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decimals_are_read_written_and_rounded_half_away_from_zero() {
+    fn decimals_parse_format_and_round_half_away_from_zero() {
         assert_eq!(parse_decimal("-12.50"), Some((-1250, 2)));
         assert_eq!(parse_decimal("1e3"), None);
         assert_eq!(decimal_text(-5, 2), "-0.05");

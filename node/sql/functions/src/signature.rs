@@ -1,247 +1,255 @@
-//! What MySQL says of a function: its arguments, its type, how long its result is and whether that may be NULL. It stands in one
-//! entry with what evaluates it, in the file of its kind.
+//! MySQL function signatures: argument types, return type, result length and nullability. Each signature is
+//! declared next to the function's implementation.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
-use node_sql_catalog::plan::Bind;
+use node_sql_catalog::plan::BindSource;
 use node_sql_types::types::{GeometryKind, Value};
 use serde::Deserialize;
 use serde::de::value::{BorrowedStrDeserializer, Error};
 
-use super::raw::Scalar;
+use super::sqlite_binding::ScalarFn;
 
-/// Any number of arguments.
-pub const MANY: usize = usize::MAX;
+/// The maximum argument count of a variadic function.
+pub const UNLIMITED_ARGS: usize = usize::MAX;
 
-/// SQLite passes a function no more, and some of ours begin with one of their own.
-pub const PASSED: usize = 990;
+/// The most arguments passed directly to a function. It is below SQLite's limit, because some functions take
+/// an extra internal argument.
+pub const MAX_DIRECT_ARGS: usize = 990;
 
-/// A function of MySQL's that needs nothing but its arguments.
-pub(super) struct Function {
-    /// `names(arguments) result, …`.
+/// A MySQL function whose translation depends only on its arguments.
+pub(super) struct BuiltinFunction {
+    /// The signature, written as `names(arguments) result, …`.
     ///
-    /// `[]` enclose arguments that may be left out, and `…` stands for more of the last. The result may be NULL whatever the
-    /// arguments are with `?`, never with `!`, and otherwise if one of them is; a number behind it says how many characters it
-    /// has. What may follow is explained at [`Signature`].
-    text: &'static str,
-    pub(super) call: Scalar,
-    length: Option<LengthOf>,
+    /// `[]` encloses optional arguments, and `…` repeats the last one. A `?` after the result type means
+    /// always nullable and `!` never; otherwise the result is nullable if an argument is. A number after the
+    /// type is its length in characters. [`Signature`] describes the trailing options.
+    declaration: &'static str,
+    pub(super) call: ScalarFn,
+    length: Option<MaxLengthFn>,
 }
 
-/// How many characters a text has at most; `None`: nobody knows.
-pub type LengthOf = fn(&Operands<'_>) -> Option<u64>;
+/// Computes the maximum length of a result in characters, or `None` if it is unknown.
+pub type MaxLengthFn = fn(&Operands<'_>) -> Option<u64>;
 
-pub(super) const fn function(text: &'static str, call: Scalar) -> Function {
-    Function { text, call, length: None }
+pub(super) const fn function(declaration: &'static str, call: ScalarFn) -> BuiltinFunction {
+    BuiltinFunction { declaration, call, length: None }
 }
 
-impl Function {
-    /// With what says how long its text is.
-    pub(super) const fn length(self, length: LengthOf) -> Self {
+impl BuiltinFunction {
+    /// Sets the function that computes the result's maximum length.
+    pub(super) const fn length(self, length: MaxLengthFn) -> Self {
         Self { length: Some(length), ..self }
     }
     pub(super) fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.text.split('(').next().unwrap_or_default().split(' ')
+        self.declaration.split('(').next().unwrap_or_default().split(' ')
     }
-    /// What its text says; `None` if it says nothing that is understood.
+    /// Parses the declaration. Returns `None` if it is malformed.
     pub(super) fn signature(&self) -> Option<Signature> {
-        let (arguments, result) = self.text.split_once('(')?.1.split_once(") ")?;
+        let (arguments, result) = self.declaration.split_once('(')?.1.split_once(") ")?;
         let words =
             |part: &'static str| part.split([',', ' ', '[', ']']).filter(|word| !matches!(*word, "" | "…"));
-        let takes = words(arguments).map(named).collect::<Option<Vec<Takes>>>()?;
-        let least = words(arguments.split('[').next()?).count();
-        let most = if arguments.contains('…') { MANY } else { takes.len() };
+        let takes = words(arguments).map(parse_keyword).collect::<Option<Vec<ArgType>>>()?;
+        let min_args = words(arguments.split('[').next()?).count();
+        let max_args = if arguments.contains('…') { UNLIMITED_ARGS } else { takes.len() };
         let (result, more) = result.split_once(", ").unwrap_or((result, ""));
         let (word, characters) = result.split_once(' ').unwrap_or((result, ""));
         let (ty, characters) = (word.trim_end_matches(['?', '!']), characters.parse().ok());
-        let length = self.length.map(Length::OfText).or(characters.map(Length::Digits));
+        let length = self.length.map(ResultLength::TextFn).or(characters.map(ResultLength::Digits));
         let nullable = match word.strip_prefix(ty)? {
-            "?" => Nullable::Always,
-            "!" => Nullable::Never,
-            _ => Nullable::WithOperands,
+            "?" => Nullability::Always,
+            "!" => Nullability::Never,
+            _ => Nullability::IfAnyArgNullable,
         };
         Some(Signature {
-            arguments: (least, most),
-            takes,
-            gives: named(ty).or_else(|| GeometryKind::named(ty).map(Gives::Geometry))?,
-            characters,
-            facts: Facts { length: length.unwrap_or(Length::OfType), nullable },
-            of_document: more.contains("of document"),
-            first_leads: more.contains("as first"),
+            arg_count: (min_args, max_args),
+            arg_types: takes,
+            return_type: parse_keyword(ty)
+                .or_else(|| GeometryKind::from_name(ty).map(ReturnType::Geometry))?,
+            max_chars: characters,
+            metadata: ResultMetadata { length: length.unwrap_or(ResultLength::FromType), nullable },
+            requires_json_arg: more.contains("of document"),
+            binary_follows_first_arg: more.contains("as first"),
             any_binary: more.contains("as any"),
             collation: more.split_once("in ").map(|(_, collation)| collation),
         })
     }
 }
 
-/// What a word of a description means.
-fn named<T: Deserialize<'static>>(word: &'static str) -> Option<T> {
+/// Parses a type keyword of a signature.
+fn parse_keyword<T: Deserialize<'static>>(word: &'static str) -> Option<T> {
     T::deserialize(BorrowedStrDeserializer::<Error>::new(word)).ok()
 }
 
 #[derive(Debug)]
 pub struct Signature {
-    /// The least and the most arguments.
-    pub arguments: (usize, usize),
-    /// The form in which it takes each argument; the last one holds for all that follow.
-    takes: Vec<Takes>,
-    pub gives: Gives,
-    /// Of its result, if it says so.
-    pub characters: Option<u32>,
-    pub facts: Facts,
-    /// The first argument has to be a document.
-    pub of_document: bool,
-    /// `as first`: the first text says what the others are, binary strings or not.
-    pub first_leads: bool,
-    /// `as any`: it is binary if any of its arguments is, rather than the first.
+    /// The minimum and maximum number of arguments.
+    pub arg_count: (usize, usize),
+    /// The type to which each argument is coerced. The last one applies to all further arguments.
+    arg_types: Vec<ArgType>,
+    pub return_type: ReturnType,
+    /// The declared result length in characters.
+    pub max_chars: Option<u32>,
+    pub metadata: ResultMetadata,
+    /// `of document`: the first argument must be a JSON document.
+    pub requires_json_arg: bool,
+    /// `as first`: the first string argument decides whether the others are treated as binary.
+    pub binary_follows_first_arg: bool,
+    /// `as any`: the result is binary if any argument is, not just the first.
     pub any_binary: bool,
-    /// `in …`: that of its text is always the same.
+    /// `in …`: the result always has this collation.
     pub collation: Option<&'static str>,
 }
 
-/// The form in which a function takes an argument.
+/// The type to which a function argument is coerced.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-pub enum Takes {
+pub enum ArgType {
     Text,
-    /// Of a text in its character set.
+    /// A string's bytes in its own character set.
     Bytes,
-    /// The integer that a text begins with.
-    Whole,
+    /// An integer; a string contributes its leading integer.
+    #[serde(rename = "whole")]
+    Integer,
     Real,
     Date,
     Time,
-    /// A document, or the text of one.
+    /// A JSON document, or a string that is parsed as one.
     Document,
-    /// What becomes part of a document.
-    Json,
+    /// A value to be inserted into a JSON document.
+    #[serde(rename = "json")]
+    JsonValue,
 }
 
-/// The type of a result.
+/// The result type of a function.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Gives {
+pub enum ReturnType {
     Int,
-    /// An integer that says whether something is true.
-    Truth,
+    /// An integer that represents true or false.
+    #[serde(rename = "truth")]
+    Boolean,
     Unsigned,
     Double,
-    /// Text that has nothing of the arguments', in the collation of the connection.
+    /// A string in the connection collation, independent of the arguments.
     Text,
-    /// Text as the arguments are, also of binary strings.
-    Letters,
-    /// The same, a binary string if the arguments are; as long as the first, if nothing else is said.
-    Like,
+    /// A string with the arguments' collation, which is text even if they are binary.
+    #[serde(rename = "letters")]
+    DerivedText,
+    /// A string with the arguments' collation, which is binary if they are. By default it is as long as the
+    /// first argument.
+    #[serde(rename = "like")]
+    SameAsInput,
     Blob,
     Date,
-    Json,
+    #[serde(rename = "json")]
+    JsonDocument,
     #[serde(skip)]
     Geometry(GeometryKind),
-    /// Of a geometry, or with a second argument the geometry that has that one.
+    /// A point's coordinate or, with a second argument, the geometry with that coordinate set.
     Coordinate,
-    /// The same.
+    /// A geometry's SRID or, with a second argument, the geometry with that SRID set.
     Srid,
-    /// A string about the server or session.
-    System,
+    /// A string that describes the server or session.
+    #[serde(rename = "system")]
+    SystemText,
 }
 
-/// What a column knows that is made of a result.
+/// The length and nullability of a function's result column.
 #[derive(Clone, Copy, Debug)]
-pub struct Facts {
-    pub length: Length,
-    pub nullable: Nullable,
+pub struct ResultMetadata {
+    pub length: ResultLength,
+    pub nullable: Nullability,
 }
 
-/// How many characters a result has at most, where its type says too much.
+/// The maximum length of a result in characters, where it is tighter than the type's.
 #[derive(Clone, Copy, Debug)]
-pub enum Length {
-    /// What the type says.
-    OfType,
-    /// An integer with so many.
+pub enum ResultLength {
+    /// The type's default length.
+    FromType,
+    /// An integer with this many digits.
     Digits(u32),
-    /// A text.
-    OfText(LengthOf),
-    /// An integer that is as long as its operands.
-    OfInteger(fn(&[Operand]) -> Option<u32>),
-    /// Whoever translates the function has said it.
-    Said,
+    /// A string whose length is computed from the operands.
+    TextFn(MaxLengthFn),
+    /// An integer whose length is computed from the operands.
+    IntegerFn(fn(&[OperandInfo]) -> Option<u32>),
+    /// The function's translator has set the length explicitly.
+    Explicit,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Nullable {
-    /// It may be, whatever the arguments are.
+pub enum Nullability {
+    /// The result may be NULL regardless of the arguments.
     Always,
     Never,
-    /// Only if an argument may be.
-    WithOperands,
+    IfAnyArgNullable,
 }
 
-impl Facts {
-    /// Nothing but its type.
-    pub const UNKNOWN: Self = Self { length: Length::OfType, nullable: Nullable::Always };
+impl ResultMetadata {
+    /// No information beyond the type.
+    pub const UNKNOWN: Self = Self { length: ResultLength::FromType, nullable: Nullability::Always };
 }
 
-/// What is known of an operand.
+/// Static information about a function operand.
 #[derive(Clone, Debug)]
-pub struct Operand {
-    /// Of its text.
+pub struct OperandInfo {
+    /// The maximum length of its string form.
     pub characters: u32,
-    /// Before the point, of a number.
+    /// For a number, the digits before the decimal point.
     pub digits: u32,
     pub nullable: bool,
-    /// Bytes of a character at most.
-    pub width: u32,
-    /// It is made of literals only.
+    pub max_char_bytes: u32,
+    /// The operand consists only of literals.
     pub constant: bool,
-    pub literal: Option<Arc<Bind>>,
+    pub literal: Option<Arc<BindSource>>,
 }
 
-impl Operand {
-    pub fn value(&self) -> Option<&Value> {
-        if let Bind::Constant(value) = self.literal.as_deref()? { Some(value) } else { None }
+impl OperandInfo {
+    pub fn literal_value(&self) -> Option<&Value> {
+        if let BindSource::Constant(value) = self.literal.as_deref()? { Some(value) } else { None }
     }
-    /// The integer that it is, if one is written there.
-    pub fn number(&self) -> Option<i64> {
-        if let Value::Int(number) = self.value()? { Some(*number) } else { None }
+    /// Returns the operand's value if it is an integer literal.
+    pub fn literal_integer(&self) -> Option<i64> {
+        if let Value::Int(number) = self.literal_value()? { Some(*number) } else { None }
     }
 }
 
-/// The operands of a function, for how long its text is.
-pub struct Operands<'o>(pub &'o [Operand]);
+/// A function's operands, used to compute its result length.
+pub struct Operands<'o>(pub &'o [OperandInfo]);
 
 impl Operands<'_> {
-    /// Of the text of one, at most.
-    pub fn characters(&self, at: usize) -> u64 {
+    /// Returns an operand's maximum length in characters.
+    pub fn max_chars(&self, at: usize) -> u64 {
         self.0.get(at).map_or(0, |operand| operand.characters.into())
     }
-    pub(super) fn bytes(&self, at: usize) -> u64 {
-        self.characters(at) * self.0.get(at).map_or(0, |operand| operand.width.into())
+    pub(super) fn max_bytes(&self, at: usize) -> u64 {
+        self.max_chars(at) * self.0.get(at).map_or(0, |operand| operand.max_char_bytes.into())
     }
-    /// The number that is written there: one below zero counts as that.
-    pub(super) fn number(&self, at: usize) -> Option<u64> {
-        self.0.get(at)?.number().map(|number| u64::try_from(number).unwrap_or(0))
+    /// Returns an integer literal operand, treating negative values as zero.
+    pub(super) fn literal_count(&self, at: usize) -> Option<u64> {
+        self.0.get(at)?.literal_integer().map(|number| u64::try_from(number).unwrap_or(0))
     }
-    /// The text that is written there.
-    pub(super) fn text(&self, at: usize) -> Option<&str> {
-        if let Value::Text(text) = self.0.get(at)?.value()? { Some(text) } else { None }
+    /// Returns a string literal operand.
+    pub(super) fn literal_string(&self, at: usize) -> Option<&str> {
+        if let Value::Text(text) = self.0.get(at)?.literal_value()? { Some(text) } else { None }
     }
 }
 
 impl Signature {
-    /// The form in which it takes an argument.
-    pub fn takes(&self, place: usize) -> Takes {
-        self.takes.get(place).or(self.takes.last()).copied().unwrap_or(Takes::Text)
+    /// Returns the type to which an argument is coerced.
+    pub fn arg_types(&self, index: usize) -> ArgType {
+        self.arg_types.get(index).or(self.arg_types.last()).copied().unwrap_or(ArgType::Text)
     }
 }
 
-/// What MySQL says of those that need nothing but their arguments, by their names in lower case.
+/// Returns the signatures of all table-driven functions, by lowercase name.
 pub fn signatures() -> &'static HashMap<&'static str, Signature> {
     static ALL: OnceLock<HashMap<&'static str, Signature>> = OnceLock::new();
-    let of = |function: &'static Function| {
+    let entries = |function: &'static BuiltinFunction| {
         function
             .names()
-            .map(|name| (name, function.signature().expect("each is described as Function has it")))
+            .map(|name| (name, function.signature().expect("built-in function signatures are well-formed")))
     };
-    ALL.get_or_init(|| super::functions().flat_map(of).collect())
+    ALL.get_or_init(|| super::functions().flat_map(entries).collect())
 }

@@ -1,67 +1,82 @@
-//! EXTRACTVALUE and UPDATEXML: XML as text, and XPath as far as MySQL has it.
+//! EXTRACTVALUE and UPDATEXML, with the subset of XPath that MySQL supports.
 //!
-//! A path is evaluated while it is read; a predicate is read again for each node.
+//! A path is evaluated while it is parsed, and a predicate is parsed again for each node.
 
 use std::collections::BTreeSet;
 
-use node_sql_catalog::context::Context;
+use node_sql_catalog::context::SessionContext;
 use node_sql_types::error::SqlError;
 use node_sql_types::numeric_order::leading_double;
 
-use super::raw::{Args, Outcome, Stop};
-use super::signature::{Function, function};
+use super::signature::{BuiltinFunction, function};
+use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
 
-/// MySQL's, each with what evaluates it.
-pub(super) const FUNCTIONS: &[Function] = &[
-    function("extractvalue(text, text) letters?", extract),
-    function("updatexml(text, text, text) letters?", update),
+/// The MySQL functions in this module, with their signatures and implementations.
+pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
+    function("extractvalue(text, text) letters?", extract_value),
+    function("updatexml(text, text, text) letters?", update_xml),
 ];
 
-/// Those that bind less tightly come first.
+/// Binary operators, from lowest to highest precedence.
 const OPERATORS: [&[&str]; 6] =
     [&["or"], &["and"], &["!=", "="], &["<=", ">=", "<", ">"], &["+", "-"], &["*", "div", "mod"]];
 
-/// How comments, instructions and declarations begin and end.
-const UNREAD: [(&str, &str); 3] = [("<!--", "-->"), ("<?", "?>"), ("<!", ">")];
+/// The delimiters of comments, processing instructions and declarations.
+const SKIPPED_MARKUP: [(&str, &str); 3] = [("<!--", "-->"), ("<?", "?>"), ("<!", ">")];
 
-/// Most parentheses and predicates within each other.
-const DEPTH_MAX: usize = 50;
+/// Maximum nesting of parentheses and predicates.
+const MAX_NESTING_DEPTH: usize = 50;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Kind {
+enum XmlNodeKind {
     Element,
     Attribute,
     Text,
 }
 
-/// A part of a document. The first stands for all of it.
+/// A node of an XML document. Node 0 is the document root.
 #[derive(Debug)]
-struct Node<'x> {
-    kind: Kind,
+struct XmlNode<'x> {
+    kind: XmlNodeKind,
     name: &'x str,
-    /// Of an attribute or a text.
+    /// The content of an attribute or text node.
     text: &'x str,
     parent: usize,
-    /// The first node after this one and all that is in it.
-    after: usize,
+    /// The index of the first node after this node's subtree.
+    subtree_end: usize,
     begin: usize,
     end: usize,
 }
 
-/// The parts in their order; `None` if it is not well formed.
-fn read(xml: &str) -> Option<Vec<Node<'_>>> {
-    let node = |kind, name, text, parent, begin, end| Node { kind, name, text, parent, after: 0, begin, end };
-    let mut nodes = vec![node(Kind::Element, "", "", 0, 0, xml.len())];
+/// Parses XML into nodes in document order. Returns `None` if it is not well formed.
+fn parse_xml(xml: &str) -> Option<Vec<XmlNode<'_>>> {
+    let node = |kind, name, text, parent, begin, end| XmlNode {
+        kind,
+        name,
+        text,
+        parent,
+        subtree_end: 0,
+        begin,
+        end,
+    };
+    let mut nodes = vec![node(XmlNodeKind::Element, "", "", 0, 0, xml.len())];
     let (mut at, mut open) = (0, 0);
     while at < xml.len() {
         let rest = &xml[at..];
-        let skip = |mark: &str, end: &str| rest.strip_prefix(mark).map(|inside| inside.find(end));
+        let skip = |token: &str, end: &str| rest.strip_prefix(token).map(|inside| inside.find(end));
         if let Some(length) = skip("<![CDATA[", "]]>") {
             let (begin, length) = (at + 9, length?);
-            nodes.push(node(Kind::Text, "", &xml[begin..begin + length], open, at, begin + length + 3));
+            nodes.push(node(
+                XmlNodeKind::Text,
+                "",
+                &xml[begin..begin + length],
+                open,
+                at,
+                begin + length + 3,
+            ));
             at = begin + length + 3;
-        } else if let Some((mark, end)) = UNREAD.iter().find(|(mark, _)| rest.starts_with(mark)) {
-            at += mark.len() + skip(mark, end)?? + end.len();
+        } else if let Some((token, end)) = SKIPPED_MARKUP.iter().find(|(token, _)| rest.starts_with(token)) {
+            at += token.len() + skip(token, end)?? + end.len();
         } else if let Some(length) = skip("</", ">") {
             let name = xml[at + 2..at + 2 + length?].trim();
             at += 2 + length? + 1;
@@ -75,7 +90,7 @@ fn read(xml: &str) -> Option<Vec<Node<'_>>> {
             let name = name_at(&xml[at + 1..])?;
             at += 1 + name.len();
             let element = nodes.len();
-            nodes.push(node(Kind::Element, name, "", open, begin, xml.len()));
+            nodes.push(node(XmlNodeKind::Element, name, "", open, begin, xml.len()));
             loop {
                 at += xml[at..].len() - xml[at..].trim_start().len();
                 if let Some(length) = ["/>", ">"].iter().find(|end| xml[at..].starts_with(**end)) {
@@ -92,18 +107,18 @@ fn read(xml: &str) -> Option<Vec<Node<'_>>> {
                 let quote = value.chars().next().filter(|c| matches!(c, '"' | '\''))?;
                 let (value, after) = value[1..].split_once(quote)?;
                 at = xml.len() - after.len();
-                nodes.push(node(Kind::Attribute, name, value, element, from, at));
+                nodes.push(node(XmlNodeKind::Attribute, name, value, element, from, at));
             }
         } else {
             let length = rest.find('<').unwrap_or(rest.len());
-            nodes.push(node(Kind::Text, "", &rest[..length], open, at, at + length));
+            nodes.push(node(XmlNodeKind::Text, "", &rest[..length], open, at, at + length));
             at += length;
         }
     }
     for node in (0..nodes.len()).rev() {
-        let (parent, after) = (nodes[node].parent, nodes[node].after.max(node + 1));
-        nodes[node].after = after;
-        nodes[parent].after = nodes[parent].after.max(after);
+        let (parent, after) = (nodes[node].parent, nodes[node].subtree_end.max(node + 1));
+        nodes[node].subtree_end = after;
+        nodes[parent].subtree_end = nodes[parent].subtree_end.max(after);
     }
     (open == 0).then_some(nodes)
 }
@@ -114,318 +129,327 @@ fn name_at(text: &str) -> Option<&str> {
     (length > 0).then(|| &text[..length])
 }
 
-/// What an expression gives.
+/// The value of an XPath expression.
 #[derive(Clone, Debug)]
-enum Found {
+enum XPathValue {
     Nodes(Vec<usize>),
     Number(f64),
     Text(String),
-    Truth(bool),
+    Boolean(bool),
 }
 
-/// Where a path stands while it is evaluated.
+/// The context node, position and size for evaluating an expression.
 #[derive(Clone, Copy)]
-struct Here {
+struct XPathContext {
     node: usize,
     position: usize,
     last: usize,
 }
 
-struct Path<'x, 'p> {
+struct XPathEvaluator<'x, 'p> {
     args: &'x Args<'x>,
-    nodes: &'x [Node<'x>],
+    nodes: &'x [XmlNode<'x>],
     rest: &'p str,
     depth: usize,
 }
 
-impl<'p> Path<'_, 'p> {
-    fn skip(&mut self, mark: &str) -> bool {
-        let found = self.rest.trim_start().strip_prefix(mark);
-        self.rest = found.unwrap_or(self.rest);
-        found.is_some()
+impl<'p> XPathEvaluator<'_, 'p> {
+    fn consume(&mut self, token: &str) -> bool {
+        let result = self.rest.trim_start().strip_prefix(token);
+        self.rest = result.unwrap_or(self.rest);
+        result.is_some()
     }
-    fn skip_operator(&mut self, operator: &str) -> bool {
+    fn consume_operator(&mut self, operator: &str) -> bool {
         let is_word = operator.starts_with(char::is_alphabetic);
-        (!is_word || name_at(self.rest.trim_start()) == Some(operator)) && self.skip(operator)
+        (!is_word || name_at(self.rest.trim_start()) == Some(operator)) && self.consume(operator)
     }
-    fn wrong<T>(&self) -> Outcome<T> {
+    fn syntax_error<T>(&self) -> FunctionResult<T> {
         Err(SqlError::new(1105, format!("XPATH syntax error: '{}'", self.rest.trim_start())).into())
     }
-    fn expect(&mut self, mark: &str) -> Outcome<()> {
-        if self.skip(mark) { Ok(()) } else { self.wrong() }
+    fn expect(&mut self, token: &str) -> FunctionResult<()> {
+        if self.consume(token) { Ok(()) } else { self.syntax_error() }
     }
 
-    /// The nodes directly in a node, its attributes included.
+    /// Returns a node's direct children, including its attributes.
     fn children(&self, node: usize) -> impl Iterator<Item = usize> + '_ {
-        let within = move |child: usize| (child < self.nodes[node].after).then_some(child);
-        std::iter::successors(within(node + 1), move |child| within(self.nodes[*child].after))
+        let within = move |child: usize| (child < self.nodes[node].subtree_end).then_some(child);
+        std::iter::successors(within(node + 1), move |child| within(self.nodes[*child].subtree_end))
     }
-    fn texts(&self, node: usize) -> Vec<&str> {
+    fn text_contents(&self, node: usize) -> Vec<&str> {
         match self.nodes[node].kind {
-            Kind::Element => {
+            XmlNodeKind::Element => {
                 let children = self.children(node).map(|child| &self.nodes[child]);
-                children.filter(|child| child.kind == Kind::Text).map(|text| text.text).collect()
+                children.filter(|child| child.kind == XmlNodeKind::Text).map(|text| text.text).collect()
             }
             _ => vec![self.nodes[node].text],
         }
     }
-    fn text(&self, found: &Found) -> String {
-        match found {
-            Found::Nodes(nodes) => nodes.first().map_or(String::new(), |node| self.texts(*node).concat()),
-            Found::Number(number) => node_sql_types::types::format_double(*number),
-            Found::Text(text) => text.clone(),
-            Found::Truth(truth) => u8::from(*truth).to_string(),
+    fn to_text(&self, result: &XPathValue) -> String {
+        match result {
+            XPathValue::Nodes(nodes) => {
+                nodes.first().map_or(String::new(), |node| self.text_contents(*node).concat())
+            }
+            XPathValue::Number(number) => node_sql_types::types::format_double(*number),
+            XPathValue::Text(text) => text.clone(),
+            XPathValue::Boolean(truth) => u8::from(*truth).to_string(),
         }
     }
-    fn number(&self, found: &Found) -> f64 {
-        match found {
-            Found::Number(number) => *number,
-            other => leading_double(&self.text(other)),
+    fn to_number(&self, result: &XPathValue) -> f64 {
+        match result {
+            XPathValue::Number(number) => *number,
+            other => leading_double(&self.to_text(other)),
         }
     }
-    fn truth(&self, found: &Found) -> bool {
-        match found {
-            Found::Nodes(nodes) => !nodes.is_empty(),
-            Found::Text(text) => !text.is_empty(),
-            other => self.number(other) != 0.0,
+    fn to_boolean(&self, result: &XPathValue) -> bool {
+        match result {
+            XPathValue::Nodes(nodes) => !nodes.is_empty(),
+            XPathValue::Text(text) => !text.is_empty(),
+            other => self.to_number(other) != 0.0,
         }
     }
 
-    fn any(&mut self, here: Here) -> Outcome<Found> {
-        if self.depth == DEPTH_MAX {
+    fn expression(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
+        if self.depth == MAX_NESTING_DEPTH {
             return Err(SqlError::nested_too_deeply().into());
         }
-        self.args.kill().check()?;
+        self.args.kill_signal().check()?;
         self.depth += 1;
-        let found = self.operation(here, 0)?;
+        let result = self.binary_expression(context, 0)?;
         self.depth -= 1;
-        Ok(found)
+        Ok(result)
     }
-    /// Operators that bind at least as tightly as those of a level.
-    fn operation(&mut self, here: Here, level: usize) -> Outcome<Found> {
-        let Some(operators) = OPERATORS.get(level) else { return self.union(here) };
-        let mut left = self.operation(here, level + 1)?;
-        while let Some(operator) = operators.iter().find(|operator| self.skip_operator(operator)) {
-            let right = self.operation(here, level + 1)?;
-            self.args.kill().check()?;
-            let (x, y) = (self.number(&left), self.number(&right));
+    /// Evaluates operators whose precedence is at least `level`.
+    fn binary_expression(&mut self, context: XPathContext, level: usize) -> FunctionResult<XPathValue> {
+        let Some(operators) = OPERATORS.get(level) else { return self.union(context) };
+        let mut left = self.binary_expression(context, level + 1)?;
+        while let Some(operator) = operators.iter().find(|operator| self.consume_operator(operator)) {
+            let right = self.binary_expression(context, level + 1)?;
+            self.args.kill_signal().check()?;
+            let (x, y) = (self.to_number(&left), self.to_number(&right));
             left = match *operator {
-                "or" => Found::Truth(self.truth(&left) | self.truth(&right)),
-                "and" => Found::Truth(self.truth(&left) & self.truth(&right)),
-                "+" => Found::Number(x + y),
-                "-" => Found::Number(x - y),
-                "*" => Found::Number(x * y),
-                "div" => Found::Number(x / y),
-                "mod" => Found::Number(x % y),
-                sign => Found::Truth(self.holds(sign, left, right)),
+                "or" => XPathValue::Boolean(self.to_boolean(&left) | self.to_boolean(&right)),
+                "and" => XPathValue::Boolean(self.to_boolean(&left) & self.to_boolean(&right)),
+                "+" => XPathValue::Number(x + y),
+                "-" => XPathValue::Number(x - y),
+                "*" => XPathValue::Number(x * y),
+                "div" => XPathValue::Number(x / y),
+                "mod" => XPathValue::Number(x % y),
+                sign => XPathValue::Boolean(self.compare(sign, left, right)),
             };
         }
         Ok(left)
     }
-    fn holds(&self, sign: &str, left: Found, right: Found) -> bool {
-        // One of several nodes is enough.
-        let each = |found: Found| match found {
-            Found::Nodes(nodes) => nodes.into_iter().map(|node| Found::Nodes(vec![node])).collect(),
+    fn compare(&self, sign: &str, left: XPathValue, right: XPathValue) -> bool {
+        // A comparison with a node set is true if it holds for any node.
+        let each = |result: XPathValue| match result {
+            XPathValue::Nodes(nodes) => nodes.into_iter().map(|node| XPathValue::Nodes(vec![node])).collect(),
             one => vec![one],
         };
         let (left, right) = (each(left), each(right));
-        let holds = |a: &Found, b: &Found| {
-            let numbers = [a, b].iter().any(|one| matches!(one, Found::Number(_) | Found::Truth(_)));
-            let (x, y) = (self.number(a), self.number(b));
+        let holds = |a: &XPathValue, b: &XPathValue| {
+            let numbers =
+                [a, b].iter().any(|one| matches!(one, XPathValue::Number(_) | XPathValue::Boolean(_)));
+            let (x, y) = (self.to_number(a), self.to_number(b));
             match sign {
                 "=" if numbers => x == y,
                 "!=" if numbers => x != y,
-                "=" => self.text(a) == self.text(b),
-                "!=" => self.text(a) != self.text(b),
+                "=" => self.to_text(a) == self.to_text(b),
+                "!=" => self.to_text(a) != self.to_text(b),
                 "<" => x < y,
                 "<=" => x <= y,
                 ">" => x > y,
                 _ => x >= y,
             }
         };
-        left.iter().any(|a| right.iter().any(|b| self.args.kill().is_set() || holds(a, b)))
+        left.iter().any(|a| right.iter().any(|b| self.args.kill_signal().is_set() || holds(a, b)))
     }
-    fn union(&mut self, here: Here) -> Outcome<Found> {
-        let mut found = self.primary(here)?;
-        while self.skip("|") {
-            let (Found::Nodes(nodes), Found::Nodes(others)) = (found, self.primary(here)?) else {
-                return self.wrong();
+    fn union(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
+        let mut result = self.primary(context)?;
+        while self.consume("|") {
+            let (XPathValue::Nodes(nodes), XPathValue::Nodes(others)) = (result, self.primary(context)?)
+            else {
+                return self.syntax_error();
             };
-            found =
-                Found::Nodes(nodes.into_iter().chain(others).collect::<BTreeSet<_>>().into_iter().collect());
+            result = XPathValue::Nodes(
+                nodes.into_iter().chain(others).collect::<BTreeSet<_>>().into_iter().collect(),
+            );
         }
-        Ok(found)
+        Ok(result)
     }
 
-    fn primary(&mut self, here: Here) -> Outcome<Found> {
+    fn primary(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
         self.rest = self.rest.trim_start();
-        if self.skip("(") {
-            let found = self.any(here)?;
+        if self.consume("(") {
+            let result = self.expression(context)?;
             self.expect(")")?;
-            return Ok(found);
+            return Ok(result);
         }
         if let Some(quote) = self.rest.chars().next().filter(|c| matches!(c, '"' | '\'')) {
-            let Some((text, after)) = self.rest[1..].split_once(quote) else { return self.wrong() };
+            let Some((text, after)) = self.rest[1..].split_once(quote) else { return self.syntax_error() };
             self.rest = after;
-            return Ok(Found::Text(text.to_owned()));
+            return Ok(XPathValue::Text(text.to_owned()));
         }
         let digits = self.rest.bytes().take_while(|c| c.is_ascii_digit() || *c == b'.').count();
         if self.rest.starts_with(|c: char| c.is_ascii_digit()) {
             let number = leading_double(&self.rest[..digits]);
             self.rest = &self.rest[digits..];
-            return Ok(Found::Number(number));
+            return Ok(XPathValue::Number(number));
         }
         let name = name_at(self.rest).unwrap_or_default();
         if self.rest[name.len()..].trim_start().starts_with('(') && !matches!(name, "" | "text" | "node") {
-            return self.function(name, here);
+            return self.function_call(name, context);
         }
-        self.location(here)
+        self.location_path(context)
     }
 
-    fn function(&mut self, name: &'p str, here: Here) -> Outcome<Found> {
+    fn function_call(&mut self, name: &'p str, context: XPathContext) -> FunctionResult<XPathValue> {
         let begin = self.rest;
-        self.skip(name);
+        self.consume(name);
         let after = self.rest;
         self.expect("(")?;
         let mut args = Vec::new();
-        while !self.skip(")") {
+        while !self.consume(")") {
             if !args.is_empty() {
                 self.expect(",")?;
             }
-            args.push(self.any(here)?);
+            args.push(self.expression(context)?);
         }
-        let count = |found: &Found| if let Found::Nodes(nodes) = found { nodes.len() } else { 0 };
+        let count = |result: &XPathValue| if let XPathValue::Nodes(nodes) = result { nodes.len() } else { 0 };
         Ok(match (name, args.as_slice()) {
-            ("last", []) => Found::Number(here.last as f64),
-            ("position", []) => Found::Number(here.position as f64),
-            ("true", []) => Found::Truth(true),
-            ("false", []) => Found::Truth(false),
-            ("count", [nodes]) => Found::Number(count(nodes) as f64),
-            ("not", [one]) => Found::Truth(!self.truth(one)),
-            ("string-length", [text]) => Found::Number(self.text(text).chars().count() as f64),
-            ("sum", [Found::Nodes(nodes)]) => {
-                Found::Number(nodes.iter().map(|node| leading_double(&self.texts(*node).concat())).sum())
+            ("last", []) => XPathValue::Number(context.last as f64),
+            ("position", []) => XPathValue::Number(context.position as f64),
+            ("true", []) => XPathValue::Boolean(true),
+            ("false", []) => XPathValue::Boolean(false),
+            ("count", [nodes]) => XPathValue::Number(count(nodes) as f64),
+            ("not", [one]) => XPathValue::Boolean(!self.to_boolean(one)),
+            ("string-length", [text]) => XPathValue::Number(self.to_text(text).chars().count() as f64),
+            ("sum", [XPathValue::Nodes(nodes)]) => XPathValue::Number(
+                nodes.iter().map(|node| leading_double(&self.text_contents(*node).concat())).sum(),
+            ),
+            ("contains", [text, part]) => {
+                XPathValue::Boolean(self.to_text(text).contains(&self.to_text(part)))
             }
-            ("contains", [text, part]) => Found::Truth(self.text(text).contains(&self.text(part))),
             ("concat", [_, _, ..]) => {
                 let mut all = String::new();
-                for part in args.iter().map(|arg| self.text(arg)) {
-                    self.args.fits("concat", all.len() + part.len())?;
+                for part in args.iter().map(|arg| self.to_text(arg)) {
+                    self.args.check_packet_limit("concat", all.len() + part.len())?;
                     all.push_str(&part);
                 }
-                Found::Text(all)
+                XPathValue::Text(all)
             }
-            ("floor", [number]) => Found::Number(self.number(number).floor()),
-            ("ceiling", [number]) => Found::Number(self.number(number).ceil()),
-            ("round", [number]) => Found::Number(self.number(number).round()),
+            ("floor", [number]) => XPathValue::Number(self.to_number(number).floor()),
+            ("ceiling", [number]) => XPathValue::Number(self.to_number(number).ceil()),
+            ("round", [number]) => XPathValue::Number(self.to_number(number).round()),
             _ => {
                 self.rest = if args.is_empty() { after } else { begin };
-                return self.wrong();
+                return self.syntax_error();
             }
         })
     }
 
-    /// `/a//b[1]/@c`.
-    fn location(&mut self, here: Here) -> Outcome<Found> {
+    /// Evaluates a location path such as `/a//b[1]/@c`.
+    fn location_path(&mut self, context: XPathContext) -> FunctionResult<XPathValue> {
         let absolute = self.rest.starts_with('/');
-        let mut nodes = vec![if absolute { 0 } else { here.node }];
+        let mut nodes = vec![if absolute { 0 } else { context.node }];
         let mut first = !absolute;
         loop {
-            if self.skip("//") {
+            if self.consume("//") {
                 nodes = self.with_descendants(&nodes);
-            } else if !first && !self.skip("/") {
-                return Ok(Found::Nodes(nodes));
+            } else if !first && !self.consume("/") {
+                return Ok(XPathValue::Nodes(nodes));
             }
             first = false;
             nodes = self.step(&nodes)?;
         }
     }
 
-    fn step(&mut self, from: &[usize]) -> Outcome<Vec<usize>> {
+    fn step(&mut self, from: &[usize]) -> FunctionResult<Vec<usize>> {
         let (mut axis, mut test) = ("child", "");
-        if self.skip("..") {
+        if self.consume("..") {
             (axis, test) = ("parent", "node()");
-        } else if self.skip(".") {
+        } else if self.consume(".") {
             (axis, test) = ("self", "node()");
-        } else if self.skip("@") {
+        } else if self.consume("@") {
             axis = "attribute";
         } else if let Some((named, _)) =
             name_at(self.rest.trim_start()).and_then(|name| name.split_once("::"))
         {
             axis = named;
-            self.skip(named);
-            self.skip("::");
+            self.consume(named);
+            self.consume("::");
         }
         if test.is_empty() {
             self.rest = self.rest.trim_start();
-            let mark = ["*", "text()", "node()"].into_iter().find(|mark| self.rest.starts_with(mark));
-            test = mark.or_else(|| name_at(self.rest)).map_or_else(|| self.wrong(), Ok)?;
+            let token = ["*", "text()", "node()"].into_iter().find(|token| self.rest.starts_with(token));
+            test = token.or_else(|| name_at(self.rest)).map_or_else(|| self.syntax_error(), Ok)?;
             self.rest = &self.rest[test.len()..];
         }
         let nodes = self.nodes;
-        let fits = |node: &usize| {
+        let passes_test = |node: &usize| {
             let node = &nodes[*node];
             match test {
                 "node()" => true,
-                "text()" => node.kind == Kind::Text,
-                "*" => node.kind != Kind::Text,
-                name => node.kind != Kind::Text && node.name == name,
+                "text()" => node.kind == XmlNodeKind::Text,
+                "*" => node.kind != XmlNodeKind::Text,
+                name => node.kind != XmlNodeKind::Text && node.name == name,
             }
         };
-        // Without any node too, to find where each predicate ends.
+        // Evaluate each predicate once on the root, just to find where it ends.
         let mut predicates = Vec::new();
-        while self.skip("[") {
+        while self.consume("[") {
             predicates.push(self.rest);
-            self.any(Here { node: 0, position: 1, last: 1 })?;
+            self.expression(XPathContext { node: 0, position: 1, last: 1 })?;
             self.expect("]")?;
         }
-        let (after, mut found) = (self.rest, BTreeSet::new());
+        let (after, mut result) = (self.rest, BTreeSet::new());
         for node in from {
-            self.args.kill().check()?;
-            // Positions count among the nodes that one node leads to.
-            let mut group: Vec<usize> = self.along(axis, *node).into_iter().filter(fits).collect();
+            self.args.kill_signal().check()?;
+            // Positions are relative to the nodes reached from each context node.
+            let mut group: Vec<usize> =
+                self.axis_nodes(axis, *node).into_iter().filter(passes_test).collect();
             for predicate in &predicates {
                 group = self.filter(&group, predicate)?;
             }
-            found.extend(group);
+            result.extend(group);
         }
         self.rest = after;
-        Ok(found.into_iter().collect())
+        Ok(result.into_iter().collect())
     }
 
-    /// The nodes for which a predicate holds.
-    fn filter(&mut self, nodes: &[usize], predicate: &'p str) -> Outcome<Vec<usize>> {
+    /// Returns the nodes that satisfy a predicate.
+    fn filter(&mut self, nodes: &[usize], predicate: &'p str) -> FunctionResult<Vec<usize>> {
         let mut kept = Vec::new();
         for (position, &node) in (1..).zip(nodes) {
             self.rest = predicate;
-            let holds = match self.any(Here { node, position, last: nodes.len() })? {
-                Found::Number(number) => number == position as f64,
-                other => self.truth(&other),
+            let holds = match self.expression(XPathContext { node, position, last: nodes.len() })? {
+                XPathValue::Number(number) => number == position as f64,
+                other => self.to_boolean(&other),
             };
             kept.extend(holds.then_some(node));
         }
         Ok(kept)
     }
 
-    /// `//`: the nodes, which are in document order, and all that is in them but attributes.
+    /// Implements `//`: returns the nodes, given in document order, and all their descendants except
+    /// attributes.
     fn with_descendants(&self, from: &[usize]) -> Vec<usize> {
-        let (mut found, mut covered) = (BTreeSet::from_iter(from.iter().copied()), 0);
+        let (mut result, mut covered) = (BTreeSet::from_iter(from.iter().copied()), 0);
         for &node in from {
             if node >= covered {
-                found.extend(self.along("descendant", node));
-                covered = self.nodes[node].after;
+                result.extend(self.axis_nodes("descendant", node));
+                covered = self.nodes[node].subtree_end;
             }
         }
-        found.into_iter().collect()
+        result.into_iter().collect()
     }
 
-    /// The nodes that an axis leads to, in document order.
-    fn along(&self, axis: &str, from: usize) -> Vec<usize> {
+    /// Returns the nodes on an axis, in document order.
+    fn axis_nodes(&self, axis: &str, from: usize) -> Vec<usize> {
         let parent = |node: &usize| (*node > 0).then(|| self.nodes[*node].parent);
-        let is_attribute = |node: &usize| self.nodes[*node].kind == Kind::Attribute;
+        let is_attribute = |node: &usize| self.nodes[*node].kind == XmlNodeKind::Attribute;
         let is_content = |node: &usize| !is_attribute(node);
         let siblings = || parent(&from).into_iter().flat_map(|node| self.children(node)).filter(is_content);
-        let descendants = (from + 1..self.nodes[from].after).filter(is_content);
+        let descendants = (from + 1..self.nodes[from].subtree_end).filter(is_content);
         let upwards = |first| {
             let mut nodes: Vec<usize> = std::iter::successors(first, parent).collect();
             nodes.reverse();
@@ -449,36 +473,36 @@ impl<'p> Path<'_, 'p> {
 
 fn evaluate<'x, 'p>(
     args: &'x Args<'x>,
-    nodes: &'x [Node<'x>],
+    nodes: &'x [XmlNode<'x>],
     path: &'p str,
-) -> Outcome<(Found, Path<'x, 'p>)> {
-    let mut reader = Path { args, nodes, rest: path, depth: 0 };
-    let found = reader.any(Here { node: 0, position: 1, last: 1 })?;
-    // A comparison that was interrupted has given any answer.
-    args.kill().check()?;
-    if reader.rest.trim().is_empty() { Ok((found, reader)) } else { reader.wrong() }
+) -> FunctionResult<(XPathValue, XPathEvaluator<'x, 'p>)> {
+    let mut reader = XPathEvaluator { args, nodes, rest: path, depth: 0 };
+    let result = reader.expression(XPathContext { node: 0, position: 1, last: 1 })?;
+    // An interrupted comparison returns an arbitrary result, so check for a kill here.
+    args.kill_signal().check()?;
+    if reader.rest.trim().is_empty() { Ok((result, reader)) } else { reader.syntax_error() }
 }
 
-/// `extract_value(xml, path)`: the texts that it leads to, or what it says.
-fn extract(args: &Args<'_>, _: &Context) -> Outcome {
+/// EXTRACTVALUE(xml, path): returns the text of the matching nodes, or the expression's value.
+fn extract_value(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (xml, path) = (args.text(0)?, args.text(1)?);
-    let nodes = read(&xml).ok_or(Stop::Null)?;
-    let (found, reader) = evaluate(args, &nodes, &path)?;
-    Ok(match &found {
-        Found::Nodes(of) => {
-            of.iter().flat_map(|node| reader.texts(*node)).collect::<Vec<_>>().join(" ").into()
+    let nodes = parse_xml(&xml).ok_or(EarlyExit::Null)?;
+    let (result, reader) = evaluate(args, &nodes, &path)?;
+    Ok(match &result {
+        XPathValue::Nodes(of) => {
+            of.iter().flat_map(|node| reader.text_contents(*node)).collect::<Vec<_>>().join(" ").into()
         }
-        found => reader.text(found).into(),
+        result => reader.to_text(result).into(),
     })
 }
 
-/// `update_xml(xml, path, new)`: the same with something else in place of the one node that the path leads to.
-fn update(args: &Args<'_>, _: &Context) -> Outcome {
+/// UPDATEXML(xml, path, new): replaces the matching node if there is exactly one.
+fn update_xml(args: &Args<'_>, _: &SessionContext) -> FunctionResult {
     let (xml, path, new) = (args.text(0)?, args.text(1)?, args.text(2)?);
-    let nodes = read(&xml).ok_or(Stop::Null)?;
-    let Found::Nodes(found) = evaluate(args, &nodes, &path)?.0 else { return Err(Stop::Null) };
-    let [one] = found[..] else { return Ok(xml.to_string().into()) };
-    // In place of a text comes what replaces all of its element.
-    let place = &nodes[if nodes[one].kind == Kind::Text { nodes[one].parent } else { one }];
-    Ok(format!("{}{new}{}", &xml[..place.begin], &xml[place.end..]).into())
+    let nodes = parse_xml(&xml).ok_or(EarlyExit::Null)?;
+    let XPathValue::Nodes(result) = evaluate(args, &nodes, &path)?.0 else { return Err(EarlyExit::Null) };
+    let [one] = result[..] else { return Ok(xml.to_string().into()) };
+    // If the match is a text node, its whole parent element is replaced.
+    let target = &nodes[if nodes[one].kind == XmlNodeKind::Text { nodes[one].parent } else { one }];
+    Ok(format!("{}{new}{}", &xml[..target.begin], &xml[target.end..]).into())
 }

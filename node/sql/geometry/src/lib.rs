@@ -1,41 +1,41 @@
-//! Points, lines and areas: the bytes that MySQL stores of them, their texts, and what is asked of them.
+//! Spatial types: MySQL's storage format, WKT, WKB and GeoJSON, and geometric operations.
 //!
-//! A [`Geometry`] is stored as four bytes that name its reference system (its SRID), and its WKB. On a globe x is the
-//! longitude and y the latitude; texts and WKB of clients have the latitude first there.
+//! A [`Geometry`] is stored as a four-byte SRID followed by its WKB. In a geographic spatial reference system
+//! (SRS), x is the longitude and y the latitude, but client WKT and WKB put the latitude first.
 #![allow(
     missing_docs,
-    reason = "only the crates of the SQL layer use it: comments stand where names do not tell"
+    reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
-mod binary;
-mod document;
+mod geojson;
 mod measure;
 mod relations;
-mod systems;
-mod text;
+mod srs;
+mod wkb;
+mod wkt;
 
 use geo::{Coord, CoordsIter, LineString, MapCoords, Polygon};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::GeometryKind;
 
-pub use measure::{envelope, hull, simplified, sphere_distance};
-pub use relations::{Merge, Relation, holds, is_empty, is_valid, merged};
-pub use systems::{System, unit_length};
+pub use measure::{convex_hull, envelope, simplify, sphere_distance};
+pub use relations::{Merge, SpatialRelation, apply_set_operation, is_empty, is_valid, relation_holds};
+pub use srs::{SpatialReferenceSystem, metres_per_unit};
 
-/// What a geometry is, wherever its coordinates count.
+/// A geometry's coordinates, without a spatial reference system.
 pub type Shape = geo::Geometry<f64>;
 
-/// Collections within each other at most.
-const DEPTH_MAX: usize = 100;
+/// Maximum nesting of geometry collections.
+const MAX_NESTING_DEPTH: usize = 100;
 
-/// A value of a column of geometries.
+/// A spatial value: a shape and its SRID.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Geometry {
     pub srid: u32,
     pub shape: Shape,
 }
 
-pub fn kind_of(shape: &Shape) -> GeometryKind {
+pub fn geometry_kind(shape: &Shape) -> GeometryKind {
     match shape {
         Shape::Point(_) => GeometryKind::Point,
         Shape::Line(_) | Shape::LineString(_) => GeometryKind::LineString,
@@ -47,42 +47,42 @@ pub fn kind_of(shape: &Shape) -> GeometryKind {
     }
 }
 
-/// The order of the coordinates in what a client gives or gets.
+/// The coordinate order in client input and output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Axes {
-    /// As the reference system has it: on a globe the latitude first.
+pub enum AxisOrder {
+    /// The order defined by the SRS, which is latitude first for a geographic one.
     #[default]
-    OfSystem,
+    SridDefined,
     LatitudeFirst,
     LongitudeFirst,
 }
 
-impl Axes {
-    /// Reads `axis-order=…`.
+impl AxisOrder {
+    /// Parses an `axis-order=…` option string.
     ///
     /// # Errors
     ///
-    /// 3558, 3559, 3560.
-    pub fn of_options(options: &str, function: &str) -> SqlResult<Self> {
+    /// Error 3558 for an unknown key, 3559 for an invalid value, 3560 for a malformed pair.
+    pub fn parse_options(options: &str, function: &str) -> SqlResult<Self> {
         let mut axes = Self::default();
         for option in options.split(',').map(str::trim).filter(|option| !option.is_empty()) {
             let Some((key, value)) = option.split_once('=') else {
-                let text =
+                let message =
                     format!("The string '{options}' is not a valid key = value pair in function {function}.");
-                return Err(SqlError::new(3560, text));
+                return Err(SqlError::new(3560, message));
             };
             if !key.trim().eq_ignore_ascii_case("axis-order") {
-                let text = format!("Invalid option key '{}' in function {function}.", key.trim());
-                return Err(SqlError::new(3558, text));
+                let message = format!("Invalid option key '{}' in function {function}.", key.trim());
+                return Err(SqlError::new(3558, message));
             }
             axes = match value.trim().to_ascii_lowercase().as_str() {
-                "srid-defined" => Self::OfSystem,
+                "srid-defined" => Self::SridDefined,
                 "lat-long" => Self::LatitudeFirst,
                 "long-lat" => Self::LongitudeFirst,
                 other => {
-                    let text =
+                    let message =
                         format!("Invalid value '{other}' for option 'axis-order' in function '{function}'.");
-                    return Err(SqlError::new(3559, text));
+                    return Err(SqlError::new(3559, message));
                 }
             };
         }
@@ -91,99 +91,105 @@ impl Axes {
 }
 
 impl Geometry {
-    /// What is stored.
-    pub fn of_bytes(bytes: &[u8]) -> Option<Self> {
+    /// Decodes the storage format.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (srid, rest) = bytes.split_first_chunk()?;
-        Some(Self { srid: u32::from_le_bytes(*srid), shape: binary::read(rest)? })
+        Some(Self { srid: u32::from_le_bytes(*srid), shape: wkb::parse_wkb(rest)? })
     }
 
-    pub fn bytes(&self) -> Vec<u8> {
+    pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.srid.to_le_bytes().to_vec();
-        binary::write(&self.shape, &mut bytes);
+        wkb::write_wkb(&self.shape, &mut bytes);
         bytes
     }
 
-    pub fn of_text(text: &str, srid: u32, axes: Axes, function: &str) -> SqlResult<Self> {
-        Self::given(text::read(text), srid, axes, function)
+    pub fn from_wkt(input: &str, srid: u32, axes: AxisOrder, function: &str) -> SqlResult<Self> {
+        Self::from_client_shape(wkt::parse_wkt(input), srid, axes, function)
     }
 
-    pub fn of_binary(bytes: &[u8], srid: u32, axes: Axes, function: &str) -> SqlResult<Self> {
-        Self::given(binary::read(bytes), srid, axes, function)
+    pub fn from_wkb(bytes: &[u8], srid: u32, axes: AxisOrder, function: &str) -> SqlResult<Self> {
+        Self::from_client_shape(wkb::parse_wkb(bytes), srid, axes, function)
     }
 
-    /// Out of a document, where the longitude always comes first.
-    pub fn of_document(document: &str, srid: u32, function: &str) -> SqlResult<Self> {
-        Self::given(document::read(document), srid, Axes::LongitudeFirst, function)
+    /// Parses GeoJSON, in which the longitude always comes first.
+    pub fn from_geojson(json: &str, srid: u32, function: &str) -> SqlResult<Self> {
+        Self::from_client_shape(geojson::parse_geojson(json), srid, AxisOrder::LongitudeFirst, function)
     }
 
-    fn given(shape: Option<Shape>, srid: u32, axes: Axes, function: &str) -> SqlResult<Self> {
-        let shape = shape.ok_or_else(|| invalid(function))?;
-        let made = Self { srid, shape };
-        let swaps = made.system()?.globe.is_some() && axes != Axes::LongitudeFirst;
-        let made = if swaps { made.swapped() } else { made };
-        made.check(function)?;
-        Ok(made)
+    fn from_client_shape(
+        shape: Option<Shape>,
+        srid: u32,
+        axes: AxisOrder,
+        function: &str,
+    ) -> SqlResult<Self> {
+        let shape = shape.ok_or_else(|| invalid_gis_data_error(function))?;
+        let geometry = Self { srid, shape };
+        let swaps = geometry.reference_system()?.ellipsoid.is_some() && axes != AxisOrder::LongitudeFirst;
+        let geometry = if swaps { geometry.swap_xy() } else { geometry };
+        geometry.check_coordinates(function)?;
+        Ok(geometry)
     }
 
-    /// Refuses what is no place on its globe.
+    /// Checks that geographic coordinates are in range.
     ///
     /// # Errors
     ///
-    /// 3548, 3616, 3617.
-    pub fn check(&self, function: &str) -> SqlResult<()> {
-        if self.system()?.globe.is_none() {
+    /// Error 3548 for an unknown SRID, 3616 for an invalid longitude, 3617 for an invalid latitude.
+    pub fn check_coordinates(&self, function: &str) -> SqlResult<()> {
+        if self.reference_system()?.ellipsoid.is_none() {
             return Ok(());
         }
-        self.shape.coords_iter().try_for_each(|at| systems::check_degrees(at, function))
+        self.shape.coords_iter().try_for_each(|at| srs::check_geographic_range(at, function))
     }
 
+    /// Returns the geometry's spatial reference system.
+    ///
     /// # Errors
     ///
-    /// 3548.
-    pub fn system(&self) -> SqlResult<System> {
-        System::of(self.srid)
+    /// Error 3548 for an unknown SRID.
+    pub fn reference_system(&self) -> SqlResult<SpatialReferenceSystem> {
+        SpatialReferenceSystem::from_srid(self.srid)
     }
 
-    /// With its coordinates the other way round.
-    pub fn swapped(&self) -> Self {
+    pub fn swap_xy(&self) -> Self {
         let shape = self.shape.map_coords(|at| Coord { x: at.y, y: at.x });
         Self { shape, ..*self }
     }
 
-    /// As a client is to see it.
-    fn shown(&self, axes: Axes) -> SqlResult<Self> {
-        let swaps = self.system()?.globe.is_some() && axes != Axes::LongitudeFirst;
-        Ok(if swaps { self.swapped() } else { self.clone() })
+    /// Returns the geometry in the axis order that the client requested.
+    fn in_axis_order(&self, axes: AxisOrder) -> SqlResult<Self> {
+        let swaps = self.reference_system()?.ellipsoid.is_some() && axes != AxisOrder::LongitudeFirst;
+        Ok(if swaps { self.swap_xy() } else { self.clone() })
     }
 
-    pub fn text(&self, axes: Axes) -> SqlResult<String> {
-        Ok(text::write(&self.shown(axes)?.shape))
+    pub fn to_wkt(&self, axes: AxisOrder) -> SqlResult<String> {
+        Ok(wkt::write_wkt(&self.in_axis_order(axes)?.shape))
     }
 
-    /// Its WKB.
-    pub fn binary(&self, axes: Axes) -> SqlResult<Vec<u8>> {
+    pub fn to_wkb(&self, axes: AxisOrder) -> SqlResult<Vec<u8>> {
         let mut bytes = Vec::new();
-        binary::write(&self.shown(axes)?.shape, &mut bytes);
+        wkb::write_wkb(&self.in_axis_order(axes)?.shape, &mut bytes);
         Ok(bytes)
     }
 
-    /// As GeoJSON, with so many digits after the point; `options`: 1 for its bounds, 2 and 4 for its reference system.
-    pub fn document(&self, digits: usize, options: i64) -> String {
-        document::write(self, digits, options)
+    /// Formats the geometry as GeoJSON with `digits` decimals. In `options`, 1 adds the bounding box, and 2
+    /// or 4 adds the SRS.
+    pub fn to_geojson(&self, digits: usize, options: i64) -> String {
+        geojson::write_geojson(self, digits, options)
     }
 }
 
-pub fn invalid(function: &str) -> SqlError {
+pub fn invalid_gis_data_error(function: &str) -> SqlError {
     SqlError::new(3037, format!("Invalid GIS data provided to function {function}."))
 }
 
-/// A line; `None` if it has no two ends.
-fn line(coords: Vec<Coord>) -> Option<LineString> {
+/// Builds a linestring. Returns `None` if there are fewer than two points.
+fn build_linestring(coords: Vec<Coord>) -> Option<LineString> {
     (coords.len() > 1).then_some(LineString(coords))
 }
 
-/// An area; `None` if one of its borders is not closed.
-fn polygon(rings: Vec<Vec<Coord>>) -> Option<Polygon> {
+/// Builds a polygon. Returns `None` if a ring is not closed or has fewer than four points.
+fn build_polygon(rings: Vec<Vec<Coord>>) -> Option<Polygon> {
     let is_ring = |ring: &Vec<Coord>| ring.len() > 3 && ring.first() == ring.last();
     if rings.is_empty() || !rings.iter().all(is_ring) {
         return None;
@@ -192,38 +198,38 @@ fn polygon(rings: Vec<Vec<Coord>>) -> Option<Polygon> {
     Some(Polygon::new(rings.next()?, rings.collect()))
 }
 
-/// Several of a kind; `None` if one of them is another.
-fn several(kind: GeometryKind, parts: Vec<Shape>) -> Option<Shape> {
+/// Builds a multi-geometry or collection. Returns `None` if a member has the wrong type.
+fn build_collection(kind: GeometryKind, parts: Vec<Shape>) -> Option<Shape> {
     if parts.is_empty() && kind != GeometryKind::Collection {
         return None;
     }
-    fn all<T: TryFrom<Shape>>(parts: Vec<Shape>) -> Option<Vec<T>> {
+    fn convert_all<T: TryFrom<Shape>>(parts: Vec<Shape>) -> Option<Vec<T>> {
         parts.into_iter().map(|part| T::try_from(part).ok()).collect()
     }
     Some(match kind {
-        GeometryKind::MultiPoint => Shape::MultiPoint(geo::MultiPoint(all(parts)?)),
-        GeometryKind::MultiLineString => Shape::MultiLineString(geo::MultiLineString(all(parts)?)),
-        GeometryKind::MultiPolygon => Shape::MultiPolygon(geo::MultiPolygon(all(parts)?)),
+        GeometryKind::MultiPoint => Shape::MultiPoint(geo::MultiPoint(convert_all(parts)?)),
+        GeometryKind::MultiLineString => Shape::MultiLineString(geo::MultiLineString(convert_all(parts)?)),
+        GeometryKind::MultiPolygon => Shape::MultiPolygon(geo::MultiPolygon(convert_all(parts)?)),
         _ => Shape::GeometryCollection(geo::GeometryCollection(parts)),
     })
 }
 
-/// A geometry made of others, as LINESTRING, POLYGON and MULTIPOINT do.
-pub fn made_of(kind: GeometryKind, parts: Vec<Shape>) -> Option<Shape> {
-    let points = |line: Shape| LineString::try_from(line).ok().map(|line| line.0);
+/// Builds a geometry from components, as the LINESTRING, POLYGON and MULTIPOINT functions do.
+pub fn build_from_parts(kind: GeometryKind, parts: Vec<Shape>) -> Option<Shape> {
+    let points = |linestring: Shape| LineString::try_from(linestring).ok().map(|linestring| linestring.0);
     match kind {
         GeometryKind::LineString => {
             let point = |part: Shape| geo::Point::try_from(part).ok().map(Coord::from);
-            line(parts.into_iter().map(point).collect::<Option<_>>()?).map(Shape::LineString)
+            build_linestring(parts.into_iter().map(point).collect::<Option<_>>()?).map(Shape::LineString)
         }
         GeometryKind::Polygon => {
-            polygon(parts.into_iter().map(points).collect::<Option<_>>()?).map(Shape::Polygon)
+            build_polygon(parts.into_iter().map(points).collect::<Option<_>>()?).map(Shape::Polygon)
         }
-        _ => several(kind, parts),
+        _ => build_collection(kind, parts),
     }
 }
 
-/// The parts of a collection, or the geometry itself.
+/// Returns the members of a collection, or the shape itself if it is not one.
 pub fn parts(shape: Shape) -> Vec<Shape> {
     match shape {
         Shape::MultiPoint(all) => all.0.into_iter().map(Shape::Point).collect(),

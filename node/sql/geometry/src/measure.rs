@@ -1,4 +1,4 @@
-//! Lengths, areas, distances, and geometries that are made of one.
+//! Lengths, areas, distances and derived geometries such as buffers and hulls.
 
 use std::f64::consts::TAU;
 
@@ -9,65 +9,67 @@ use geo::{
 };
 use node_sql_types::error::{SqlError, SqlResult};
 
-use crate::systems::check_degrees;
-use crate::{Geometry, Shape, kind_of, parts};
+use crate::srs::check_geographic_range;
+use crate::{Geometry, Shape, geometry_kind, parts};
 
-/// 3618 and 3704 for what is there on a plane only, or on a globe only.
-fn missing(function: &str, shapes: &[&Shape], on_globe: bool) -> SqlError {
-    let kinds: Vec<&str> = shapes.iter().map(|shape| kind_of(shape).shown()).collect();
-    let (code, which) = if on_globe { (3618, "geographic") } else { (3704, "Cartesian") };
+/// Returns error 3618 or 3704 for an operation that is not implemented for geographic or Cartesian systems,
+/// respectively.
+fn not_implemented_error(function: &str, shapes: &[&Shape], geographic: bool) -> SqlError {
+    let kinds: Vec<&str> = shapes.iter().map(|shape| geometry_kind(shape).display_name()).collect();
+    let (code, which) = if geographic { (3618, "geographic") } else { (3704, "Cartesian") };
     let call = format!("{function}({})", kinds.join(", "));
     SqlError::new(code, format!("{call} has not been implemented for {which} spatial reference systems."))
 }
 
-/// The points that a geometry is, if it is no more than that.
-fn points(shape: &Shape) -> Option<Vec<Point>> {
+/// Returns the points of a point or multipoint, and `None` for any other shape.
+fn as_points(shape: &Shape) -> Option<Vec<Point>> {
     matches!(shape, Shape::Point(_) | Shape::MultiPoint(_))
         .then(|| shape.coords_iter().map(Point::from).collect())
 }
 
-/// The shortest way between two sets of points.
-fn shortest(one: &[Point], other: &[Point], distance: impl Fn(Point, Point) -> f64) -> f64 {
+/// Returns the minimum distance between two sets of points.
+fn min_distance(one: &[Point], other: &[Point], distance: impl Fn(Point, Point) -> f64) -> f64 {
     let all = one.iter().flat_map(|a| other.iter().map(|b| distance(*a, *b)));
     all.fold(f64::INFINITY, f64::min)
 }
 
 impl Geometry {
-    /// `None`: one of the two is empty.
+    /// Returns the distance to another geometry, or `None` if either is empty.
     ///
     /// # Errors
     ///
-    /// 3618: on a globe one of them has to be a point.
+    /// Error 3618 in a geographic SRS if the geometries are disjoint and neither consists of points.
     pub fn distance(&self, other: &Self, function: &str) -> SqlResult<Option<f64>> {
         if self.shape.is_empty() || other.shape.is_empty() {
             return Ok(None);
         }
-        let Some(globe) = self.system()?.globe else {
+        let Some(ellipsoid) = self.reference_system()?.ellipsoid else {
             return Ok(Some(Euclidean.distance(&self.shape, &other.shape)));
         };
-        if let (Some(one), Some(other)) = (points(&self.shape), points(&other.shape)) {
-            return Ok(Some(shortest(&one, &other, |a, b| globe.distance(a, b))));
+        if let (Some(one), Some(other)) = (as_points(&self.shape), as_points(&other.shape)) {
+            return Ok(Some(min_distance(&one, &other, |a, b| ellipsoid.distance(a, b))));
         }
         if self.shape.intersects(&other.shape) {
             return Ok(Some(0.0));
         }
-        let (from, to) = match (points(&self.shape), points(&other.shape)) {
+        let (from, to) = match (as_points(&self.shape), as_points(&other.shape)) {
             (Some(from), _) => (from, &other.shape),
             (_, Some(from)) => (from, &self.shape),
-            _ => return Err(missing(function, &[&self.shape, &other.shape], true)),
+            _ => return Err(not_implemented_error(function, &[&self.shape, &other.shape], true)),
         };
         let nearest = |from: &Point| match to.haversine_closest_point(from) {
-            Closest::Intersection(at) | Closest::SinglePoint(at) => Some(globe.distance(*from, at)),
+            Closest::Intersection(at) | Closest::SinglePoint(at) => Some(ellipsoid.distance(*from, at)),
             Closest::Indeterminate => None,
         };
         Ok(from.iter().filter_map(nearest).reduce(f64::min))
     }
 
-    /// Of a line; `None` for anything else.
+    /// Returns the length of a linestring or multilinestring, and `None` for any other shape.
     pub fn length(&self) -> SqlResult<Option<f64>> {
-        let globe = self.system()?.globe;
-        let length =
-            |line: &LineString| globe.map_or_else(|| Euclidean.length(line), |globe| globe.length(line));
+        let ellipsoid = self.reference_system()?.ellipsoid;
+        let length = |line: &LineString| {
+            ellipsoid.map_or_else(|| Euclidean.length(line), |ellipsoid| ellipsoid.length(line))
+        };
         Ok(match &self.shape {
             Shape::LineString(line) => Some(length(line)),
             Shape::MultiLineString(all) => Some(all.0.iter().map(length).sum()),
@@ -76,57 +78,59 @@ impl Geometry {
     }
 
     pub fn area(&self) -> SqlResult<f64> {
-        Ok(match self.system()?.globe {
+        Ok(match self.reference_system()?.ellipsoid {
             None => self.shape.unsigned_area(),
             Some(_) => self.shape.geodesic_area_signed().abs(),
         })
     }
 
-    /// All that is at most so far from it.
+    /// Returns the area within `distance` of the geometry.
     ///
     /// # Errors
     ///
-    /// 3618.
+    /// Error 3618 in a geographic SRS.
     pub fn buffer(&self, distance: f64, function: &str) -> SqlResult<Self> {
-        if self.system()?.globe.is_some() {
-            return Err(missing(function, &[&self.shape], true));
+        if self.reference_system()?.ellipsoid.is_some() {
+            return Err(not_implemented_error(function, &[&self.shape], true));
         }
         let shape = match &self.shape {
             shape if distance == 0.0 => shape.clone(),
             Shape::Point(centre) => circle(centre.0, distance),
-            shape => one_or_several(shape.buffer(distance)),
+            shape => collapse_multipolygon(shape.buffer(distance)),
         };
         Ok(Self { shape, ..*self })
     }
 
+    /// Returns the centroid, or `None` for an empty geometry.
+    ///
     /// # Errors
     ///
-    /// 3618.
-    pub fn centre(&self, function: &str) -> SqlResult<Option<Self>> {
-        if self.system()?.globe.is_some() {
-            return Err(missing(function, &[&self.shape], true));
+    /// Error 3618 in a geographic SRS.
+    pub fn centroid(&self, function: &str) -> SqlResult<Option<Self>> {
+        if self.reference_system()?.ellipsoid.is_some() {
+            return Err(not_implemented_error(function, &[&self.shape], true));
         }
         Ok(self.shape.centroid().map(|centre| Self { shape: Shape::Point(centre), ..*self }))
     }
 }
 
-/// Sides of a circle.
-const SIDES: u32 = 32;
+/// The number of segments that approximate a circle.
+const CIRCLE_SEGMENTS: u32 = 32;
 
 fn circle(centre: Coord, radius: f64) -> Shape {
     let mut angle = 0.0_f64;
     let mut ring = Vec::new();
-    for _ in 0..SIDES {
+    for _ in 0..CIRCLE_SEGMENTS {
         ring.push(Coord { x: centre.x + radius * angle.cos(), y: centre.y + radius * angle.sin() });
-        angle -= TAU / f64::from(SIDES);
+        angle -= TAU / f64::from(CIRCLE_SEGMENTS);
     }
     ring.push(ring[0]);
     ring.reverse();
     Shape::Polygon(Polygon::new(LineString(ring), Vec::new()))
 }
 
-/// Of several areas the only one, if there is no other.
-pub(crate) fn one_or_several(mut areas: geo::MultiPolygon) -> Shape {
+/// Converts a multipolygon with one member to a polygon, and one with none to an empty collection.
+pub(crate) fn collapse_multipolygon(mut areas: geo::MultiPolygon) -> Shape {
     match areas.0.len() {
         0 => Shape::GeometryCollection(geo::GeometryCollection::default()),
         1 => Shape::Polygon(areas.0.remove(0)),
@@ -134,60 +138,60 @@ pub(crate) fn one_or_several(mut areas: geo::MultiPolygon) -> Shape {
     }
 }
 
-pub fn hull(shape: &Shape) -> Shape {
-    let hull = shape.convex_hull();
-    match hull.exterior().0.as_slice() {
+pub fn convex_hull(shape: &Shape) -> Shape {
+    let polygon = shape.convex_hull();
+    match polygon.exterior().0.as_slice() {
         [one, others @ ..] if others.iter().all(|at| at == one) => Shape::Point((*one).into()),
         [one, other, _] => Shape::LineString(LineString(vec![*one, *other])),
-        _ => Shape::Polygon(hull),
+        _ => Shape::Polygon(polygon),
     }
 }
 
-/// The smallest rectangle around a geometry: a line or a point if it is no wider.
+/// Returns the minimum bounding rectangle, which may degenerate to a line or a point.
 pub fn envelope(shape: &Shape) -> Option<Shape> {
     shape.bounding_rect().map(rectangle)
 }
 
 fn rectangle(bounds: Rect) -> Shape {
-    let (least, most) = (bounds.min(), bounds.max());
-    match (least.x == most.x, least.y == most.y) {
-        (true, true) => Shape::Point(least.into()),
+    let (min, max) = (bounds.min(), bounds.max());
+    match (min.x == max.x, min.y == max.y) {
+        (true, true) => Shape::Point(min.into()),
         (false, false) => {
-            let (right, left) = (Coord { x: most.x, y: least.y }, Coord { x: least.x, y: most.y });
-            Shape::Polygon(Polygon::new(LineString(vec![least, right, most, left, least]), Vec::new()))
+            let (right, left) = (Coord { x: max.x, y: min.y }, Coord { x: min.x, y: max.y });
+            Shape::Polygon(Polygon::new(LineString(vec![min, right, max, left, min]), Vec::new()))
         }
-        _ => Shape::LineString(LineString(vec![least, most])),
+        _ => Shape::LineString(LineString(vec![min, max])),
     }
 }
 
-/// Without the points that matter less than `distance`.
-pub fn simplified(shape: &Shape, distance: f64) -> Shape {
+/// Removes the points that deviate from the shape by less than `distance`.
+pub fn simplify(shape: &Shape, distance: f64) -> Shape {
     match shape {
         Shape::LineString(line) => Shape::LineString(line.simplify(distance)),
         Shape::MultiLineString(lines) => Shape::MultiLineString(lines.simplify(distance)),
         Shape::Polygon(area) => Shape::Polygon(area.simplify(distance)),
         Shape::MultiPolygon(areas) => Shape::MultiPolygon(areas.simplify(distance)),
         Shape::GeometryCollection(_) => {
-            let all = parts(shape.clone()).iter().map(|part| simplified(part, distance)).collect();
+            let all = parts(shape.clone()).iter().map(|part| simplify(part, distance)).collect();
             Shape::GeometryCollection(geo::GeometryCollection(all))
         }
         other => other.clone(),
     }
 }
 
-/// Between points, on a ball of that radius.
+/// Returns the distance between points on a sphere of the given radius.
 ///
 /// # Errors
 ///
-/// 3616, 3617, 3618, 3704.
+/// Error 3616 or 3617 for coordinates out of range; 3618 or 3704 if a geometry does not consist of points.
 pub fn sphere_distance(one: &Geometry, other: &Geometry, radius: f64, function: &str) -> SqlResult<f64> {
-    let (Some(from), Some(to)) = (points(&one.shape), points(&other.shape)) else {
-        let on_globe = one.system()?.globe.is_some();
-        return Err(missing(function, &[&one.shape, &other.shape], on_globe));
+    let (Some(from), Some(to)) = (as_points(&one.shape), as_points(&other.shape)) else {
+        let geographic = one.reference_system()?.ellipsoid.is_some();
+        return Err(not_implemented_error(function, &[&one.shape, &other.shape], geographic));
     };
-    from.iter().chain(&to).try_for_each(|at| check_degrees(at.0, function))?;
+    from.iter().chain(&to).try_for_each(|at| check_geographic_range(at.0, function))?;
     let half = |angle: f64| (angle / 2.0).sin().powi(2);
-    Ok(shortest(&from, &to, |a, b| {
+    Ok(min_distance(&from, &to, |a, b| {
         let [(x1, y1), (x2, y2)] = [a, b].map(|at| (at.x().to_radians(), at.y().to_radians()));
         2.0 * (half(y2 - y1) + y1.cos() * y2.cos() * half(x2 - x1)).sqrt().asin() * radius
     }))

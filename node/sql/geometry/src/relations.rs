@@ -1,16 +1,16 @@
-//! How two geometries lie to each other, and areas that are made of two.
+//! Spatial relations and set operations between two geometries.
 
 use geo::{BooleanOps, Contains, HasDimensions, Intersects, MultiPolygon, Relate, Validation};
 
 use crate::Shape;
-use crate::measure::one_or_several;
+use crate::measure::collapse_multipolygon;
 
 pub use geo::OpType as Merge;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
+pub enum SpatialRelation {
     Contains,
-    /// As `Contains`, and borders count.
+    /// Like `Contains`, but includes the boundary.
     Covers,
     Crosses,
     Disjoint,
@@ -24,30 +24,30 @@ pub fn is_empty(shape: &Shape) -> bool {
     shape.is_empty()
 }
 
-/// Whether no border crosses another.
+/// Returns whether the shape is geometrically valid, for example has no crossing rings.
 pub fn is_valid(shape: &Shape) -> bool {
     shape.is_valid()
 }
 
-/// `None`: one of the two is empty.
-pub fn holds(relation: Relation, one: &Shape, other: &Shape) -> Option<bool> {
+/// Tests a spatial relation. Returns `None` if either shape is empty.
+pub fn relation_holds(relation: SpatialRelation, one: &Shape, other: &Shape) -> Option<bool> {
     if one.is_empty() || other.is_empty() {
         return None;
     }
     Some(match relation {
-        // These need not look at all lines.
-        Relation::Contains => one.contains(other),
-        Relation::Intersects => one.intersects(other),
-        Relation::Disjoint => !one.intersects(other),
-        Relation::Covers => one.relate(other).is_covers(),
-        Relation::Crosses => one.relate(other).is_crosses(),
-        Relation::Equals => one.relate(other).is_equal_topo(),
-        Relation::Overlaps => one.relate(other).is_overlaps(),
-        Relation::Touches => one.relate(other).is_touches(),
+        // These three predicates do not need the full intersection matrix.
+        SpatialRelation::Contains => one.contains(other),
+        SpatialRelation::Intersects => one.intersects(other),
+        SpatialRelation::Disjoint => !one.intersects(other),
+        SpatialRelation::Covers => one.relate(other).is_covers(),
+        SpatialRelation::Crosses => one.relate(other).is_crosses(),
+        SpatialRelation::Equals => one.relate(other).is_equal_topo(),
+        SpatialRelation::Overlaps => one.relate(other).is_overlaps(),
+        SpatialRelation::Touches => one.relate(other).is_touches(),
     })
 }
 
-fn areas(shape: &Shape) -> Option<MultiPolygon> {
+fn as_multipolygon(shape: &Shape) -> Option<MultiPolygon> {
     match shape {
         Shape::Polygon(one) => Some(MultiPolygon(vec![one.clone()])),
         Shape::MultiPolygon(all) => Some(all.clone()),
@@ -55,7 +55,7 @@ fn areas(shape: &Shape) -> Option<MultiPolygon> {
     }
 }
 
-/// What an operation makes of two areas; `None` if one of the two is none.
-pub fn merged(how: Merge, one: &Shape, other: &Shape) -> Option<Shape> {
-    Some(one_or_several(areas(one)?.boolean_op(&areas(other)?, how)))
+/// Applies a set operation to two polygons or multipolygons. Returns `None` for other shapes.
+pub fn apply_set_operation(operation: Merge, one: &Shape, other: &Shape) -> Option<Shape> {
+    Some(collapse_multipolygon(as_multipolygon(one)?.boolean_op(&as_multipolygon(other)?, operation)))
 }

@@ -1,11 +1,11 @@
 use super::*;
 
 fn geometry(text: &str, srid: u32) -> Geometry {
-    Geometry::of_text(text, srid, Axes::default(), "f").expect("well formed")
+    Geometry::from_wkt(text, srid, AxisOrder::default(), "f").expect("well formed")
 }
 
 #[test]
-fn texts_and_bytes_go_there_and_back() {
+fn wkt_and_wkb_round_trip() {
     for text in [
         "POINT(1.5 -2)",
         "LINESTRING(0 0,1e20 1)",
@@ -20,30 +20,30 @@ fn texts_and_bytes_go_there_and_back() {
                 continue;
             }
             let one = geometry(text, srid);
-            assert_eq!(one.text(Axes::default()).expect("a known system"), text);
-            assert_eq!(Geometry::of_bytes(&one.bytes()), Some(one.clone()));
-            assert_eq!(one.swapped().swapped(), one);
+            assert_eq!(one.to_wkt(AxisOrder::default()).expect("a known system"), text);
+            assert_eq!(Geometry::from_bytes(&one.to_bytes()), Some(one.clone()));
+            assert_eq!(one.swap_xy().swap_xy(), one);
         }
     }
     assert_eq!(geometry("multipoint(1 1, 2 2)", 0), geometry("MULTIPOINT((1 1),(2 2))", 0));
 }
 
 #[test]
-fn what_is_no_geometry_is_refused_whatever_its_bytes_say() {
+fn malformed_geometry_is_rejected_without_panicking() {
     for text in ["", "POINT", "POINT(1)", "POINT(1 2", "POINT(1 2) x", "LINESTRING(0 0)", "POINT(1 nan)"] {
-        assert!(Geometry::of_text(text, 0, Axes::default(), "f").is_err(), "{text}");
+        assert!(Geometry::from_wkt(text, 0, AxisOrder::default(), "f").is_err(), "{text}");
     }
-    assert!(Geometry::of_text("POLYGON((0 0,1 0,1 1,0 1))", 0, Axes::default(), "f").is_err());
-    let whole = geometry("GEOMETRYCOLLECTION(POLYGON((0 0,1 0,1 1,0 0)),POINT(1 2))", 0).bytes();
+    assert!(Geometry::from_wkt("POLYGON((0 0,1 0,1 1,0 1))", 0, AxisOrder::default(), "f").is_err());
+    let whole = geometry("GEOMETRYCOLLECTION(POLYGON((0 0,1 0,1 1,0 0)),POINT(1 2))", 0).to_bytes();
     for end in 0..whole.len() {
-        assert_eq!(Geometry::of_bytes(&whole[..end]), None, "{end}");
+        assert_eq!(Geometry::from_bytes(&whole[..end]), None, "{end}");
     }
     for bit in 0..whole.len() * 8 {
         let mut flipped = whole.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
-        // Another one or none, but no panic.
-        let _ = Geometry::of_bytes(&flipped);
+        // Corrupt bytes may decode to another geometry or fail, but must not panic.
+        let _ = Geometry::from_bytes(&flipped);
     }
     let deep = "GEOMETRYCOLLECTION(".repeat(100_000);
-    assert!(Geometry::of_text(&deep, 0, Axes::default(), "f").is_err());
+    assert!(Geometry::from_wkt(&deep, 0, AxisOrder::default(), "f").is_err());
 }

@@ -1,59 +1,59 @@
-//! CREATE USER, GRANT and their like: an account is a row of the catalog.
+//! Account management statements such as CREATE USER and GRANT. Each account is a catalog row.
 
-use node_sql_catalog::accounts::{Account, Accounts, Grant, Level, Privileges, Who};
+use node_sql_catalog::accounts::{Account, AccountName, Accounts, Grant, GrantLevel, Privileges};
+use node_sql_catalog::builtin_accounts::builtin_accounts;
 use node_sql_catalog::catalog_rows::{account_key, accounts_range, decode, encode, scan_all};
-use node_sql_catalog::plan::{AccountChange, AccountSpec, RoleChoice, Rule};
-use node_sql_catalog::server_accounts::server_accounts;
-use node_sql_catalog::store::{ReadMode, StoreTxn};
+use node_sql_catalog::plan::{AccountChange, AccountSpec, PolicyOption, RoleSelection};
+use node_sql_catalog::row_store::{ReadMode, StoreTxn};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Definer;
+use super::DdlExecutor;
 
-fn failed(operation: &str, who: &[Who]) -> SqlError {
-    let names: Vec<String> = who.iter().map(Who::grantee).collect();
+fn operation_failed(operation: &str, who: &[AccountName]) -> SqlError {
+    let names: Vec<String> = who.iter().map(AccountName::grantee).collect();
     SqlError::new(1396, format!("Operation {operation} failed for {}", names.join(",")))
 }
 
-/// IF EXISTS and IF NOT EXISTS make notes of what an operation could not be done to.
-fn passed_over(
+/// Fails for the given accounts, or returns a note for each if IF EXISTS or IF NOT EXISTS allows that.
+fn fail_or_notes(
     operation: &str,
-    who: &[Who],
+    who: &[AccountName],
     allowed: bool,
-    note: impl Fn(&Who) -> SqlError,
+    note: impl Fn(&AccountName) -> SqlError,
 ) -> SqlResult<Vec<SqlError>> {
     match who.is_empty() || allowed {
         true => Ok(who.iter().map(note).collect()),
-        false => Err(failed(operation, who)),
+        false => Err(operation_failed(operation, who)),
     }
 }
 
-impl Definer<'_> {
+impl DdlExecutor<'_> {
     pub(super) fn change_accounts(&mut self, change: &AccountChange) -> SqlResult<()> {
         let notes = self.transaction(|definer, txn| definer.change_accounts_in(txn, change))?;
         self.notes.extend(notes);
         Ok(())
     }
 
-    /// An account as it is now, the administrator's even if nothing has ever changed it.
-    fn lock_account(&self, txn: &mut dyn StoreTxn, who: &Who) -> SqlResult<Option<Account>> {
+    /// Locks and returns an account. The administrator's account exists even without a catalog row.
+    fn lock_account(&self, txn: &mut dyn StoreTxn, who: &AccountName) -> SqlResult<Option<Account>> {
         let row = txn.lock(&account_key(who), self.wait)?;
-        let kept: Vec<Account> = row.as_deref().map(decode).transpose()?.into_iter().collect();
-        Ok(Accounts::new(kept, self.administrator).get(who).cloned())
+        let stored: Vec<Account> = row.as_deref().map(decode).transpose()?.into_iter().collect();
+        Ok(Accounts::new(stored, self.administrator).get(who).cloned())
     }
 
     fn put_account(&self, txn: &mut dyn StoreTxn, mut account: Account) -> SqlResult<()> {
-        if account.who == self.administrator.who {
-            account.configured.clone_from(&self.administrator.configured);
+        if account.name == self.administrator.name {
+            account.configured_credential.clone_from(&self.administrator.configured_credential);
         }
-        Ok(txn.put(account_key(&account.who), encode(1, &account)?)?)
+        Ok(txn.put(account_key(&account.name), encode(1, &account)?)?)
     }
 
-    /// Changes accounts, which must be there.
+    /// Applies `change` to each account. All of them must exist.
     fn alter_accounts(
         &self,
         txn: &mut dyn StoreTxn,
-        accounts: &[Who],
-        missing: impl Fn(&Who) -> SqlError,
+        accounts: &[AccountName],
+        missing: impl Fn(&AccountName) -> SqlError,
         mut change: impl FnMut(&mut Account) -> SqlResult<()>,
     ) -> SqlResult<()> {
         for who in accounts {
@@ -64,51 +64,53 @@ impl Definer<'_> {
         Ok(())
     }
 
-    /// Gives what there is to be noted.
+    /// Applies an account statement in `txn` and returns the notes to raise.
     fn change_accounts_in(&self, txn: &mut dyn StoreTxn, change: &AccountChange) -> SqlResult<Vec<SqlError>> {
-        let cannot_grant = |_: &Who| SqlError::new(1410, "You are not allowed to create a user with GRANT");
-        let unknown = |who: &Who| SqlError::new(3523, format!("Unknown authorization ID {}", who.quoted()));
+        let cannot_grant =
+            |_: &AccountName| SqlError::new(1410, "You are not allowed to create a user with GRANT");
+        let unknown =
+            |who: &AccountName| SqlError::new(3523, format!("Unknown authorization ID {}", who.quoted()));
         match change {
             AccountChange::Create { accounts, if_not_exists, role } => {
                 let operation = if *role { "CREATE ROLE" } else { "CREATE USER" };
-                let there = self.create_accounts(txn, accounts)?;
-                return passed_over(operation, &there, *if_not_exists, |who| {
+                let existing = self.create_accounts(txn, accounts)?;
+                return fail_or_notes(operation, &existing, *if_not_exists, |who| {
                     SqlError::new(3163, format!("Authorization ID {} already exists.", who.grantee()))
                 });
             }
             AccountChange::Alter { accounts, if_exists, sets_password } => {
                 let mut missing = Vec::new();
                 for spec in accounts {
-                    match self.lock_account(txn, &spec.who)? {
+                    match self.lock_account(txn, &spec.name)? {
                         Some(mut account) => {
-                            apply(&mut account, spec, self.created())?;
+                            apply_account_spec(&mut account, spec, self.now_seconds())?;
                             self.put_account(txn, account)?;
                         }
-                        None => missing.push(spec.who.clone()),
+                        None => missing.push(spec.name.clone()),
                     }
                 }
                 if *sets_password && !missing.is_empty() {
                     return Err(SqlError::new(1133, "Can't find any matching row in the user table"));
                 }
-                return passed_over("ALTER USER", &missing, *if_exists, absent);
+                return fail_or_notes("ALTER USER", &missing, *if_exists, missing_account_error);
             }
             AccountChange::Drop { accounts, if_exists, role } => {
                 let operation = if *role { "DROP ROLE" } else { "DROP USER" };
                 let missing = self.drop_accounts(txn, accounts, operation)?;
-                let notes = passed_over(operation, &missing, *if_exists, absent)?;
-                self.forget_role(txn, accounts, None)?;
+                let notes = fail_or_notes(operation, &missing, *if_exists, missing_account_error)?;
+                self.update_role_references(txn, accounts, None)?;
                 return Ok(notes);
             }
             AccountChange::Rename(pairs) => {
                 for (from, to) in pairs {
                     let account = self.lock_account(txn, from)?;
-                    let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.who;
+                    let taken = self.lock_account(txn, to)?.is_some() || *from == self.administrator.name;
                     let Some(account) = account.filter(|_| !taken) else {
-                        return Err(failed("RENAME USER", std::slice::from_ref(from)));
+                        return Err(operation_failed("RENAME USER", std::slice::from_ref(from)));
                     };
                     txn.delete(account_key(from))?;
-                    self.put_account(txn, Account { who: to.clone(), ..account })?;
-                    self.forget_role(txn, std::slice::from_ref(from), Some(to))?;
+                    self.put_account(txn, Account { name: to.clone(), ..account })?;
+                    self.update_role_references(txn, std::slice::from_ref(from), Some(to))?;
                 }
             }
             AccountChange::Grant { grants, to } => self.alter_accounts(txn, to, cannot_grant, |account| {
@@ -116,19 +118,19 @@ impl Definer<'_> {
                 Ok(())
             })?,
             AccountChange::Revoke { grants, from } => {
-                let missing = |who: &Who| no_grant(who, None);
+                let missing = |who: &AccountName| missing_grant_error(who, None);
                 self.alter_accounts(txn, from, missing, |account| {
                     for grant in grants {
                         let found = account.revoke(&grant.on, grant.privileges);
-                        if !found && !matches!(grant.on, Level::Server) {
-                            return Err(no_grant(&account.who, Some(grant)));
+                        if !found && !matches!(grant.on, GrantLevel::Server) {
+                            return Err(missing_grant_error(&account.name, Some(grant)));
                         }
                     }
                     Ok(())
                 })?;
             }
             AccountChange::RevokeAll(from) => {
-                let missing = |_: &Who| {
+                let missing = |_: &AccountName| {
                     SqlError::new(1269, "Can't revoke all privileges for one or more of the requested users")
                 };
                 self.alter_accounts(txn, from, missing, |account| {
@@ -157,7 +159,7 @@ impl Definer<'_> {
             }
             AccountChange::DefaultRoles { roles, to } => {
                 self.alter_accounts(txn, to, unknown, |account| {
-                    account.default_roles = chosen(roles, account)?;
+                    account.default_roles = resolve_roles(roles, account)?;
                     Ok(())
                 })?
             }
@@ -165,37 +167,41 @@ impl Definer<'_> {
         Ok(Vec::new())
     }
 
-    /// Gives those that were there already.
-    fn create_accounts(&self, txn: &mut dyn StoreTxn, accounts: &[AccountSpec]) -> SqlResult<Vec<Who>> {
-        let mut there = Vec::new();
+    /// Creates accounts and returns the names of those that already existed.
+    fn create_accounts(
+        &self,
+        txn: &mut dyn StoreTxn,
+        accounts: &[AccountSpec],
+    ) -> SqlResult<Vec<AccountName>> {
+        let mut existing = Vec::new();
         for spec in accounts {
-            if self.lock_account(txn, &spec.who)?.is_some() {
-                there.push(spec.who.clone());
+            if self.lock_account(txn, &spec.name)?.is_some() {
+                existing.push(spec.name.clone());
                 continue;
             }
-            let mut account = Account { who: spec.who.clone(), ..Account::default() };
-            apply(&mut account, spec, self.created())?;
+            let mut account = Account { name: spec.name.clone(), ..Account::default() };
+            apply_account_spec(&mut account, spec, self.now_seconds())?;
             account.roles = spec.default_roles.iter().map(|role| (role.clone(), false)).collect();
             account.default_roles.clone_from(&spec.default_roles);
             self.put_account(txn, account)?;
         }
-        Ok(there)
+        Ok(existing)
     }
 
-    /// Gives those that were not there.
+    /// Drops accounts and returns the names of those that did not exist.
     fn drop_accounts(
         &self,
         txn: &mut dyn StoreTxn,
-        accounts: &[Who],
+        accounts: &[AccountName],
         operation: &str,
-    ) -> SqlResult<Vec<Who>> {
-        if accounts.contains(&self.administrator.who) {
+    ) -> SqlResult<Vec<AccountName>> {
+        if accounts.contains(&self.administrator.name) {
             let why = "the cluster's configuration names it as the administrator";
-            let error = failed(operation, std::slice::from_ref(&self.administrator.who));
+            let error = operation_failed(operation, std::slice::from_ref(&self.administrator.name));
             return Err(SqlError::new(error.code, format!("{}: {why}", error.message)));
         }
-        if let Some(own) = server_accounts().iter().find(|own| accounts.contains(&own.who)) {
-            return Err(failed(operation, std::slice::from_ref(&own.who)));
+        if let Some(own) = builtin_accounts().iter().find(|own| accounts.contains(&own.name)) {
+            return Err(operation_failed(operation, std::slice::from_ref(&own.name)));
         }
         let mut missing = Vec::new();
         for who in accounts {
@@ -208,12 +214,12 @@ impl Definer<'_> {
     }
 
     /// Removes the grants on a dropped routine, so that they do not apply to a later one of the same name.
-    pub(super) fn revoke_from_all(&self, txn: &mut dyn StoreTxn, on: &Level) -> SqlResult<()> {
-        let all = Privileges::ALL.and(Privileges::GRANT);
-        for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Present)? {
-            let mut seen: Account = decode(&row)?;
-            if seen.revoke(on, all)
-                && let Some(mut account) = self.lock_account(txn, &seen.who)?
+    pub(super) fn revoke_from_all(&self, txn: &mut dyn StoreTxn, on: &GrantLevel) -> SqlResult<()> {
+        let all = Privileges::ALL.union(Privileges::GRANT);
+        for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Latest)? {
+            let mut scanned: Account = decode(&row)?;
+            if scanned.revoke(on, all)
+                && let Some(mut account) = self.lock_account(txn, &scanned.name)?
             {
                 account.revoke(on, all);
                 self.put_account(txn, account)?;
@@ -222,9 +228,14 @@ impl Definer<'_> {
         Ok(())
     }
 
-    /// No account has these roles any more, or has them under a new name.
-    fn forget_role(&self, txn: &mut dyn StoreTxn, roles: &[Who], renamed: Option<&Who>) -> SqlResult<()> {
-        for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Present)? {
+    /// Removes the roles from every account, or renames them to `renamed`.
+    fn update_role_references(
+        &self,
+        txn: &mut dyn StoreTxn,
+        roles: &[AccountName],
+        renamed: Option<&AccountName>,
+    ) -> SqlResult<()> {
+        for (_, row) in scan_all(txn, &accounts_range(), ReadMode::Latest)? {
             let mut account: Account = decode(&row)?;
             let before = account.clone();
             match renamed {
@@ -239,24 +250,27 @@ impl Definer<'_> {
                 }
             }
             if account != before {
-                txn.put(account_key(&account.who), encode(1, &account)?)?;
+                txn.put(account_key(&account.name), encode(1, &account)?)?;
             }
         }
         Ok(())
     }
 }
 
-/// Those of an account's roles that are meant; 3530 for one that it has not.
-pub(crate) fn chosen(roles: &RoleChoice, account: &Account) -> SqlResult<Vec<Who>> {
-    let has = |role: &Who| account.roles.iter().any(|(has, _)| has == role);
+/// Resolves a role selection against the account's roles. Fails with 3530 for a role that is not granted.
+pub(crate) fn resolve_roles(roles: &RoleSelection, account: &Account) -> SqlResult<Vec<AccountName>> {
+    let has = |role: &AccountName| account.roles.iter().any(|(has, _)| has == role);
     match roles {
-        RoleChoice::Default => Ok(account.default_roles.clone()),
-        RoleChoice::All(but) => {
-            Ok(account.roles.iter().map(|role| role.0.clone()).filter(|role| !but.contains(role)).collect())
-        }
-        RoleChoice::These(these) => match these.iter().find(|role| !has(role)) {
+        RoleSelection::Default => Ok(account.default_roles.clone()),
+        RoleSelection::AllExcept(except) => Ok(account
+            .roles
+            .iter()
+            .map(|role| role.0.clone())
+            .filter(|role| !except.contains(role))
+            .collect()),
+        RoleSelection::Listed(these) => match these.iter().find(|role| !has(role)) {
             Some(role) => {
-                let text = format!("{} is not granted to {}", role.quoted(), account.who.quoted());
+                let text = format!("{} is not granted to {}", role.quoted(), account.name.quoted());
                 Err(SqlError::new(3530, text))
             }
             None => Ok(these.clone()),
@@ -264,8 +278,8 @@ pub(crate) fn chosen(roles: &RoleChoice, account: &Account) -> SqlResult<Vec<Who
     }
 }
 
-fn apply(account: &mut Account, spec: &AccountSpec, now: u64) -> SqlResult<()> {
-    if spec.replaces.as_ref().is_some_and(|old| !account.credential.fits(old)) {
+fn apply_account_spec(account: &mut Account, spec: &AccountSpec, now: u64) -> SqlResult<()> {
+    if spec.current_password.as_ref().is_some_and(|old| !account.credential.verify_password(old)) {
         let text = "Incorrect current password. Specify the correct password which has to be replaced.";
         return Err(SqlError::new(3892, text));
     }
@@ -273,16 +287,16 @@ fn apply(account: &mut Account, spec: &AccountSpec, now: u64) -> SqlResult<()> {
         account.credential.clone_from(credential);
         (account.expired, account.password_changed) = (false, now);
     }
-    for rule in &spec.rules {
-        let rules = &mut account.rules;
+    for rule in &spec.policy_options {
+        let rules = &mut account.policy;
         match *rule {
-            Rule::Questions(most) => rules.questions = most,
-            Rule::Updates(most) => rules.updates = most,
-            Rule::Connections(most) => rules.connections = most,
-            Rule::UserConnections(most) => rules.user_connections = most,
-            Rule::PasswordDays(days) => rules.password_days = days,
-            Rule::FailedLogins(most) => rules.failed_logins = most,
-            Rule::LockDays(days) => rules.lock_days = days,
+            PolicyOption::Questions(limit) => rules.questions = limit,
+            PolicyOption::Updates(limit) => rules.updates = limit,
+            PolicyOption::Connections(limit) => rules.connections = limit,
+            PolicyOption::UserConnections(limit) => rules.user_connections = limit,
+            PolicyOption::PasswordDays(days) => rules.password_days = days,
+            PolicyOption::FailedLogins(limit) => rules.failed_logins = limit,
+            PolicyOption::LockDays(days) => rules.lock_days = days,
         }
     }
     account.locked = spec.locked.unwrap_or(account.locked);
@@ -292,18 +306,20 @@ fn apply(account: &mut Account, spec: &AccountSpec, now: u64) -> SqlResult<()> {
     Ok(())
 }
 
-fn absent(who: &Who) -> SqlError {
+fn missing_account_error(who: &AccountName) -> SqlError {
     SqlError::new(3162, format!("Authorization ID {} does not exist.", who.grantee()))
 }
 
-fn no_grant(who: &Who, grant: Option<&Grant>) -> SqlError {
-    let Who { user, host } = who;
+fn missing_grant_error(who: &AccountName, grant: Option<&Grant>) -> SqlError {
+    let AccountName { user, host } = who;
     let defined = format!("There is no such grant defined for user '{user}' on host '{host}'");
     match grant.map(|grant| &grant.on) {
-        Some(Level::Table(_, table) | Level::Column(_, table, _)) => {
+        Some(GrantLevel::Table(_, table) | GrantLevel::Column(_, table, _)) => {
             SqlError::new(1147, format!("{defined} on table '{table}'"))
         }
-        Some(Level::Routine(_, name, _)) => SqlError::new(1403, format!("{defined} on routine '{name}'")),
+        Some(GrantLevel::Routine(_, name, _)) => {
+            SqlError::new(1403, format!("{defined} on routine '{name}'"))
+        }
         _ => SqlError::new(1141, defined),
     }
 }

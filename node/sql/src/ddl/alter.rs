@@ -1,196 +1,207 @@
-//! ALTER TABLE, CREATE INDEX and DROP INDEX: all of it, or nothing, whoever dies meanwhile.
+//! ALTER TABLE, CREATE INDEX and DROP INDEX. Each is atomic, even if a node crashes.
 
 use node_sql_catalog::catalog::{
-    Check, ColumnDef, Default as ColumnDefault, ForeignKey, IndexDef, TableDef, TableState, WEIGHTS,
+    COLLATION_VERSION, CheckConstraint, ColumnDef, ColumnDefault, ForeignKey, IndexDef, TableDef, TableState,
 };
-use node_sql_catalog::catalog_rows::{Garbage, after, database_key, table_key};
-use node_sql_catalog::encoding::{Entry, ROW_INDEX, decode_row, index_entries, index_range};
+use node_sql_catalog::catalog_rows::{GarbageKeys, database_key, key_after, table_key};
+use node_sql_catalog::encoding::{IndexEntry, ROW_INDEX, decode_row, index_entries, index_range};
 use node_sql_catalog::plan::{AlterAction, PartitionChange, TableName};
-use node_sql_catalog::store::{Key, ReadMode, StoreTxn};
-use node_sql_frontend::check_definition;
+use node_sql_catalog::row_store::{Key, ReadMode, StoreTxn};
+use node_sql_frontend::check_table_definition;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::ZeroDates;
+use node_sql_types::temporal::AllowedZeroDates;
 use node_sql_types::types::ColumnType;
 
-use super::algorithm::Algorithm;
-use super::partitions::moves_rows;
-use super::redefine::{is_replaced, redefined};
-use super::references::check_cascades;
-use super::{BATCH, Definer, SORT_BYTES, discard, write_table};
+use super::algorithm::AlterAlgorithm;
+use super::foreign_keys::check_cascades;
+use super::partitions::needs_row_validation;
+use super::redefine::{apply_alter_actions, is_replaced};
+use super::{BATCH_KEYS, DdlExecutor, SORT_BUFFER_BYTES, mark_garbage, write_table};
+use crate::auto_increment;
 use crate::connection::with_translation;
-use crate::numbers;
 use crate::rows::duplicate_entry;
 
-/// What an ALTER TABLE asks for, by how it is carried out.
+/// The actions of an ALTER TABLE, grouped by how they are executed.
 #[derive(Default)]
-pub(super) struct Asked<'a> {
-    /// What changes the definition by itself.
+pub(super) struct AlterRequest<'a> {
+    /// Actions that only affect the table's own definition.
     parts: Vec<&'a AlterAction>,
     keys: Vec<&'a ForeignKey>,
     partitions: Option<&'a PartitionChange>,
     name: Option<&'a TableName>,
 }
 
-impl<'a> Asked<'a> {
-    fn of(actions: &'a [AlterAction]) -> Self {
-        let mut asked = Self::default();
+impl<'a> AlterRequest<'a> {
+    fn from_actions(actions: &'a [AlterAction]) -> Self {
+        let mut request = Self::default();
         for action in actions {
             match action {
-                AlterAction::Nothing | AlterAction::Algorithm(_) | AlterAction::Lock(_) => {}
-                AlterAction::AddForeignKey(key) => asked.keys.push(key),
-                AlterAction::Partitions(change) => asked.partitions = Some(change),
-                AlterAction::RenameTable(to) => asked.name = Some(to),
-                part => asked.parts.push(part),
+                AlterAction::NoOp | AlterAction::Algorithm(_) | AlterAction::LockOption(_) => {}
+                AlterAction::AddForeignKey(key) => request.keys.push(key),
+                AlterAction::Partitions(change) => request.partitions = Some(change),
+                AlterAction::RenameTable(to) => request.name = Some(to),
+                part => request.parts.push(part),
             }
         }
-        asked
+        request
     }
     fn adds_index(&self) -> bool {
         self.parts.iter().any(|action| matches!(action, AlterAction::AddIndex(_)))
     }
 }
 
-/// A change of a table under way: what it was, and what it becomes.
-struct Change {
+/// An ALTER TABLE in progress, with the old and the new definition.
+struct TableAlteration {
     old: TableDef,
     new: TableDef,
-    /// The rows are stored anew, under the new definition's number.
+    /// The rows are copied to the new definition's table id.
     copies: bool,
-    /// Tables that are not written while rows are looked at that are to refer to them.
+    /// Parent tables that are read-only while the rows are validated against new foreign keys.
     parents: Vec<TableName>,
 }
 
-impl Definer<'_> {
-    /// All parts, or none: they become true in one transaction, once all that they need has been written.
+impl DdlExecutor<'_> {
+    /// Executes an ALTER TABLE. All actions take effect in one transaction, after any rows and index entries
+    /// have been written.
     pub(super) fn alter(&mut self, name: &TableName, actions: &[AlterAction]) -> SqlResult<u64> {
-        self.undo(name, false)?;
-        let table = self.table_now(name)?;
+        self.roll_back_change(name, false)?;
+        let table = self.read_definition(name)?;
         if table.view.is_some() {
-            return Err(SqlError::wrong_kind(&name.database, &name.table, "BASE TABLE"));
+            return Err(SqlError::wrong_object_type(&name.database, &name.table, "BASE TABLE"));
         }
-        let asked = Asked::of(actions);
-        let draft = redefined(&table, &asked.parts)?;
-        self.refuse_early(&table, &draft, &asked)?;
-        let replaced = table.columns.iter().any(|column| is_replaced(&column.name, &asked.parts));
-        let anew = replaced || asked.parts.iter().any(|action| stores_anew(&table, action));
-        let algorithm = Algorithm::of(&table, &draft, actions, self.foreign_keys);
-        algorithm.refuse_less(actions)?;
-        let copied = algorithm.copies();
-        let zeros = if copied { self.zero_dates() } else { ZeroDates::ALL };
-        let rows = self.redefine(name, &asked, anew.then_some(zeros))?;
-        if let Some(change) = asked.partitions {
-            // The rest is done.
-            self.empty_partitions(asked.name.unwrap_or(name), change).map_err(SqlError::for_good)?;
+        let request = AlterRequest::from_actions(actions);
+        let draft = apply_alter_actions(&table, &request.parts)?;
+        self.validate_request(&table, &draft, &request)?;
+        let replaced = table.columns.iter().any(|column| is_replaced(&column.name, &request.parts));
+        let needs_rebuild = replaced || request.parts.iter().any(|action| requires_rebuild(&table, action));
+        let algorithm = AlterAlgorithm::for_actions(&table, &draft, actions, self.foreign_key_checks);
+        algorithm.check_requested_clauses(actions)?;
+        let copied = algorithm.copies_rows();
+        let zeros = if copied { self.zero_dates() } else { AllowedZeroDates::ALL };
+        let rows = self.redefine(name, &request, needs_rebuild.then_some(zeros))?;
+        if let Some(change) = request.partitions {
+            // The other actions are already committed, so this step must not be retried.
+            self.drop_or_truncate_partitions(request.name.unwrap_or(name), change)
+                .map_err(SqlError::without_retry)?;
         }
-        if asked.adds_index() {
-            self.warn_of_twins(&table.indexes, &draft);
+        if request.adds_index() {
+            self.warn_duplicate_indexes(&table.indexes, &draft);
         }
-        // Clients only print how many rows were copied, as MySQL does of all it changes without: where none are, it is 0.
+        // Like MySQL, report affected rows only for the COPY algorithm.
         Ok(rows.filter(|_| copied).unwrap_or(0))
     }
 
-    /// Writes a table anew, as this build stores it.
-    pub(super) fn store_anew(&mut self, name: &TableName) -> SqlResult<()> {
-        self.redefine(name, &Asked::default(), Some(ZeroDates::ALL)).map(drop)
+    /// Rebuilds a table in this release's storage format.
+    pub(super) fn rebuild_table(&mut self, name: &TableName) -> SqlResult<()> {
+        self.redefine(name, &AlterRequest::default(), Some(AllowedZeroDates::ALL)).map(drop)
     }
 
-    /// Gives a table another definition. `copying`: its rows, if there are any, are stored as that has them, with these
-    /// dates. Returns how many were copied.
+    /// Changes a table's definition. If `copying` is set, existing rows are copied under that zero-date
+    /// policy. Returns the number of rows copied.
     fn redefine(
         &mut self,
         name: &TableName,
-        asked: &Asked<'_>,
-        copying: Option<ZeroDates>,
+        request: &AlterRequest<'_>,
+        copying: Option<AllowedZeroDates>,
     ) -> SqlResult<Option<u64>> {
-        let begun =
-            self.transaction(|definer, txn| definer.begin_change(txn, name, asked, copying.is_some()))?;
-        let Some(mut change) = begun else { return Ok(None) };
-        let done = self.prepare(&mut change, asked, copying.unwrap_or(ZeroDates::ALL)).and_then(|rows| {
-            self.transaction(|definer, txn| definer.finish_change(txn, name, &change, asked))?;
-            Ok(rows)
-        });
-        if done.is_err() {
-            change.parents.iter().chain([name]).for_each(|name| self.cancel_long_change(name));
+        let started =
+            self.transaction(|definer, txn| definer.begin_change(txn, name, request, copying.is_some()))?;
+        let Some(mut change) = started else { return Ok(None) };
+        let result = self
+            .backfill_and_validate(&mut change, request, copying.unwrap_or(AllowedZeroDates::ALL))
+            .and_then(|rows| {
+                self.transaction(|definer, txn| definer.finish_change(txn, name, &change, request))?;
+                Ok(rows)
+            });
+        if result.is_err() {
+            change.parents.iter().chain([name]).for_each(|name| self.cancel_schema_change(name));
         }
-        done
+        result
     }
 
-    /// What a table becomes.
-    fn target(&mut self, txn: &mut dyn StoreTxn, old: &TableDef, asked: &Asked<'_>) -> SqlResult<TableDef> {
-        let mut new = redefined(old, &asked.parts)?;
-        self.keep_own_references(old, &mut new)?;
-        for key in &asked.keys {
-            self.parent_of(txn, &new, key)?;
+    /// Computes the new definition of a table.
+    fn target_definition(
+        &mut self,
+        txn: &mut dyn StoreTxn,
+        old: &TableDef,
+        request: &AlterRequest<'_>,
+    ) -> SqlResult<TableDef> {
+        let mut new = apply_alter_actions(old, &request.parts)?;
+        self.update_own_constraints(old, &mut new)?;
+        for key in &request.keys {
+            self.lock_parent_table(txn, &new, key)?;
             new.foreign_keys.push((*key).clone());
         }
-        if let Some(change) = asked.partitions {
-            new.partitioning = self.repartitioned(&new, change)?;
+        if let Some(change) = request.partitions {
+            new.partitioning = self.apply_partition_change(&new, change)?;
         }
-        self.settle_partitions(&mut new)?;
-        self.refuse_unread(new.form())?;
+        self.normalize_partitions(&mut new)?;
+        self.require_format_support(new.format_version())?;
         Ok(new)
     }
 
-    /// Does it at once if the change is right whatever rows the table has; makes the table read-only otherwise. A table that
-    /// looks empty is no exception: a commit under the old definition may not have arrived yet.
+    /// Publishes the change immediately if it is valid for any rows. Otherwise makes the table read-only,
+    /// even if it looks empty, because a commit under the old definition may still be in flight.
     fn begin_change(
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &TableName,
-        asked: &Asked<'_>,
+        request: &AlterRequest<'_>,
         copies: bool,
-    ) -> SqlResult<Option<Change>> {
+    ) -> SqlResult<Option<TableAlteration>> {
         let mut old = self.lock_table(txn, name)?;
-        self.refuse_pending(&old)?;
-        let mut new = self.target(txn, &old, asked)?;
+        self.wait_if_changing(&old)?;
+        let mut new = self.target_definition(txn, &old, request)?;
         let mut unfinished = Vec::new();
         if copies {
             new.id = self.next_table_id(txn)?;
-            new.weights = WEIGHTS;
-            unfinished.push(Garbage { table: new.id, index: None });
+            new.collation_version = COLLATION_VERSION;
+            unfinished.push(GarbageKeys { table: new.id, index: None });
         } else {
             let built =
-                added_indexes(&old, &new).map(|index| Garbage { table: old.id, index: Some(index.id) });
+                added_indexes(&old, &new).map(|index| GarbageKeys { table: old.id, index: Some(index.id) });
             unfinished.extend(built);
         }
-        let looks = self.foreign_keys && !asked.keys.is_empty()
-            || asked.partitions.is_some_and(moves_rows)
-            || self.refuse_zero_dates(asked).is_err();
-        if unfinished.is_empty() && !looks {
-            self.publish(txn, &old, &mut new, asked)?;
+        let needs_validation = self.foreign_key_checks && !request.keys.is_empty()
+            || request.partitions.is_some_and(needs_row_validation)
+            || self.check_zero_dates(request).is_err();
+        if unfinished.is_empty() && !needs_validation {
+            self.publish_definition(txn, &old, &mut new, request)?;
             return Ok(None);
         }
-        // Their numbers are taken, whatever comes of it.
+        // The new index ids stay reserved even if the change fails.
         old.next_index_id = old.next_index_id.max(new.next_index_id);
-        self.begin_long_change(txn, &mut old, &unfinished)?;
+        self.begin_schema_change(txn, &mut old, &unfinished)?;
         new.version = old.version + 1;
-        Ok(Some(Change { old, new, copies, parents: Vec::new() }))
+        Ok(Some(TableAlteration { old, new, copies, parents: Vec::new() }))
     }
 
-    /// Writes what the new definition needs, and makes sure that the rows may be as it says. Returns how many were copied.
-    fn prepare(
+    /// Copies rows or builds indexes for the new definition, and validates the rows against it. Returns the
+    /// number of rows copied.
+    fn backfill_and_validate(
         &mut self,
-        change: &mut Change,
-        asked: &Asked<'_>,
-        zeros: ZeroDates,
+        change: &mut TableAlteration,
+        request: &AlterRequest<'_>,
+        zeros: AllowedZeroDates,
     ) -> SqlResult<Option<u64>> {
         self.barrier()?;
         if self.transaction(|_, txn| is_empty(txn, &change.old))? {
             return Ok(None);
         }
-        self.refuse_zero_dates(asked)?;
+        self.check_zero_dates(request)?;
         let mut rows = None;
         if change.copies {
-            rows = Some(self.copy(&change.old, &change.new, zeros)?);
+            rows = Some(self.copy_rows(&change.old, &change.new, zeros)?);
         } else {
-            added_indexes(&change.old, &change.new).try_for_each(|index| self.build(&change.new, index))?;
+            added_indexes(&change.old, &change.new)
+                .try_for_each(|index| self.build_index(&change.new, index))?;
         }
-        if asked.partitions.is_some_and(moves_rows) {
-            self.refuse_misfits(&change.new)?;
+        if request.partitions.is_some_and(needs_row_validation) {
+            self.check_rows_have_partitions(&change.new)?;
         }
-        if self.foreign_keys {
-            for key in &asked.keys {
-                self.check_rows_of(&change.new, key, &mut change.parents)?;
+        if self.foreign_key_checks {
+            for key in &request.keys {
+                self.validate_existing_rows(&change.new, key, &mut change.parents)?;
             }
         }
         Ok(rows)
@@ -200,20 +211,20 @@ impl Definer<'_> {
         &mut self,
         txn: &mut dyn StoreTxn,
         name: &TableName,
-        change: &Change,
-        asked: &Asked<'_>,
+        change: &TableAlteration,
+        request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         let old = self.lock_table(txn, name)?;
-        self.end_long_change(txn, &old)?;
+        self.end_schema_change(txn, &old)?;
         for parent in &change.parents {
             let mut parent = self.lock_table(txn, parent)?;
-            self.end_long_change(txn, &parent)?;
+            self.end_schema_change(txn, &parent)?;
             parent.state = TableState::Public;
             parent.version += 1;
             write_table(txn, &parent)?;
         }
         let mut new = change.new.clone();
-        // Tables that it refers to may have got other names meanwhile.
+        // Referenced tables may have been renamed in the meantime.
         for key in &mut new.foreign_keys {
             if let Some(now) = old.foreign_keys.iter().find(|now| now.name == key.name) {
                 key.parent_database.clone_from(&now.parent_database);
@@ -221,73 +232,74 @@ impl Definer<'_> {
                 key.parent_columns.clone_from(&now.parent_columns);
             }
         }
-        self.publish(txn, &old, &mut new, asked)
+        self.publish_definition(txn, &old, &mut new, request)
     }
 
-    /// A table that is stored anew goes on counting where it was, unless it is told where to begin.
-    fn follow_numbers(
+    /// Carries the AUTO_INCREMENT counter over to a rebuilt table, unless the statement sets it explicitly.
+    fn carry_over_auto_increment(
         &self,
         txn: &mut dyn StoreTxn,
         old: &TableDef,
         new: &TableDef,
-        asked: &Asked<'_>,
+        request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         let (Some(before), true) = (old.auto_increment_column(), new.auto_increment_column().is_some())
         else {
             return Ok(());
         };
-        if asked.parts.iter().any(|action| matches!(action, AlterAction::AutoIncrement(_))) {
-            return Ok(numbers::forget(txn, old.id)?);
+        if request.parts.iter().any(|action| matches!(action, AlterAction::AutoIncrement(_))) {
+            return Ok(auto_increment::clear_recorded(txn, old.id)?);
         }
         if new.id == old.id {
             return Ok(());
         }
-        self.store.auto_increment_since(old.id, old.renumbered);
+        self.store.reset_auto_increment_if_altered(old.id, old.auto_increment_resets);
         // Other writers may have used values that this instance's counter does not know.
-        let used = numbers::largest(old, before, txn, ReadMode::Present)?;
+        let used = auto_increment::largest_used(old, before, txn, ReadMode::Latest)?;
         let last = used.max(self.store.last_auto_increment(old.id).unwrap_or(0));
-        if last > 0 { Ok(numbers::keep(txn, new.id, last)?) } else { Ok(()) }
+        if last > 0 { Ok(auto_increment::record_used(txn, new.id, last)?) } else { Ok(()) }
     }
 
-    /// The new definition takes the place of the old one, and what that alone needed is garbage.
-    fn publish(
+    /// Replaces the old definition with the new one, and marks the keys that are no longer needed as garbage.
+    fn publish_definition(
         &mut self,
         txn: &mut dyn StoreTxn,
         old: &TableDef,
         new: &mut TableDef,
-        asked: &Asked<'_>,
+        request: &AlterRequest<'_>,
     ) -> SqlResult<()> {
         if new.id != old.id {
-            discard(txn, old.id, None)?;
+            mark_garbage(txn, old.id, None)?;
         }
         for index in old.indexes.iter().filter(|index| new.id == old.id && !index.primary) {
             if new.indexes.iter().all(|kept| kept.id != index.id) {
-                discard(txn, old.id, Some(index.id))?;
+                mark_garbage(txn, old.id, Some(index.id))?;
             }
         }
-        self.garbage = true;
-        self.follow_numbers(txn, old, new, asked)?;
-        for key in &asked.keys {
-            self.refer_to_parent(txn, new, key)?;
+        self.has_garbage = true;
+        self.carry_over_auto_increment(txn, old, new, request)?;
+        for key in &request.keys {
+            self.register_with_parent(txn, new, key)?;
         }
-        if let Some(to) = asked.name.filter(|to| **to != TableName::of(old)) {
+        if let Some(to) = request.name.filter(|to| **to != TableName::from_table(old)) {
             let named = new.clone();
-            self.take_name(txn, new, to)?;
-            self.keep_own_references(&named, new)?;
+            self.assign_table_name(txn, new, to)?;
+            self.update_own_constraints(&named, new)?;
         }
         new.version = old.version + 1;
         new.state = TableState::Public;
         write_table(txn, new)?;
-        self.keep_children(txn, old, new)
+        self.update_referencing_tables(txn, old, new)
     }
 
-    /// 1831 for each index that is not among the old ones and does what another does.
-    pub(super) fn warn_of_twins(&self, old: &[IndexDef], table: &TableDef) {
-        for (place, index) in table.indexes.iter().enumerate() {
+    /// Raises warning 1831 for each new index that duplicates another.
+    pub(super) fn warn_duplicate_indexes(&self, old: &[IndexDef], table: &TableDef) {
+        for (position, index) in table.indexes.iter().enumerate() {
             let is_old = old.iter().any(|old| old.id == index.id);
-            let of_expression = index.columns.iter().any(|at| table.columns[*at].of_index().is_some());
-            let has_twin = table.indexes[..place].iter().any(|other| index.is_twin(other));
-            if is_old || of_expression || !has_twin {
+            let is_functional =
+                index.columns.iter().any(|at| table.columns[*at].functional_index_expression().is_some());
+            let is_duplicate = table.indexes[..position].iter().any(|other| index.is_duplicate_of(other));
+            if is_old || is_functional || !is_duplicate {
                 continue;
             }
             let text = format!(
@@ -298,17 +310,18 @@ impl Definer<'_> {
         }
     }
 
-    /// What `sql_mode` allows.
-    fn zero_dates(&self) -> ZeroDates {
-        ZeroDates::of(self.engine.context.session.lock().variables.sql_mode())
+    /// Returns the zero-date policy of the session's `sql_mode`.
+    fn zero_dates(&self) -> AllowedZeroDates {
+        AllowedZeroDates::from_sql_mode(self.engine.context.session.lock().variables.sql_mode())
     }
 
-    fn refuse_zero_dates(&self, asked: &Asked<'_>) -> SqlResult<()> {
-        asked.parts.iter().try_for_each(|action| self.refuse_zero_date(action))
+    fn check_zero_dates(&self, request: &AlterRequest<'_>) -> SqlResult<()> {
+        request.parts.iter().try_for_each(|action| self.check_zero_date(action))
     }
 
-    /// A new column without a default is zero in the rows that are there.
-    fn refuse_zero_date(&self, action: &AlterAction) -> SqlResult<()> {
+    /// Rejects a new NOT NULL date column without a default if `sql_mode` forbids the zero dates that
+    /// existing rows would get.
+    fn check_zero_date(&self, action: &AlterAction) -> SqlResult<()> {
         let AlterAction::AddColumn(column, _) = action else { return Ok(()) };
         let (kind, zero) = match column.ty {
             ColumnType::Date => ("date", "0000-00-00"),
@@ -316,27 +329,34 @@ impl Definer<'_> {
             _ => return Ok(()),
         };
         let is_zero = !column.nullable && column.default.is_none() && column.generated.is_none();
-        if is_zero && self.strict && !self.zero_dates().whole {
+        if is_zero && self.strict && !self.zero_dates().zero_date {
             return Err(SqlError::incorrect_temporal(kind, zero, &column.name, 1));
         }
         Ok(())
     }
 
-    /// Refuses what could not come true, before anything is written.
-    fn refuse_early(&mut self, table: &TableDef, draft: &TableDef, asked: &Asked<'_>) -> SqlResult<()> {
+    /// Validates the request before anything is written.
+    fn validate_request(
+        &mut self,
+        table: &TableDef,
+        draft: &TableDef,
+        request: &AlterRequest<'_>,
+    ) -> SqlResult<()> {
         if draft != table {
-            self.keep_own_references(table, &mut draft.clone())?;
+            self.update_own_constraints(table, &mut draft.clone())?;
             let context = &self.engine.context;
-            with_translation(context, self.catalog, |ctx| check_definition(draft, ctx))?;
+            with_translation(context, self.catalog, |ctx| check_table_definition(draft, ctx))?;
         }
         draft.foreign_keys.iter().try_for_each(|key| check_cascades(draft, key))?;
-        if let Some(to) = asked.name.filter(|to| **to != TableName::of(table) && table.temporary.is_none()) {
+        if let Some(to) =
+            request.name.filter(|to| **to != TableName::from_table(table) && table.temporary.is_none())
+        {
             let (key, database) = (table_key(&to.database, &to.table), database_key(&to.database));
             self.transaction(|_, txn| {
-                if txn.get(&database, ReadMode::Present)?.is_none() {
+                if txn.get(&database, ReadMode::Latest)?.is_none() {
                     return Err(SqlError::unknown_database(&to.database));
                 }
-                match txn.get(&key, ReadMode::Present)? {
+                match txn.get(&key, ReadMode::Latest)? {
                     Some(_) => Err(SqlError::table_exists(&to.table)),
                     None => Ok(()),
                 }
@@ -345,29 +365,30 @@ impl Definer<'_> {
         Ok(())
     }
 
-    /// Writes an index's entries: a part of the table at a time, sorted. Nobody else writes the table.
-    fn build(&mut self, table: &TableDef, index: &IndexDef) -> SqlResult<()> {
+    /// Builds an index by sorting and writing its entries for one chunk of the table at a time. The table is
+    /// read-only meanwhile.
+    fn build_index(&mut self, table: &TableDef, index: &IndexDef) -> SqlResult<()> {
         let mut rest = index_range(table.id, ROW_INDEX);
         let mut more = true;
         while more {
             let mut entries = Vec::new();
             let mut bytes = 0;
-            while more && bytes < SORT_BYTES {
+            while more && bytes < SORT_BUFFER_BYTES {
                 let rows =
-                    self.transaction(|_, txn| Ok(txn.scan(&rest, false, BATCH, ReadMode::Present)?))?;
-                more = rows.len() == BATCH;
+                    self.transaction(|_, txn| Ok(txn.scan(&rest, false, BATCH_KEYS, ReadMode::Latest)?))?;
+                more = rows.len() == BATCH_KEYS;
                 if let Some((last, _)) = rows.last() {
-                    rest.start = after(last);
+                    rest.start = key_after(last);
                 }
                 for (key, row) in rows {
                     for entry in index_entries(table, index, &decode_row(table, &row)?, &key) {
-                        bytes += entry.key.len() + key.len() + std::mem::size_of::<(Entry, Key)>();
+                        bytes += entry.key.len() + key.len() + std::mem::size_of::<(IndexEntry, Key)>();
                         entries.push((entry, key.clone()));
                     }
                 }
             }
             entries.sort_unstable_by(|(one, _), (other, _)| one.key.cmp(&other.key));
-            for batch in entries.chunks(BATCH) {
+            for batch in entries.chunks(BATCH_KEYS) {
                 self.transaction(|definer, txn| definer.write_entries(txn, table, index, batch))?;
             }
         }
@@ -379,12 +400,14 @@ impl Definer<'_> {
         txn: &mut dyn StoreTxn,
         table: &TableDef,
         index: &IndexDef,
-        entries: &[(Entry, Key)],
+        entries: &[(IndexEntry, Key)],
     ) -> SqlResult<()> {
         for (entry, key) in entries {
             if entry.unique && txn.lock(&entry.key, self.wait)?.is_some_and(|other| other != *key) {
-                let row = txn.get(key, ReadMode::Present)?;
-                let row = row.ok_or_else(|| SqlError::internal("a row without its index entry"))?;
+                let row = txn.get(key, ReadMode::Latest)?;
+                let row = row.ok_or_else(|| {
+                    SqlError::internal("an index entry refers to a row that does not exist")
+                })?;
                 return Err(duplicate_entry(table, index, &decode_row(table, &row)?));
             }
             txn.put(entry.key.clone(), key.clone())?;
@@ -393,21 +416,21 @@ impl Definer<'_> {
     }
 }
 
-/// Those that the new definition has and the old one has not.
+/// Returns the indexes that `new` has and `old` does not.
 fn added_indexes<'t>(old: &'t TableDef, new: &'t TableDef) -> impl Iterator<Item = &'t IndexDef> {
     new.indexes.iter().filter(|index| old.indexes.iter().all(|other| other.id != index.id))
 }
 
 fn is_empty(txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<bool> {
-    Ok(txn.scan(&index_range(table.id, ROW_INDEX), false, 1, ReadMode::Present)?.is_empty())
+    Ok(txn.scan(&index_range(table.id, ROW_INDEX), false, 1, ReadMode::Latest)?.is_empty())
 }
 
-/// Whether the rows that a table has would not be what the action makes of its definition.
-fn stores_anew(table: &TableDef, action: &AlterAction) -> bool {
+/// Returns whether the action requires the table's rows to be rewritten.
+fn requires_rebuild(table: &TableDef, action: &AlterAction) -> bool {
     let in_keys = |column: &str| {
-        let place = table.column(column);
+        let position = table.column(column);
         let keys = table.indexes.iter().filter(|index| index.primary || index.columns.len() > 1);
-        keys.into_iter().any(|index| place.is_some_and(|place| index.columns.contains(&place)))
+        keys.into_iter().any(|index| position.is_some_and(|position| index.columns.contains(&position)))
     };
     match action {
         AlterAction::AddColumn(column, _) => {
@@ -421,9 +444,9 @@ fn stores_anew(table: &TableDef, action: &AlterAction) -> bool {
         AlterAction::EnforceCheck { enforced, .. } => *enforced,
         AlterAction::DropColumn { name } => in_keys(name),
         AlterAction::ModifyColumn { old_name, column, .. } => {
-            let old = table.column(old_name).map(|place| &table.columns[place]);
+            let old = table.column(old_name).map(|position| &table.columns[position]);
             old.is_some_and(|old| {
-                !is_stored_alike(old, column) || column.auto_increment && !old.auto_increment
+                !is_storage_compatible(old, column) || column.auto_increment && !old.auto_increment
             })
         }
         AlterAction::AddIndex(spec) => spec.primary,
@@ -433,13 +456,16 @@ fn stores_anew(table: &TableDef, action: &AlterAction) -> bool {
     }
 }
 
-pub(super) fn check_named<'t>(table: &'t mut TableDef, name: &str) -> SqlResult<&'t mut Check> {
+pub(super) fn find_check_constraint<'t>(
+    table: &'t mut TableDef,
+    name: &str,
+) -> SqlResult<&'t mut CheckConstraint> {
     let missing = || SqlError::new(3821, format!("Check constraint '{name}' is not found in the table."));
     table.checks.iter_mut().find(|check| check.name.eq_ignore_ascii_case(name)).ok_or_else(missing)
 }
 
-/// Whether what is stored of a column is right for another definition of it: rows, and keys of indexes.
-fn is_stored_alike(old: &ColumnDef, new: &ColumnDef) -> bool {
+/// Returns whether the stored rows and index keys of a column remain valid under its new definition.
+fn is_storage_compatible(old: &ColumnDef, new: &ColumnDef) -> bool {
     if old.nullable && !new.nullable || old.generated != new.generated {
         return false;
     }
@@ -473,12 +499,13 @@ fn is_stored_alike(old: &ColumnDef, new: &ColumnDef) -> bool {
     }
 }
 
-/// Gives a table its columns in another order, or fewer; ordinals in indexes follow.
+/// Reorders or removes a table's columns, and updates the column ordinals in its indexes.
 pub(super) fn set_columns(table: &mut TableDef, columns: Vec<ColumnDef>) {
-    let place = |ordinal: &usize| columns.iter().position(|column| column.id == table.columns[*ordinal].id);
+    let position =
+        |ordinal: &usize| columns.iter().position(|column| column.id == table.columns[*ordinal].id);
     for index in &mut table.indexes {
         let kept: Vec<(usize, usize)> =
-            index.columns.iter().enumerate().filter_map(|(part, old)| Some((part, place(old)?))).collect();
+            index.columns.iter().enumerate().filter_map(|(part, old)| Some((part, position(old)?))).collect();
         let prefix = |(part, _): &(usize, usize)| index.prefixes.get(*part).copied().flatten();
         let prefixes: Vec<Option<u32>> = kept.iter().map(prefix).collect();
         index.prefixes = if prefixes.iter().any(Option::is_some) { prefixes } else { Vec::new() };

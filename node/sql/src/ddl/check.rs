@@ -1,38 +1,39 @@
-//! CHECK TABLE: whether a table's rows agree with its definition, and its indexes with its rows.
+//! CHECK TABLE: verifies that a table's rows match its definition and that its indexes match its rows.
 //!
-//! The check reads one snapshot and takes no locks. It reports the first row with each kind of fault, and how many there are.
+//! The check reads one snapshot and takes no locks. For each kind of problem it reports the first affected
+//! row and the total count.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, places};
-use node_sql_catalog::catalog_rows::{after, decode, table_key};
-use node_sql_catalog::convert::{Conversion, no_member};
+use node_sql_catalog::catalog::{ColumnDef, IndexDef, TableDef, column_ordinals};
+use node_sql_catalog::catalog_rows::{decode, key_after, table_key};
+use node_sql_catalog::convert::{ColumnConverter, invalid_enum_value};
 use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_entries, index_range, row_key};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
-use node_sql_frontend::columns_of_expression;
+use node_sql_catalog::row_store::{Isolation, Key, KeyRange, ReadMode, StoreTxn, TxnOptions};
+use node_sql_frontend::referenced_column_names;
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::temporal::ZeroDates;
-use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{Definer, definition};
-use crate::change::shown_row;
-use crate::foreign::{has_parent, index_of};
+use super::{DdlExecutor, definition};
+use crate::dml::row_in_time_zone;
+use crate::foreign_keys::{find_supporting_index, has_parent};
 use crate::row_rules::RowRules;
 
-/// Keys read at a time.
+/// Number of keys read per scan.
 const BATCH: usize = 256;
 
-/// The faults of one table, by description: how many rows have each, and the first of them.
+/// The problems found in one table, by description, each with its row count and first row.
 #[derive(Default)]
-struct Faults(BTreeMap<String, (u64, String)>);
+struct CheckFindings(BTreeMap<String, (u64, String)>);
 
-impl Faults {
+impl CheckFindings {
     fn add(&mut self, description: String, table: &TableDef, row: &[Value]) {
-        self.0.entry(description).or_insert_with(|| (0, identify(table, row))).0 += 1;
+        self.0.entry(description).or_insert_with(|| (0, describe_row(table, row))).0 += 1;
     }
 
     fn messages(self) -> impl Iterator<Item = String> {
@@ -43,14 +44,14 @@ impl Faults {
     }
 }
 
-/// What CHECK TABLE has found.
+/// The result of CHECK TABLE for one table.
 pub(crate) struct CheckReport {
     pub(crate) corruption: Vec<String>,
-    /// Rows without a parent. They are not corruption: `foreign_key_checks = 0` allows them.
+    /// Rows without a parent row. These are not corruption, because `foreign_key_checks = 0` allows them.
     pub(crate) orphans: Vec<String>,
 }
 
-impl Definer<'_> {
+impl DdlExecutor<'_> {
     pub(crate) fn check_table(&self, name: &TableName) -> SqlResult<CheckReport> {
         let options =
             TxnOptions { isolation: Isolation::RepeatableRead, read_only: true, ..self.options.clone() };
@@ -61,27 +62,28 @@ impl Definer<'_> {
             txn.get(&table_key(&name.database, &name.table), ReadMode::Snapshot)?,
             name,
         )?);
-        let rules = RowRules::of(&table, self.engine, self.catalog)?;
+        let rules = RowRules::for_table(&table, self.engine, self.catalog)?;
         let comparable = comparable_generated_columns(&table)?;
-        // An index that a release has sorted in another order is not used until it has been rebuilt.
-        let indexes = table.indexes.iter().filter(|index| !index.primary && table.is_current(index));
+        // Skip indexes in an older release's sort order; they are not used until they are rebuilt.
+        let indexes =
+            table.indexes.iter().filter(|index| !index.primary && table.has_current_sort_order(index));
         let mut indexes: Vec<(&IndexDef, u64)> = indexes.map(|index| (index, 0)).collect();
-        let parents = parents_of(txn, &table)?;
-        let (mut faults, mut orphans) = (Faults::default(), Faults::default());
+        let parents = resolve_foreign_keys(txn, &table)?;
+        let (mut findings, mut orphans) = (CheckFindings::default(), CheckFindings::default());
         let mut rest = Some(index_range(table.id, ROW_INDEX));
         while let Some(rows) = self.next_batch(txn, &mut rest)? {
             for (key, bytes) in rows {
                 let row = decode_row(&table, &bytes)?;
-                let mut found = column_faults(&table, &key, &row);
+                let mut found = check_columns(&table, &key, &row);
                 found.extend(
-                    rules.as_ref().and_then(|rules| self.rule_fault(&table, rules, &comparable, &row)),
+                    rules.as_ref().and_then(|rules| self.check_row_rules(&table, rules, &comparable, &row)),
                 );
                 for (index, entries) in &mut indexes {
-                    found.extend(index_fault(txn, &table, index, (&key, &row), entries)?);
+                    found.extend(check_index_entries(txn, &table, index, (&key, &row), entries)?);
                 }
-                found.into_iter().for_each(|fault| faults.add(fault, &table, &row));
+                found.into_iter().for_each(|fault| findings.add(fault, &table, &row));
                 for parent in &parents {
-                    if parent.is_missing(txn, &row)? {
+                    if parent.is_parent_missing(txn, &row)? {
                         orphans.add(
                             format!("Foreign key '{}' has no parent row", parent.constraint),
                             &table,
@@ -91,7 +93,7 @@ impl Definer<'_> {
                 }
             }
         }
-        let mut corruption: Vec<String> = faults.messages().collect();
+        let mut corruption: Vec<String> = findings.messages().collect();
         for (index, expected) in indexes {
             let (mut rest, mut stored) = (Some(index_range(table.id, index.id)), 0);
             while let Some(entries) = self.next_batch(txn, &mut rest)? {
@@ -121,12 +123,13 @@ impl Definer<'_> {
         *rest = rows
             .last()
             .filter(|_| rows.len() == BATCH)
-            .map(|(last, _)| KeyRange { start: after(last), ..range });
+            .map(|(last, _)| KeyRange { start: key_after(last), ..range });
         Ok(Some(rows))
     }
 
-    /// A violated CHECK constraint, a row without a partition, or a generated column with another value than its expression.
-    fn rule_fault(
+    /// Reports a violated CHECK constraint, a row without a partition, or a generated column that differs
+    /// from its expression.
+    fn check_row_rules(
         &self,
         table: &TableDef,
         rules: &RowRules,
@@ -134,10 +137,16 @@ impl Definer<'_> {
         row: &[Value],
     ) -> Option<String> {
         let mut computed = row.to_vec();
-        let shown = |row: &[Value]| shown_row(table, row, self.zone).into_owned();
+        let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
         let mut fit = |value, column: &ColumnDef| {
-            Conversion { strict: false, row: 1, zone: self.zone, zeros: ZeroDates::ALL, warn: &mut |_, _| {} }
-                .convert(value, column)
+            ColumnConverter {
+                strict: false,
+                row: 1,
+                zone: self.zone,
+                zero_dates: AllowedZeroDates::ALL,
+                warn: &mut |_, _| {},
+            }
+            .convert(value, column)
         };
         if let Err(error) = rules.apply(self.engine, table, &mut computed, &shown, &mut fit) {
             return Some(match error.code {
@@ -147,50 +156,52 @@ impl Definer<'_> {
         }
         let differs = comparable
             .iter()
-            .find(|place| computed[**place] != row[**place] && !computed[**place].is_null())?;
+            .find(|position| computed[**position] != row[**position] && !computed[**position].is_null())?;
         Some(format!("Generated column '{}' differs from its expression", table.columns[*differs].name))
     }
 }
 
-/// This error names the row's value, and faults are counted by their description.
+/// MySQL's "no partition for value" error. Its message includes the value, so it is replaced by a fixed
+/// description for counting.
 const NO_PARTITION: u16 = 1526;
 
-/// Generated columns whose values do not depend on the time zone of the session that wrote the row.
+/// Returns the generated columns whose values do not depend on the time zone of the session that wrote the
+/// row.
 fn comparable_generated_columns(table: &TableDef) -> SqlResult<Vec<usize>> {
     let mut zoned: Vec<bool> =
         table.columns.iter().map(|column| matches!(column.ty, ColumnType::Timestamp(_))).collect();
     let mut comparable = Vec::new();
-    for (place, column) in table.columns.iter().enumerate() {
+    for (position, column) in table.columns.iter().enumerate() {
         let Some(generated) = &column.generated else { continue };
-        let sources = columns_of_expression(&generated.expression)?;
-        zoned[place] |= sources.iter().filter_map(|name| table.column(name)).any(|source| zoned[source]);
-        if !zoned[place] {
-            comparable.push(place);
+        let sources = referenced_column_names(&generated.expression)?;
+        zoned[position] |= sources.iter().filter_map(|name| table.column(name)).any(|source| zoned[source]);
+        if !zoned[position] {
+            comparable.push(position);
         }
     }
     Ok(comparable)
 }
 
-fn column_faults(table: &TableDef, key: &Key, row: &[Value]) -> Vec<String> {
-    let mut faults = Vec::new();
+fn check_columns(table: &TableDef, key: &Key, row: &[Value]) -> Vec<String> {
+    let mut findings = Vec::new();
     for (column, value) in table.columns.iter().zip(row) {
         if value.is_null() && !column.nullable {
-            faults.push(format!("Column '{}' is NULL", column.name));
-        } else if !has_type(value, &column.ty) {
-            faults.push(format!("Column '{}' has a value that its type does not allow", column.name));
+            findings.push(format!("Column '{}' is NULL", column.name));
+        } else if !is_valid_for_type(value, &column.ty) {
+            findings.push(format!("Column '{}' has a value that its type does not allow", column.name));
         }
     }
     if table
         .primary()
-        .is_some_and(|primary| table.is_current(primary) && row_key(table, primary, row) != *key)
+        .is_some_and(|primary| table.has_current_sort_order(primary) && row_key(table, primary, row) != *key)
     {
-        faults.push("Not stored under its primary key".to_owned());
+        findings.push("Not stored under its primary key".to_owned());
     }
-    faults
+    findings
 }
 
-/// Looks up the row's entries in an index, and counts those that are right in `entries`.
-fn index_fault(
+/// Looks up the row's entries in an index and adds the number of correct ones to `entries`.
+fn check_index_entries(
     txn: &mut dyn StoreTxn,
     table: &TableDef,
     index: &IndexDef,
@@ -210,25 +221,25 @@ fn index_fault(
     Ok(fault)
 }
 
-/// The table that a foreign key refers to.
-struct Parent {
+/// A foreign key, resolved to its parent table and index.
+struct ResolvedForeignKey {
     constraint: String,
-    /// The child's columns.
+    /// The referencing columns of the child table.
     columns: Vec<usize>,
     table: TableDef,
     index: IndexDef,
 }
 
-impl Parent {
-    fn is_missing(&self, txn: &mut dyn StoreTxn, row: &[Value]) -> SqlResult<bool> {
+impl ResolvedForeignKey {
+    fn is_parent_missing(&self, txn: &mut dyn StoreTxn, row: &[Value]) -> SqlResult<bool> {
         let values: Vec<Value> = self.columns.iter().map(|column| row[*column].clone()).collect();
         Ok(!values.iter().any(Value::is_null)
             && !has_parent(txn, &self.table, &self.index, &values, ReadMode::Snapshot)?)
     }
 }
 
-/// Parents that do not exist, or have no usable index, are left out.
-fn parents_of(txn: &mut dyn StoreTxn, child: &TableDef) -> SqlResult<Vec<Parent>> {
+/// Resolves a table's foreign keys, skipping those whose parent does not exist or has no usable index.
+fn resolve_foreign_keys(txn: &mut dyn StoreTxn, child: &TableDef) -> SqlResult<Vec<ResolvedForeignKey>> {
     let mut parents = Vec::new();
     for key in &child.foreign_keys {
         let Some(row) = txn.get(&table_key(&key.parent_database, &key.parent_table), ReadMode::Snapshot)?
@@ -236,12 +247,12 @@ fn parents_of(txn: &mut dyn StoreTxn, child: &TableDef) -> SqlResult<Vec<Parent>
             continue;
         };
         let table: TableDef = decode(&row)?;
-        let index =
-            index_of(&table, &places(&table, &key.parent_columns)).filter(|index| table.is_current(index));
+        let index = find_supporting_index(&table, &column_ordinals(&table, &key.parent_columns))
+            .filter(|index| table.has_current_sort_order(index));
         if let Some(index) = index.cloned() {
-            parents.push(Parent {
+            parents.push(ResolvedForeignKey {
                 constraint: key.name.clone(),
-                columns: places(child, &key.columns),
+                columns: column_ordinals(child, &key.columns),
                 table,
                 index,
             });
@@ -250,21 +261,22 @@ fn parents_of(txn: &mut dyn StoreTxn, child: &TableDef) -> SqlResult<Vec<Parent>
     Ok(parents)
 }
 
-/// The row's primary key, or its first columns, short enough for a message.
-fn identify(table: &TableDef, row: &[Value]) -> String {
+/// Formats the row's primary key, or its first columns, for a message.
+fn describe_row(table: &TableDef, row: &[Value]) -> String {
     const COLUMNS_MAX: usize = 4;
     const CHARACTERS_MAX: usize = 40;
     let columns = table.primary().map_or_else(|| (0..row.len()).collect(), |primary| primary.columns.clone());
-    let shown = |place: &usize| {
+    let shown = |position: &usize| {
         let value: String =
-            row[*place].display().as_deref().unwrap_or("NULL").chars().take(CHARACTERS_MAX).collect();
-        format!("{} = {value}", table.columns[*place].name)
+            row[*position].display().as_deref().unwrap_or("NULL").chars().take(CHARACTERS_MAX).collect();
+        format!("{} = {value}", table.columns[*position].name)
     };
     columns.iter().take(COLUMNS_MAX).map(shown).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether a column of this type can have stored the value. When in doubt it can: ALTER TABLE … FORCE converts the others.
-pub(super) fn has_type(value: &Value, ty: &ColumnType) -> bool {
+/// Returns whether a column of type `ty` can hold the value. Doubtful cases return true, because ALTER TABLE
+/// ... FORCE converts every value for which this is false.
+pub(super) fn is_valid_for_type(value: &Value, ty: &ColumnType) -> bool {
     match (ty, value) {
         (_, Value::Null) => true,
         (ColumnType::Int { kind, unsigned, .. }, _) => {
@@ -272,7 +284,7 @@ pub(super) fn has_type(value: &Value, ty: &ColumnType) -> bool {
             let number = match value {
                 Value::Int(number) => Some(i128::from(*number)),
                 Value::UInt(number) => Some(i128::from(*number)),
-                Value::Text(digits) if ty.is_wide() => {
+                Value::Text(digits) if ty.can_exceed_i64() => {
                     digits.parse().ok().filter(|number| *number > i128::from(i64::MAX))
                 }
                 _ => None,
@@ -286,18 +298,18 @@ pub(super) fn has_type(value: &Value, ty: &ColumnType) -> bool {
             bytes.len() <= *length as usize
         }
         (ColumnType::Enum { labels, .. }, Value::Text(text)) => {
-            labels.contains(text) || text == no_member(labels)
+            labels.contains(text) || text == invalid_enum_value(labels)
         }
         (ColumnType::Decimal { precision, scale, .. }, Value::Text(text)) => {
-            let whole = text.split('.').next().unwrap_or_default().trim_start_matches(['-', '0']);
-            whole.bytes().all(|digit| digit.is_ascii_digit())
-                && whole.len() <= usize::from(precision.saturating_sub(*scale))
+            let integer_part = text.split('.').next().unwrap_or_default().trim_start_matches(['-', '0']);
+            integer_part.bytes().all(|digit| digit.is_ascii_digit())
+                && integer_part.len() <= usize::from(precision.saturating_sub(*scale))
         }
-        _ => match ty.storage() {
-            Storage::Integer => ty.is_wide() || matches!(value, Value::Int(_) | Value::UInt(_)),
-            Storage::Real => matches!(value, Value::Double(_)),
-            Storage::Decimal | Storage::Text => matches!(value, Value::Text(_)),
-            Storage::Blob => matches!(value, Value::Bytes(_)),
+        _ => match ty.storage_class() {
+            StorageClass::Integer => ty.can_exceed_i64() || matches!(value, Value::Int(_) | Value::UInt(_)),
+            StorageClass::Real => matches!(value, Value::Double(_)),
+            StorageClass::Decimal | StorageClass::Text => matches!(value, Value::Text(_)),
+            StorageClass::Blob => matches!(value, Value::Bytes(_)),
         },
     }
 }

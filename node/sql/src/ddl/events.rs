@@ -1,67 +1,68 @@
-//! CREATE, ALTER and DROP of events.
+//! CREATE EVENT, ALTER EVENT and DROP EVENT.
 
 use node_sql_catalog::catalog_rows::{database_key, decode, encode, event_key};
+use node_sql_catalog::event_schedule::{EventDef, EventStatus, Schedule};
 use node_sql_catalog::plan::{EventSpec, TableName};
-use node_sql_catalog::schedule::{Schedule, Scheduled, Status};
-use node_sql_catalog::store::ReadMode;
+use node_sql_catalog::row_store::ReadMode;
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Definer;
-use crate::events::run_key;
+use super::DdlExecutor;
+use crate::events::last_run_key;
 
-fn exists(name: &TableName) -> SqlError {
+fn event_exists_error(name: &TableName) -> SqlError {
     SqlError::new(1537, format!("Event '{}' already exists", name.table))
 }
 
-impl Definer<'_> {
+impl DdlExecutor<'_> {
     pub(super) fn create_event(&mut self, spec: &EventSpec, if_not_exists: bool) -> SqlResult<()> {
         let EventSpec { name, schedule: Some(schedule), body: Some(body), .. } = spec else {
-            return Err(SqlError::internal("an event without a time or a body"));
+            return Err(SqlError::internal("CREATE EVENT has no schedule or no body"));
         };
-        let mut event = Scheduled {
+        let mut event = EventDef {
             database: name.database.clone(),
             name: name.table.clone(),
             definer: spec.definer.clone(),
             body: body.clone(),
             sql_mode: spec.sql_mode.clone(),
-            made_with: spec.made_with.clone(),
+            creation_context: spec.creation_context.clone(),
             zone: spec.zone.clone(),
             schedule: schedule.clone(),
             preserve: spec.preserve.unwrap_or(false),
-            status: spec.status.unwrap_or(Status::Enabled),
+            status: spec.status.unwrap_or(EventStatus::Enabled),
             comment: spec.comment.clone().unwrap_or_default(),
             created: self.now_micros,
             altered: self.now_micros,
         };
-        let dropped = self.settle_past(&mut event);
-        let taken = self.transaction(|definer, txn| {
+        let dropped = self.expire_past_event(&mut event);
+        let already_exists = self.transaction(|executor, txn| {
             if txn.get(&database_key(&event.database), ReadMode::Share)?.is_none() {
                 return Err(SqlError::unknown_database(&event.database));
             }
             let key = event_key(&event.database, &event.name);
-            if txn.lock(&key, definer.wait)?.is_some() {
+            if txn.lock(&key, executor.wait)?.is_some() {
                 return Ok(true);
             }
             if !dropped {
                 txn.put(key, encode(1, &event)?)?;
-                txn.delete(run_key(&event.database, &event.name))?;
+                txn.delete(last_run_key(&event.database, &event.name))?;
             }
             Ok(false)
         })?;
-        if taken { self.pass_over(exists(name), if_not_exists) } else { Ok(()) }
+        if already_exists { self.fail_or_note(event_exists_error(name), if_not_exists) } else { Ok(()) }
     }
 
-    /// What is to run once, and in the past, never does. Whether it is not kept either.
-    fn settle_past(&mut self, event: &mut Scheduled) -> bool {
+    /// Handles an event whose schedule lies in the past: disables it if it is preserved, and otherwise
+    /// returns true to drop it.
+    fn expire_past_event(&mut self, event: &mut EventDef) -> bool {
         let past = match event.schedule {
             Schedule::Once(at) => at < self.now_micros.div_euclid(1_000_000),
-            Schedule::Every { .. } => event.is_over(self.now_micros.div_euclid(1_000_000)),
+            Schedule::Every { .. } => event.is_finished(self.now_micros.div_euclid(1_000_000)),
         };
-        if !past || event.status != Status::Enabled {
+        if !past || event.status != EventStatus::Enabled {
             return false;
         }
         if event.preserve {
-            event.status = Status::Disabled;
+            event.status = EventStatus::Disabled;
             self.notes
                 .push(SqlError::new(1544, "Event execution time is in the past. Event has been disabled"));
             return false;
@@ -74,14 +75,14 @@ impl Definer<'_> {
     pub(super) fn alter_event(&mut self, spec: &EventSpec) -> SqlResult<()> {
         let (name, to) = (&spec.name, spec.rename.as_ref().unwrap_or(&spec.name));
         let key = event_key(&name.database, &name.table);
-        let row = self.transaction(|_, txn| Ok(txn.get(&key, ReadMode::Present)?))?;
-        let before: Scheduled = decode(&row.ok_or_else(|| SqlError::unknown_event(&name.table))?)?;
-        let mut event = Scheduled {
+        let row = self.transaction(|_, txn| Ok(txn.get(&key, ReadMode::Latest)?))?;
+        let before: EventDef = decode(&row.ok_or_else(|| SqlError::unknown_event(&name.table))?)?;
+        let mut event = EventDef {
             database: to.database.clone(),
             name: to.table.clone(),
             definer: spec.definer.clone(),
             sql_mode: spec.sql_mode.clone(),
-            made_with: spec.made_with.clone(),
+            creation_context: spec.creation_context.clone(),
             altered: self.now_micros,
             ..before.clone()
         };
@@ -92,44 +93,44 @@ impl Definer<'_> {
         event.status = spec.status.unwrap_or(event.status);
         event.comment = spec.comment.clone().unwrap_or(event.comment);
         event.body = spec.body.clone().unwrap_or(event.body);
-        let said = self.notes.len();
-        let past = self.settle_past(&mut event);
+        let note_count = self.notes.len();
+        let past = self.expire_past_event(&mut event);
         if spec.schedule.is_none() {
-            self.notes.truncate(said);
+            self.notes.truncate(note_count);
         }
         if past {
             let text = "Event execution time is in the past and ON COMPLETION NOT PRESERVE is set. The event was not changed. Specify a time in the future.";
             return Err(SqlError::new(1589, text));
         }
-        self.transaction(|definer, txn| {
-            let row = txn.lock(&key, definer.wait)?.ok_or_else(|| SqlError::unknown_event(&name.table))?;
-            if decode::<Scheduled>(&row)? != before {
+        self.transaction(|executor, txn| {
+            let row = txn.lock(&key, executor.wait)?.ok_or_else(|| SqlError::unknown_event(&name.table))?;
+            if decode::<EventDef>(&row)? != before {
                 return Err(SqlError::lock_timeout());
             }
             let new = event_key(&to.database, &to.table);
-            if new != key && txn.lock(&new, definer.wait)?.is_some() {
-                return Err(exists(to));
+            if new != key && txn.lock(&new, executor.wait)?.is_some() {
+                return Err(event_exists_error(to));
             }
             txn.delete(key.clone())?;
-            txn.delete(run_key(&name.database, &name.table))?;
+            txn.delete(last_run_key(&name.database, &name.table))?;
             Ok(txn.put(new, encode(1, &event)?)?)
         })
     }
 
     pub(super) fn drop_event(&mut self, name: &TableName, if_exists: bool) -> SqlResult<()> {
-        let dropped = self.transaction(|definer, txn| {
+        let dropped = self.transaction(|executor, txn| {
             let key = event_key(&name.database, &name.table);
-            let there = txn.lock(&key, definer.wait)?.is_some();
-            if there {
+            let exists = txn.lock(&key, executor.wait)?.is_some();
+            if exists {
                 txn.delete(key)?;
-                txn.delete(run_key(&name.database, &name.table))?;
+                txn.delete(last_run_key(&name.database, &name.table))?;
             }
-            Ok(there)
+            Ok(exists)
         })?;
         match (dropped, if_exists) {
             (true, _) => Ok(()),
             (false, false) => Err(SqlError::unknown_event(&name.table)),
-            (false, true) => self.pass_over(SqlError::does_not_exist("Event", &name.table), true),
+            (false, true) => self.fail_or_note(SqlError::does_not_exist("Event", &name.table), true),
         }
     }
 }

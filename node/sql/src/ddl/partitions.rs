@@ -1,58 +1,60 @@
-//! Partitions: what a rule may be, and its changes by ALTER TABLE.
+//! Validation of partition definitions, and the partition clauses of ALTER TABLE.
 
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{ColumnDef, TableDef, TableState};
-use node_sql_catalog::convert::Conversion;
+use node_sql_catalog::convert::ColumnConverter;
 use node_sql_catalog::encoding::{decode_row, push_key};
-use node_sql_catalog::partitions::{By, MAXVALUE, PARTITIONS_MAX, Partition, Partitioning, Rule, Values};
-use node_sql_catalog::plan::{Access, PartitionChange, TableName};
-use node_sql_catalog::store::{Key, ReadMode};
+use node_sql_catalog::partitions::{
+    MAX_PARTITIONS, MAXVALUE, Partition, PartitionMethod, PartitionRule, PartitionValues, Partitioning,
+};
+use node_sql_catalog::plan::{PartitionChange, TableAccess, TableName};
+use node_sql_catalog::row_store::{Key, ReadMode};
 use node_sql_frontend::{
-    PartitionExpression, numbered_partitions, partition_expression, subpartition, translate_on_row,
-    translate_where,
+    PartitionExpression, analyze_partition_expression, assign_subpartitions, numbered_partitions,
+    translate_filtered_scan, translate_row_expression,
 };
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::text;
-use node_sql_types::temporal::ZeroDates;
-use node_sql_types::types::{ColumnType, Storage, Value};
-use node_sql_types::zone::Zone;
+use node_sql_types::literals::quote_string;
+use node_sql_types::temporal::AllowedZeroDates;
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{Definer, write_table};
+use super::{DdlExecutor, write_table};
+use crate::auto_increment::{largest_used, record_used};
 use crate::connection::{BindValues, with_translation};
-use crate::numbers::{keep, largest};
 use crate::rows::delete_row;
 
-/// 1505: there is nothing to manage.
+/// Returns error 1505: the table is not partitioned.
 fn not_partitioned() -> SqlError {
     SqlError::new(1505, "Partition management on a not partitioned table is not possible")
 }
 
-fn only_on(what: &str, kinds: &str) -> SqlError {
+fn wrong_partition_type_error(what: &str, kinds: &str) -> SqlError {
     SqlError::new(
         if kinds == "RANGE/LIST" { 1512 } else { 1509 },
         format!("{what} PARTITION can only be used on {kinds} partitions"),
     )
 }
 
-/// Whether rows that are there may have no partition then.
-pub(super) fn moves_rows(change: &PartitionChange) -> bool {
-    matches!(change, PartitionChange::By(_) | PartitionChange::Reorganize(..))
+/// Returns whether existing rows might have no partition after the change.
+pub(super) fn needs_row_validation(change: &PartitionChange) -> bool {
+    matches!(change, PartitionChange::Repartition(_) | PartitionChange::Reorganize(..))
 }
 
-/// The places of partitions.
-fn places(all: &Partitioning, names: &[String], what: &str) -> SqlResult<Vec<usize>> {
+/// Returns the sorted positions of the named partitions.
+fn partition_positions(all: &Partitioning, names: &[String], what: &str) -> SqlResult<Vec<usize>> {
     let missing = || SqlError::new(1507, format!("Error in list of partitions to {what}"));
-    let place = |name: &String| all.partitions.iter().position(|one| one.name.eq_ignore_ascii_case(name));
-    let mut found = names.iter().map(place).collect::<Option<Vec<usize>>>().ok_or_else(missing)?;
+    let position = |name: &String| all.partitions.iter().position(|one| one.name.eq_ignore_ascii_case(name));
+    let mut found = names.iter().map(position).collect::<Option<Vec<usize>>>().ok_or_else(missing)?;
     found.sort_unstable();
     found.dedup();
     if found.len() == names.len() { Ok(found) } else { Err(missing()) }
 }
 
-impl Definer<'_> {
-    /// Gives the values of partitions the form in which they are kept, and refuses what MySQL does.
-    pub(super) fn settle_partitions(&self, table: &mut TableDef) -> SqlResult<()> {
+impl DdlExecutor<'_> {
+    /// Validates a table's partitioning as MySQL does, and normalizes the partition values for storage.
+    pub(super) fn normalize_partitions(&self, table: &mut TableDef) -> SqlResult<()> {
         let Some(mut all) = table.partitioning.clone() else { return Ok(()) };
         if table.temporary.is_some() {
             return Err(SqlError::new(1562, "Cannot create temporary table with partitions"));
@@ -61,36 +63,37 @@ impl Definer<'_> {
             let text = "Foreign keys are not yet supported in conjunction with partitioning";
             return Err(SqlError::new(1506, text));
         }
-        let mut columns = self.columns_of(&all.rule, table)?;
-        let types = compared(&all.rule, table);
-        if let Some(within) = &all.within {
-            columns.extend(self.columns_of(within, table)?);
+        let mut columns = self.validate_partition_columns(&all.rule, table)?;
+        let types = comparison_columns(&all.rule, table);
+        if let Some(within) = &all.subpartition_rule {
+            columns.extend(self.validate_partition_columns(within, table)?);
         }
-        refuse_keys_without(table, &columns)?;
-        let count: usize = all.partitions.iter().map(|partition| partition.within.len().max(1)).sum();
-        if count > PARTITIONS_MAX {
+        check_unique_keys_cover(table, &columns)?;
+        let count: usize = all.partitions.iter().map(|partition| partition.subpartitions.len().max(1)).sum();
+        if count > MAX_PARTITIONS {
             let text = "Too many partitions (including subpartitions) were defined";
             return Err(SqlError::new(1499, text));
         }
         let mut names: Vec<String> = Vec::new();
-        for name in all.partitions.iter().flat_map(|one| std::iter::once(&one.name).chain(&one.within)) {
+        for name in all.partitions.iter().flat_map(|one| std::iter::once(&one.name).chain(&one.subpartitions))
+        {
             if names.contains(&name.to_lowercase()) {
                 return Err(SqlError::new(1517, format!("Duplicate partition name {name}")));
             }
             names.push(name.to_lowercase());
         }
-        let kind = all.rule.by;
+        let kind = all.rule.method;
         let last = all.partitions.len() - 1;
         let mut before: Vec<Vec<u8>> = Vec::new();
-        for (place, partition) in all.partitions.iter_mut().enumerate() {
+        for (position, partition) in all.partitions.iter_mut().enumerate() {
             match (&mut partition.values, kind) {
-                (Values::Any, By::Hash | By::Key) => {}
-                (Values::Below(limit), By::Range) => {
-                    if limit[0] == MAXVALUE && place != last {
+                (PartitionValues::Any, PartitionMethod::Hash | PartitionMethod::Key) => {}
+                (PartitionValues::LessThan(limit), PartitionMethod::Range) => {
+                    if limit[0] == MAXVALUE && position != last {
                         let text = "MAXVALUE can only be used in last partition definition";
                         return Err(SqlError::new(1481, text));
                     }
-                    let key = self.settle_values(limit, &types, &partition.name)?;
+                    let key = self.normalize_partition_values(limit, &types, &partition.name)?;
                     if limit.iter().any(|value| value == "NULL") {
                         let text = "Not allowed to use NULL value in VALUES LESS THAN";
                         return Err(SqlError::new(1566, text));
@@ -101,9 +104,9 @@ impl Definer<'_> {
                     }
                     before.push(key);
                 }
-                (Values::In(lists), By::List) => {
+                (PartitionValues::In(lists), PartitionMethod::List) => {
                     for list in &mut *lists {
-                        let key = self.settle_values(list, &types, &partition.name)?;
+                        let key = self.normalize_partition_values(list, &types, &partition.name)?;
                         if before.contains(&key) {
                             let text = "Multiple definition of same constant in list partitioning";
                             return Err(SqlError::new(1495, text));
@@ -111,32 +114,32 @@ impl Definer<'_> {
                         before.push(key);
                     }
                     if all.rule.expression.is_some() {
-                        // MySQL shows it first.
+                        // MySQL lists NULL first.
                         lists.sort_by_key(|list| list[0] != "NULL");
                     }
                 }
-                (values, kind) => return Err(wrong_values(values, kind)),
+                (values, kind) => return Err(wrong_values_error(values, kind)),
             }
         }
         table.partitioning = Some(all);
         Ok(())
     }
 
-    /// The columns that tell rows apart, which must be there and of the right types.
-    fn columns_of(&self, rule: &Rule, table: &TableDef) -> SqlResult<Vec<String>> {
+    /// Returns the partitioning columns, checking that they exist and have allowed types.
+    fn validate_partition_columns(&self, rule: &PartitionRule, table: &TableDef) -> SqlResult<Vec<String>> {
         let not_allowed = |name: &str| {
             let text = format!("Field '{name}' is of a not allowed type for this type of partitioning");
             SqlError::new(1659, text)
         };
         let Some(expression) = &rule.expression else {
-            let columns = rule.names(table);
+            let columns = rule.column_names(table);
             for name in &columns {
-                let Some(place) = table.column(name) else { return Err(no_such_field()) };
-                match &table.columns[place].ty {
-                    ty if rule.by == By::Key && ty.is_large() => {
+                let Some(position) = table.column(name) else { return Err(no_such_field()) };
+                match &table.columns[position].ty {
+                    ty if rule.method == PartitionMethod::Key && ty.is_lob() => {
                         return Err(SqlError::new(1502, "A BLOB field is not allowed in partition function"));
                     }
-                    _ if rule.by == By::Key => {}
+                    _ if rule.method == PartitionMethod::Key => {}
                     ColumnType::Int { .. }
                     | ColumnType::Date
                     | ColumnType::DateTime(_)
@@ -149,9 +152,9 @@ impl Definer<'_> {
             }
             return if columns.is_empty() { Err(no_such_field()) } else { Ok(columns) };
         };
-        let PartitionExpression { is_column, columns } = partition_expression(expression)?;
+        let PartitionExpression { is_column, columns } = analyze_partition_expression(expression)?;
         let (columns, in_seconds): (Vec<String>, Vec<bool>) = columns.into_iter().unzip();
-        let found = |name: &String| table.column(name).map(|place| &table.columns[place]);
+        let found = |name: &String| table.column(name).map(|position| &table.columns[position]);
         let types: Option<Vec<&ColumnDef>> = columns.iter().map(found).collect();
         let Some(types) = types else {
             let missing = columns.iter().find(|name| table.column(name).is_none());
@@ -167,17 +170,17 @@ impl Definer<'_> {
         }
         let shared = Arc::new(TableDef { partitioning: None, ..table.clone() });
         let query = with_translation(&self.engine.context, self.catalog, |ctx| {
-            translate_on_row(expression, &shared, ctx)
+            translate_row_expression(expression, &shared, ctx)
         })?;
         match &types[..] {
-            _ if query.columns[0].ty.storage() == Storage::Integer => Ok(columns),
+            _ if query.columns[0].ty.storage_class() == StorageClass::Integer => Ok(columns),
             [column] if is_column => Err(not_allowed(&column.name)),
             _ => Err(SqlError::new(1491, "The PARTITION function returns the wrong type")),
         }
     }
 
-    /// Evaluates the values of a partition, and gives a key that sorts as they do.
-    fn settle_values(
+    /// Evaluates and normalizes a partition's values, and returns a key with the same sort order.
+    fn normalize_partition_values(
         &self,
         values: &mut [String],
         types: &[ColumnDef],
@@ -192,17 +195,17 @@ impl Definer<'_> {
                 key.push(u8::MAX);
                 continue;
             }
-            let evaluated = self.engine.evaluate(value, self.catalog)?;
+            let evaluated = self.engine.evaluate_default(value, self.catalog)?;
             if column.name.is_empty() && !matches!(evaluated, Value::Int(_) | Value::UInt(_) | Value::Null) {
                 let text = format!("VALUES value for partition '{partition}' must have type INT");
                 return Err(SqlError::new(1697, text));
             }
             let wrong = |_| SqlError::new(1654, "Partition column values of incorrect type");
-            let mut conversion = Conversion {
+            let mut conversion = ColumnConverter {
                 strict: true,
                 row: 1,
-                zone: Zone::UTC,
-                zeros: ZeroDates::ALL,
+                zone: SqlTimeZone::UTC,
+                zero_dates: AllowedZeroDates::ALL,
                 warn: &mut |_, _| {},
             };
             let fitting = match evaluated {
@@ -211,74 +214,85 @@ impl Definer<'_> {
             };
             push_key(&fitting, &column.ty, None, &mut key);
             *value = match &fitting {
-                Value::Text(written) => text(written),
-                Value::Bytes(bytes) => text(&String::from_utf8_lossy(bytes)),
+                Value::Text(written) => quote_string(written),
+                Value::Bytes(bytes) => quote_string(&String::from_utf8_lossy(bytes)),
                 other => other.display().unwrap_or_else(|| "NULL".to_owned()),
             };
         }
         Ok(key)
     }
 
-    /// The partitions after what ALTER TABLE says of them, but for what deletes rows: see [`Definer::empty_partitions`].
-    pub(super) fn repartitioned(
+    /// Returns the partitioning after an ALTER TABLE clause. Clauses that delete rows are handled by
+    /// [`DdlExecutor::drop_or_truncate_partitions`].
+    pub(super) fn apply_partition_change(
         &self,
         table: &TableDef,
         change: &PartitionChange,
     ) -> SqlResult<Option<Partitioning>> {
-        if let PartitionChange::By(new) = change {
+        if let PartitionChange::Repartition(new) = change {
             return Ok(Some((**new).clone()));
         }
         let mut new = table.partitioning.clone().ok_or_else(not_partitioned)?;
-        let counted = matches!(new.rule.by, By::Hash | By::Key);
+        let counted = matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key);
         match change {
             PartitionChange::Remove => return Ok(None),
-            PartitionChange::By(_)
+            PartitionChange::Repartition(_)
             | PartitionChange::Rebuild
             | PartitionChange::Drop(_)
             | PartitionChange::Truncate(_) => return Ok(Some(new)),
             PartitionChange::Add(more) => {
                 new.partitions.extend(more.iter().cloned());
-                new.named = true;
+                new.explicit_names = true;
             }
-            PartitionChange::AddSome(_) if !counted => {
-                let text = format!("For {} partitions each partition must be defined", new.rule.by.name());
+            PartitionChange::AddCount(_) if !counted => {
+                let text =
+                    format!("For {} partitions each partition must be defined", new.rule.method.name());
                 return Err(SqlError::new(1492, text));
             }
-            PartitionChange::AddSome(count) => {
+            PartitionChange::AddCount(count) => {
                 new.partitions.extend(numbered_partitions(new.partitions.len(), *count));
             }
-            PartitionChange::Coalesce(_) if !counted => return Err(only_on("COALESCE", "HASH/KEY")),
+            PartitionChange::Coalesce(_) if !counted => {
+                return Err(wrong_partition_type_error("COALESCE", "HASH/KEY"));
+            }
             PartitionChange::Coalesce(0) => {
                 return Err(SqlError::new(1515, "At least one partition must be coalesced"));
             }
-            PartitionChange::Coalesce(count) if *count >= new.partitions.len() => return Err(all_removed()),
+            PartitionChange::Coalesce(count) if *count >= new.partitions.len() => {
+                return Err(all_partitions_removed_error());
+            }
             PartitionChange::Coalesce(count) => new.partitions.truncate(new.partitions.len() - count),
             PartitionChange::Reorganize(names, into) => {
                 self.reorganize(table, &mut new, names, into)?;
                 return Ok(Some(new));
             }
         }
-        let count = new.partitions[0].within.len();
-        if new.within.is_some() {
-            subpartition(&mut new.partitions, count)?;
+        let count = new.partitions[0].subpartitions.len();
+        if new.subpartition_rule.is_some() {
+            assign_subpartitions(&mut new.partitions, count)?;
         }
         Ok(Some(new))
     }
 
-    /// DROP PARTITION and TRUNCATE PARTITION; nothing else.
-    pub(super) fn empty_partitions(&mut self, name: &TableName, change: &PartitionChange) -> SqlResult<()> {
-        let now = |definer: &mut Self| definer.table_now(name)?.partitioning.ok_or_else(not_partitioned);
+    /// Executes DROP PARTITION and TRUNCATE PARTITION. Other changes are ignored.
+    pub(super) fn drop_or_truncate_partitions(
+        &mut self,
+        name: &TableName,
+        change: &PartitionChange,
+    ) -> SqlResult<()> {
+        let now =
+            |executor: &mut Self| executor.read_definition(name)?.partitioning.ok_or_else(not_partitioned);
         match change {
             PartitionChange::Drop(names) => {
                 let mut new = now(self)?;
-                if matches!(new.rule.by, By::Hash | By::Key) {
-                    return Err(only_on("DROP", "RANGE/LIST"));
+                if matches!(new.rule.method, PartitionMethod::Hash | PartitionMethod::Key) {
+                    return Err(wrong_partition_type_error("DROP", "RANGE/LIST"));
                 }
-                let gone = places(&new, names, "DROP")?;
-                if gone.len() == new.partitions.len() {
-                    return Err(all_removed());
+                let dropped = partition_positions(&new, names, "DROP")?;
+                if dropped.len() == new.partitions.len() {
+                    return Err(all_partitions_removed_error());
                 }
-                gone.iter().rev().for_each(|place| _ = new.partitions.remove(*place));
+                dropped.iter().rev().for_each(|position| _ = new.partitions.remove(*position));
                 self.delete_partitions(name, names, Some(new))
             }
             PartitionChange::Truncate(names) if names.is_empty() => {
@@ -297,13 +311,14 @@ impl Definer<'_> {
         names: &[String],
         into: &[Partition],
     ) -> SqlResult<()> {
-        let from = places(all, names, "REORGANIZE")?;
+        let from = partition_positions(all, names, "REORGANIZE")?;
         let (first, end) = (from[0], from[0] + from.len());
         if from.last() != Some(&(end - 1)) {
             let text = "When reorganizing a set of partitions they must be in consecutive order";
             return Err(SqlError::new(1519, text));
         }
-        if matches!(all.rule.by, By::Hash | By::Key) && into.len() != from.len() {
+        if matches!(all.rule.method, PartitionMethod::Hash | PartitionMethod::Key) && into.len() != from.len()
+        {
             let text =
                 "REORGANIZE PARTITION can only be used to reorganize partitions not to change their numbers";
             return Err(SqlError::new(1510, text));
@@ -311,12 +326,12 @@ impl Definer<'_> {
         let last = all.partitions.len() == end;
         let limit = all.partitions[end - 1].values.clone();
         all.partitions.splice(first..end, into.iter().cloned());
-        if let (Values::Below(mut limit), Some(Values::Below(mut now))) =
+        if let (PartitionValues::LessThan(mut limit), Some(PartitionValues::LessThan(mut now))) =
             (limit, into.last().map(|last| last.values.clone()))
         {
-            let types = compared(&all.rule, table);
-            let limit = self.settle_values(&mut limit, &types, "")?;
-            let now = self.settle_values(&mut now, &types, "")?;
+            let types = comparison_columns(&all.rule, table);
+            let limit = self.normalize_partition_values(&mut limit, &types, "")?;
+            let now = self.normalize_partition_values(&mut now, &types, "")?;
             if now < limit || now > limit && !last {
                 let text = "Reorganize of range partitions cannot change total ranges except for last partition where it can extend the range";
                 return Err(SqlError::new(1520, text));
@@ -325,73 +340,79 @@ impl Definer<'_> {
         Ok(())
     }
 
-    /// 1526 if a row would have no partition.
-    pub(super) fn refuse_misfits(&self, new: &TableDef) -> SqlResult<()> {
+    /// Fails with 1526 if an existing row would have no partition.
+    pub(super) fn check_rows_have_partitions(&self, new: &TableDef) -> SqlResult<()> {
         let Some(rule) = &new.partitioning else { return Ok(()) };
-        let Some(fits) = rule.condition_of_all(new) else { return Ok(()) };
+        let Some(fits) = rule.any_partition_predicate(new) else { return Ok(()) };
         let mut misfit = None;
         let condition = format!("({fits}) IS NOT TRUE");
-        self.each_where(&Arc::new(new.clone()), &condition, &rule.value(), &mut |row| {
-            misfit.get_or_insert_with(|| row[1].display().unwrap_or_else(|| "NULL".to_owned()));
-            Ok(())
-        })?;
+        self.for_each_matching_row(
+            &Arc::new(new.clone()),
+            &condition,
+            &rule.error_value_sql(),
+            &mut |row| {
+                misfit.get_or_insert_with(|| row[1].display().unwrap_or_else(|| "NULL".to_owned()));
+                Ok(())
+            },
+        )?;
         misfit.map_or(Ok(()), |value| Err(SqlError::no_partition(&value)))
     }
 
-    /// Reads the keys of the rows that fulfil a condition, and a value of each, in a transaction that stays open.
-    fn each_where(
+    /// Calls `on_row` with the key and the `value` expression of each row that matches `condition`, in a
+    /// separate transaction.
+    fn for_each_matching_row(
         &self,
         table: &Arc<TableDef>,
         condition: &str,
         value: &str,
-        each: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<()> {
         let mut txn = self.store.begin(self.options.clone());
         txn.begin_statement()?;
         self.engine.slot.lock().txn = Some(txn);
-        let result = self.read_where(table, condition, value, each);
+        let result = self.query_matching_rows(table, condition, value, on_row);
         self.engine.slot.lock().txn = None;
         result
     }
 
-    fn read_where(
+    fn query_matching_rows(
         &self,
         table: &Arc<TableDef>,
         condition: &str,
         value: &str,
-        each: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<()> {
         let query = with_translation(&self.engine.context, self.catalog, |ctx| {
-            translate_where(table, Access::Snapshot, condition, value, ctx)
+            translate_filtered_scan(table, TableAccess::Snapshot, condition, value, ctx)
         })?;
-        self.engine.query(&query, BindValues::default(), false, each)?;
+        self.engine.query(&query, BindValues::default(), false, on_row)?;
         Ok(())
     }
 
-    /// Deletes the rows of partitions, and gives the table its new rule, in one transaction.
+    /// Deletes the rows of the named partitions and stores the new partitioning, in one transaction.
     fn delete_partitions(
         &mut self,
         name: &TableName,
         names: &[String],
         new: Option<Partitioning>,
     ) -> SqlResult<()> {
-        self.freeze(name)?;
-        let deleted = self.transaction(|definer, txn| {
-            let mut table = definer.lock_table(txn, name)?;
-            definer.end_long_change(txn, &table)?;
+        self.freeze_table(name)?;
+        let deleted = self.transaction(|executor, txn| {
+            let mut table = executor.lock_table(txn, name)?;
+            executor.end_schema_change(txn, &table)?;
             table.state = TableState::Public;
             let old = table.partitioning.clone().ok_or_else(not_partitioned)?;
-            let condition = old.condition_of(&table, names)?;
+            let condition = old.predicate_for_names(&table, names)?;
             let mut keys = Vec::new();
-            definer.each_where(&Arc::new(table.clone()), &condition, "NULL", &mut |row| {
+            executor.for_each_matching_row(&Arc::new(table.clone()), &condition, "NULL", &mut |row| {
                 if let Value::Bytes(key) = &row[0] {
                     keys.push(Key::copy_from_slice(key));
                 }
                 Ok(())
             })?;
             if let Some(column) = table.auto_increment_column() {
-                let last = largest(&table, column, txn, ReadMode::Present)?;
-                keep(txn, table.id, last)?;
+                let last = largest_used(&table, column, txn, ReadMode::Latest)?;
+                record_used(txn, table.id, last)?;
             }
             for key in keys {
                 if let Some(row) = txn.get(&key, ReadMode::Update)? {
@@ -404,12 +425,12 @@ impl Definer<'_> {
             table.version += 1;
             write_table(txn, &table)
         });
-        deleted.inspect_err(|_| self.cancel_long_change(name))
+        deleted.inspect_err(|_| self.cancel_schema_change(name))
     }
 }
 
-/// What the values of partitions are compared with: columns, or one without a name for an expression.
-fn compared(rule: &Rule, table: &TableDef) -> Vec<ColumnDef> {
+/// Returns the columns that partition values are compared with, or one unnamed column for an expression.
+fn comparison_columns(rule: &PartitionRule, table: &TableDef) -> Vec<ColumnDef> {
     match rule.expression {
         Some(_) => vec![ColumnDef::new("", ColumnType::BIGINT)],
         None => {
@@ -418,7 +439,7 @@ fn compared(rule: &Rule, table: &TableDef) -> Vec<ColumnDef> {
     }
 }
 
-fn all_removed() -> SqlError {
+fn all_partitions_removed_error() -> SqlError {
     SqlError::new(1508, "Cannot remove all partitions, use DROP TABLE instead")
 }
 
@@ -426,13 +447,13 @@ fn no_such_field() -> SqlError {
     SqlError::new(1488, "Field in list of fields for partition function not found in table")
 }
 
-/// VALUES of another kind than the rule has.
-fn wrong_values(values: &Values, kind: By) -> SqlError {
+/// Returns the error for a VALUES clause that does not match the partitioning type.
+fn wrong_values_error(values: &PartitionValues, kind: PartitionMethod) -> SqlError {
     let (clause, of) = match values {
-        Values::Below(_) => ("LESS THAN", "RANGE"),
-        Values::In(_) => ("IN", "LIST"),
-        Values::Any => {
-            let clause = if kind == By::Range { "LESS THAN" } else { "IN" };
+        PartitionValues::LessThan(_) => ("LESS THAN", "RANGE"),
+        PartitionValues::In(_) => ("IN", "LIST"),
+        PartitionValues::Any => {
+            let clause = if kind == PartitionMethod::Range { "LESS THAN" } else { "IN" };
             let text = format!(
                 "Syntax error: {} PARTITIONING requires definition of VALUES {clause} for each partition",
                 kind.name()
@@ -443,12 +464,14 @@ fn wrong_values(values: &Values, kind: By) -> SqlError {
     SqlError::new(1480, format!("Only {of} PARTITIONING can use VALUES {clause} in partition definition"))
 }
 
-/// 1503: a row with the same key may be in another partition.
-fn refuse_keys_without(table: &TableDef, columns: &[String]) -> SqlResult<()> {
+/// Fails with 1503 if a unique key lacks a partitioning column, because duplicates could then land in
+/// different partitions.
+fn check_unique_keys_cover(table: &TableDef, columns: &[String]) -> SqlResult<()> {
     for index in table.indexes.iter().filter(|index| index.unique) {
-        let whole = |(place, _): &(usize, &usize)| index.prefixes.get(*place).copied().flatten().is_none();
+        let has_no_prefix =
+            |(position, _): &(usize, &usize)| index.prefixes.get(*position).copied().flatten().is_none();
         let own: Vec<&usize> =
-            index.columns.iter().enumerate().filter(whole).map(|(_, column)| column).collect();
+            index.columns.iter().enumerate().filter(has_no_prefix).map(|(_, column)| column).collect();
         if !columns.iter().all(|name| table.column(name).is_some_and(|column| own.contains(&&column))) {
             let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE INDEX" };
             let text = format!(

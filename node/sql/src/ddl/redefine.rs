@@ -1,66 +1,66 @@
-//! What ALTER TABLE makes of a definition, nothing stored being looked at.
+//! Computes the table definition that results from an ALTER TABLE, without reading any data.
 //!
-//! Names mean what they mean before: columns may take each other's. What is dropped goes first, so a new key may have the
-//! name of an old one, wherever it stands in the statement.
+//! Names refer to the old definition, so columns can swap names. Drops are applied first, so a new key can
+//! reuse the name of a dropped one regardless of their order in the statement.
 
-use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, IndexDef, TableDef};
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef};
 use node_sql_catalog::convert::implicit_default;
 use node_sql_catalog::indexes::{
-    check_index_name, column_place, duplicate_key_name, index_place, make_index, needed_indexes, no_such_key,
-    publish,
+    add_index, build_index_def, check_index_name, column_ordinal, duplicate_key_name, index_position,
+    needed_indexes, no_such_key,
 };
-use node_sql_catalog::plan::{AlterAction, Position};
-use node_sql_frontend::{check_auto_increment, columns_of_expression, name_checks};
+use node_sql_catalog::plan::{AlterAction, ColumnPosition};
+use node_sql_frontend::{check_auto_increment, name_check_constraints, referenced_column_names};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::alter::{check_named, set_columns};
+use super::alter::{find_check_constraint, set_columns};
 
-/// The definition after all of the actions; see [`AlterAction`] for those that are carried out elsewhere.
-pub(super) fn redefined(old: &TableDef, actions: &[&AlterAction]) -> SqlResult<TableDef> {
+/// Returns the definition after all actions. See [`AlterAction`] for those that are handled elsewhere.
+pub(super) fn apply_alter_actions(old: &TableDef, actions: &[&AlterAction]) -> SqlResult<TableDef> {
     let mut table = old.clone();
     for action in actions {
-        drop_parts(old, &mut table, action)?;
+        apply_drop_action(old, &mut table, action)?;
     }
     let mut columns = table.columns.clone();
-    let mut places: Vec<(u32, &Position)> = Vec::new();
+    let mut moves: Vec<(u32, &ColumnPosition)> = Vec::new();
     for action in actions {
         let before = |name: &str| {
-            let id = old.columns[column_place(old, name)?].id;
-            let place = columns.iter().position(|column| column.id == id);
-            place.ok_or_else(|| SqlError::unknown_column(name, &old.name))
+            let id = old.columns[column_ordinal(old, name)?].id;
+            let ordinal = columns.iter().position(|column| column.id == id);
+            ordinal.ok_or_else(|| SqlError::unknown_column(name, &old.name))
         };
         match action {
             AlterAction::ModifyColumn { old_name, column, position } => {
-                let place = before(old_name)?;
-                let is = &columns[place];
-                let keyed = table
-                    .primary()
-                    .is_some_and(|key| key.columns.iter().any(|column| table.columns[*column].id == is.id));
-                columns[place] = ColumnDef {
-                    id: is.id,
-                    added_with: is.added_with.clone(),
+                let ordinal = before(old_name)?;
+                let existing = &columns[ordinal];
+                let keyed = table.primary().is_some_and(|key| {
+                    key.columns.iter().any(|column| table.columns[*column].id == existing.id)
+                });
+                columns[ordinal] = ColumnDef {
+                    id: existing.id,
+                    backfill_value: existing.backfill_value.clone(),
                     nullable: column.nullable && !keyed,
                     ..column.clone()
                 };
-                places.push((columns[place].id, position));
+                moves.push((columns[ordinal].id, position));
             }
             AlterAction::RenameColumn { old_name, new_name } => {
-                let place = before(old_name)?;
-                columns[place].name.clone_from(new_name);
+                let ordinal = before(old_name)?;
+                columns[ordinal].name.clone_from(new_name);
             }
             AlterAction::AddColumn(column, position) => {
                 let column = ColumnDef {
                     id: table.next_column_id,
-                    added_with: value_before(column),
+                    backfill_value: value_for_existing_rows(column),
                     ..column.clone()
                 };
                 table.next_column_id += 1;
-                places.push((column.id, position));
+                moves.push((column.id, position));
                 columns.push(column);
             }
             AlterAction::SetDefault { column, default } => {
-                let place = before(column)?;
-                columns[place].default.clone_from(default);
+                let ordinal = before(column)?;
+                columns[ordinal].default.clone_from(default);
             }
             _ => {}
         }
@@ -69,41 +69,41 @@ pub(super) fn redefined(old: &TableDef, actions: &[&AlterAction]) -> SqlResult<T
         let text = "You can't delete all columns with ALTER TABLE; use DROP TABLE instead";
         return Err(SqlError::new(1090, text));
     }
-    for (id, position) in places {
+    for (id, position) in moves {
         move_column(&mut columns, id, position, &old.name)?;
     }
-    for (place, column) in columns.iter().enumerate() {
-        if columns[..place].iter().any(|other| other.name.eq_ignore_ascii_case(&column.name)) {
+    for (ordinal, column) in columns.iter().enumerate() {
+        if columns[..ordinal].iter().any(|other| other.name.eq_ignore_ascii_case(&column.name)) {
             return Err(SqlError::duplicate_column(&column.name));
         }
     }
     set_columns(&mut table, columns);
-    keep_indexes(old, &mut table, actions);
+    keep_replaced_columns_indexed(old, &mut table, actions);
     rename_indexes(old, &mut table, actions)?;
     let added = actions.iter().filter_map(|action| match action {
         AlterAction::AddIndex(spec) => Some(spec),
         _ => None,
     });
     for spec in needed_indexes(&mut table, added.collect()) {
-        let index = make_index(&table, spec)?;
-        publish(&mut table, index);
+        let index = build_index_def(&table, spec)?;
+        add_index(&mut table, index);
     }
     let checks = table.checks.len();
-    actions.iter().try_for_each(|action| add_parts(&mut table, action))?;
-    name_checks(&mut table, checks)?;
+    actions.iter().try_for_each(|action| apply_option_action(&mut table, action))?;
+    name_check_constraints(&mut table, checks)?;
     check_auto_increment(&table)?;
     Ok(table)
 }
 
-/// Whether a column is dropped and another of its name added.
+/// Returns whether a column is dropped and another is added with the same name.
 pub(super) fn is_replaced(name: &str, actions: &[&AlterAction]) -> bool {
     let dropped = |action: &&AlterAction| matches!(action, AlterAction::DropColumn { name: other } if other.eq_ignore_ascii_case(name));
     let added = |action: &&AlterAction| matches!(action, AlterAction::AddColumn(column, _) if column.name.eq_ignore_ascii_case(name));
     actions.iter().any(dropped) && actions.iter().any(added)
 }
 
-/// Indexes have columns by their names: one that is replaced stays in them.
-fn keep_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) {
+/// Keeps a replaced column in its indexes, because indexes refer to columns by name.
+fn keep_replaced_columns_indexed(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) {
     for (at, index) in old.indexes.iter().enumerate() {
         let replaced = |column: &usize| is_replaced(&old.columns[*column].name, actions);
         let dropped = |action: &&AlterAction| match action {
@@ -118,14 +118,14 @@ fn keep_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) 
         let (mut columns, mut prefixes) = (Vec::new(), Vec::new());
         for (part, column) in index.columns.iter().enumerate() {
             let before = &old.columns[*column];
-            let is_whole = |place: &usize| !table.columns[*place].ty.is_large();
-            if let Some(place) = table.columns.iter().position(|column| column.id == before.id) {
-                columns.push(place);
+            let is_whole = |ordinal: &usize| !table.columns[*ordinal].ty.is_lob();
+            if let Some(ordinal) = table.columns.iter().position(|column| column.id == before.id) {
+                columns.push(ordinal);
                 prefixes.push(index.prefixes.get(part).copied().flatten());
             } else if replaced(column)
-                && let Some(place) = table.column(&before.name).filter(is_whole)
+                && let Some(ordinal) = table.column(&before.name).filter(is_whole)
             {
-                columns.push(place);
+                columns.push(ordinal);
                 prefixes.push(None);
             }
         }
@@ -143,25 +143,30 @@ fn keep_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) 
     }
 }
 
-/// What a column is in rows that are there already.
-fn value_before(column: &ColumnDef) -> Option<String> {
+/// Returns the value that a new column has in existing rows.
+fn value_for_existing_rows(column: &ColumnDef) -> Option<String> {
     match &column.default {
         Some(ColumnDefault::Literal(text)) => Some(text.clone()),
-        // There are no rows, or they are stored anew.
+        // These defaults force a rebuild, so no old row needs a value.
         Some(ColumnDefault::CurrentTimestamp | ColumnDefault::Expression(_)) => None,
         Some(ColumnDefault::Null) | None if column.nullable => None,
         Some(ColumnDefault::Null) | None => implicit_default(&column.ty).display(),
     }
 }
 
-fn move_column(columns: &mut Vec<ColumnDef>, id: u32, position: &Position, table: &str) -> SqlResult<()> {
+fn move_column(
+    columns: &mut Vec<ColumnDef>,
+    id: u32,
+    position: &ColumnPosition,
+    table: &str,
+) -> SqlResult<()> {
     let unknown = |name: &str| SqlError::unknown_column(name, table);
     let from = columns.iter().position(|column| column.id == id).ok_or_else(|| unknown(""))?;
     let column = columns.remove(from);
     let to = match position {
-        Position::Default => from,
-        Position::First => 0,
-        Position::After(name) => {
+        ColumnPosition::Default => from,
+        ColumnPosition::First => 0,
+        ColumnPosition::After(name) => {
             let after = columns.iter().position(|other| other.name.eq_ignore_ascii_case(name));
             after.ok_or_else(|| unknown(name))? + 1
         }
@@ -170,16 +175,16 @@ fn move_column(columns: &mut Vec<ColumnDef>, id: u32, position: &Position, table
     Ok(())
 }
 
-fn drop_parts(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
+fn apply_drop_action(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
     match action {
         AlterAction::DropColumn { name } => {
             let id = old.columns[old.column(name).ok_or_else(|| no_such_key(name))?].id;
             let columns: Vec<ColumnDef> =
                 table.columns.iter().filter(|column| column.id != id).cloned().collect();
             set_columns(table, columns);
-            // A check of this column alone goes with it.
+            // Also drop CHECK constraints that refer only to this column.
             let alone = |text: &str| {
-                let columns = columns_of_expression(text)?;
+                let columns = referenced_column_names(text)?;
                 Ok::<_, SqlError>(
                     !columns.is_empty() && columns.iter().all(|column| column.eq_ignore_ascii_case(name)),
                 )
@@ -192,10 +197,10 @@ fn drop_parts(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> Sql
             }
             table.checks = kept;
         }
-        AlterAction::DropIndex { name, if_exists } => match index_place(table, name) {
-            Some(place) => _ = table.indexes.remove(place),
-            // It may have gone with its columns.
-            None if *if_exists || index_place(old, name).is_some() => {}
+        AlterAction::DropIndex { name, if_exists } => match index_position(table, name) {
+            Some(ordinal) => _ = table.indexes.remove(ordinal),
+            // The index may have been dropped together with its columns.
+            None if *if_exists || index_position(old, name).is_some() => {}
             None => return Err(no_such_key(name)),
         },
         AlterAction::DropForeignKey(name) => {
@@ -211,10 +216,10 @@ fn drop_parts(old: &TableDef, table: &mut TableDef, action: &AlterAction) -> Sql
     Ok(())
 }
 
-/// DROP CONSTRAINT drops whatever has the name.
+/// Drops the CHECK constraint, foreign key or unique index with the given name.
 fn drop_constraint(table: &mut TableDef, name: &str, check: bool) -> SqlResult<()> {
     if check || table.checks.iter().any(|check| check.name.eq_ignore_ascii_case(name)) {
-        check_named(table, name)?;
+        find_check_constraint(table, name)?;
         table.checks.retain(|check| !check.name.eq_ignore_ascii_case(name));
         return Ok(());
     }
@@ -222,8 +227,8 @@ fn drop_constraint(table: &mut TableDef, name: &str, check: bool) -> SqlResult<(
         table.foreign_keys.retain(|key| !key.name.eq_ignore_ascii_case(name));
         return Ok(());
     }
-    match index_place(table, name).filter(|place| table.indexes[*place].unique) {
-        Some(place) => _ = table.indexes.remove(place),
+    match index_position(table, name).filter(|ordinal| table.indexes[*ordinal].unique) {
+        Some(ordinal) => _ = table.indexes.remove(ordinal),
         None => return Err(SqlError::new(3940, format!("Constraint '{name}' does not exist."))),
     }
     Ok(())
@@ -233,40 +238,42 @@ fn missing_key(table: &TableDef, name: &str) -> SqlError {
     SqlError::no_such_index(name, &table.name)
 }
 
-/// Indexes may take each other's names.
+/// Applies the RENAME INDEX actions, which may swap names.
 fn rename_indexes(old: &TableDef, table: &mut TableDef, actions: &[&AlterAction]) -> SqlResult<()> {
     for action in actions {
         let AlterAction::RenameIndex { old_name, new_name } = action else { continue };
-        let id = index_place(old, old_name).map(|place| old.indexes[place].id);
-        let place = table.indexes.iter().position(|index| Some(index.id) == id);
-        let place = place.ok_or_else(|| missing_key(table, old_name))?;
+        let id = index_position(old, old_name).map(|ordinal| old.indexes[ordinal].id);
+        let ordinal = table.indexes.iter().position(|index| Some(index.id) == id);
+        let ordinal = ordinal.ok_or_else(|| missing_key(table, old_name))?;
         check_index_name(new_name)?;
-        table.indexes[place].name.clone_from(new_name);
-        // Who names it wants it.
-        table.indexes[place].generated = false;
+        table.indexes[ordinal].name.clone_from(new_name);
+        // A renamed index counts as explicitly created.
+        table.indexes[ordinal].generated = false;
     }
-    for (place, index) in table.indexes.iter().enumerate() {
-        if index_place(table, &index.name) != Some(place) {
+    for (ordinal, index) in table.indexes.iter().enumerate() {
+        if index_position(table, &index.name) != Some(ordinal) {
             return Err(duplicate_key_name(&index.name));
         }
     }
     Ok(())
 }
 
-fn add_parts(table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
+fn apply_option_action(table: &mut TableDef, action: &AlterAction) -> SqlResult<()> {
     match action {
-        AlterAction::HideIndex { name, invisible } => {
-            let place = index_place(table, name).ok_or_else(|| missing_key(table, name))?;
-            if table.indexes[place].primary && *invisible {
+        AlterAction::SetIndexVisibility { name, invisible } => {
+            let ordinal = index_position(table, name).ok_or_else(|| missing_key(table, name))?;
+            if table.indexes[ordinal].primary && *invisible {
                 return Err(SqlError::new(3522, "A primary key index cannot be invisible"));
             }
-            table.indexes[place].invisible = *invisible;
+            table.indexes[ordinal].invisible = *invisible;
         }
         AlterAction::AddCheck(check) => table.checks.push(check.clone()),
-        AlterAction::EnforceCheck { name, enforced } => check_named(table, name)?.enforced = *enforced,
+        AlterAction::EnforceCheck { name, enforced } => {
+            find_check_constraint(table, name)?.enforced = *enforced
+        }
         AlterAction::AutoIncrement(value) => {
             table.auto_increment = Some(*value);
-            *table.renumbered.get_or_insert(0) += 1;
+            *table.auto_increment_resets.get_or_insert(0) += 1;
         }
         AlterAction::Comment(comment) => table.comment.clone_from(comment),
         AlterAction::Collation(collation) => table.collation = *collation,

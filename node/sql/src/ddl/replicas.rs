@@ -1,23 +1,23 @@
-//! What replicas are told: where the writer takes orders, and what is to happen to them.
+//! Catalog rows that the writer publishes for replicas: its write forwarding address, and injected faults.
 
-use node_sql_catalog::catalog_rows::{door_key, encode, fault_key};
-use node_sql_catalog::door::Door;
+use node_sql_catalog::catalog_rows::{encode, forwarding_endpoint_key, replica_fault_key};
 use node_sql_catalog::faults::ReplicaFault;
+use node_sql_catalog::forwarding::ForwardingEndpoint;
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Definer;
+use super::DdlExecutor;
 
-impl Definer<'_> {
-    /// Lets replicas know where the writer is.
-    pub(crate) fn open_door(&mut self, door: &Door) -> SqlResult<()> {
-        let row = encode(door.reign, door)?;
-        self.transaction(|definer, txn| {
-            txn.lock(&door_key(), definer.wait)?;
-            Ok(txn.put(door_key(), row.clone())?)
+impl DdlExecutor<'_> {
+    /// Publishes the writer's write forwarding address to the replicas.
+    pub(crate) fn publish_forwarding_address(&mut self, address: &ForwardingEndpoint) -> SqlResult<()> {
+        let row = encode(address.writer_term, address)?;
+        self.transaction(|executor, txn| {
+            txn.lock(&forwarding_endpoint_key(), executor.wait)?;
+            Ok(txn.put(forwarding_endpoint_key(), row.clone())?)
         })
     }
-    /// Lets replicas know what is to happen to them.
-    pub(crate) fn fail_replicas(&mut self, fault: &ReplicaFault) -> SqlResult<()> {
+    /// Publishes an injected fault to the replicas.
+    pub(crate) fn inject_replica_fault(&mut self, fault: &ReplicaFault) -> SqlResult<()> {
         if self.host.multi_master() {
             return Err(SqlError::new(1105, "A multi-master cluster has no read replicas"));
         }
@@ -26,10 +26,10 @@ impl Definer<'_> {
         if let Some(name) = fault.replica.as_ref().filter(|name| !known(name)) {
             return Err(SqlError::new(1105, format!("There is no replica '{name}'")));
         }
-        let row = fault.row()?;
-        self.transaction(|definer, txn| {
-            txn.lock(&fault_key(), definer.wait)?;
-            Ok(txn.put(fault_key(), row.clone())?)
+        let row = fault.encode_row()?;
+        self.transaction(|executor, txn| {
+            txn.lock(&replica_fault_key(), executor.wait)?;
+            Ok(txn.put(replica_fault_key(), row.clone())?)
         })
     }
 }

@@ -1,33 +1,33 @@
-//! What an earlier release has stored, in today's form.
+//! Upgrades tables that an earlier release stored in an older format.
 //!
-//! | form | where it is named | what is done with an old one |
+//! | format | recorded in | upgrade |
 //! |---|---|---|
-//! | order of texts in keys | `weights` of each table | the table is stored anew |
+//! | sort order of strings in keys | each table's `weights` | the table is rebuilt |
 //!
-//! Until then nobody is answered by it: plans leave out the indexes in question, and whoever wants to write the table, or to
-//! search its words, waits. A crash leaves the table as it was, and the next writer begins again.
+//! Until a table is upgraded, plans ignore its affected indexes, and writes and full-text searches wait. A
+//! crash leaves the table unchanged, and the next writer starts over.
 
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all};
 use node_sql_catalog::plan::TableName;
-use node_sql_catalog::store::ReadMode;
-use node_sql_types::error::{Again, SqlResult};
+use node_sql_catalog::row_store::ReadMode;
+use node_sql_types::error::{RetryReason, SqlResult};
 
-use super::Definer;
+use super::DdlExecutor;
 
-impl Definer<'_> {
-    /// Tables whose stored form is an older one.
-    pub(crate) fn outdated(&mut self) -> SqlResult<Vec<TableDef>> {
-        let rows = self.transaction(|_, txn| scan_all(txn, &all_tables_range(), ReadMode::Present))?;
+impl DdlExecutor<'_> {
+    /// Returns the tables that are stored in an older format.
+    pub(crate) fn outdated_tables(&mut self) -> SqlResult<Vec<TableDef>> {
+        let rows = self.transaction(|_, txn| scan_all(txn, &all_tables_range(), ReadMode::Latest))?;
         let all = rows.iter().map(|(_, row)| decode(row)).collect::<SqlResult<Vec<TableDef>>>()?;
-        Ok(all.into_iter().filter(TableDef::is_outdated).collect())
+        Ok(all.into_iter().filter(TableDef::needs_index_rebuild).collect())
     }
 
-    /// Gives a table today's form. False: somebody else is at it.
-    pub(crate) fn upgrade(&mut self, table: &TableDef) -> SqlResult<bool> {
+    /// Rebuilds a table in the current format. Returns false if another session is already changing it.
+    pub(crate) fn upgrade_table(&mut self, table: &TableDef) -> SqlResult<bool> {
         let name = TableName { database: table.database.clone(), table: table.stored_name().to_owned() };
-        match self.store_anew(&name) {
-            Err(error) if matches!(error.again(), Some(Again::Free(_))) => Ok(false),
+        match self.rebuild_table(&name) {
+            Err(error) if matches!(error.retry_reason(), Some(RetryReason::TableInDdl(_))) => Ok(false),
             done => done.map(|()| true),
         }
     }

@@ -1,12 +1,12 @@
-//! COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS.
+//! The COLUMNS, STATISTICS and ST_GEOMETRY_COLUMNS system tables.
 
-use node_sql_catalog::catalog::{ColumnDef, Counts, Default, IndexDef, TableDef};
-use node_sql_frontend::shown_expression;
-use node_sql_geometry::System;
-use node_sql_types::literals::hex_text;
-use node_sql_types::types::{ColumnType, IntKind, Storage, Value};
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, IndexDef, TableDef, TableStats};
+use node_sql_frontend::canonical_expression_text;
+use node_sql_geometry::SpatialReferenceSystem;
+use node_sql_types::literals::upper_hex;
+use node_sql_types::types::{ColumnType, IntKind, StorageClass, Value};
 
-use super::{Viewer, count, text};
+use super::{ViewerPrivileges, count, text};
 use crate::show::current_timestamp;
 
 pub(super) fn data_type(ty: &ColumnType) -> String {
@@ -17,13 +17,14 @@ pub(super) fn data_type(ty: &ColumnType) -> String {
 
 pub(super) fn column_key(table: &TableDef, ordinal: usize) -> &'static str {
     let first = |i: &&IndexDef| i.columns.first() == Some(&ordinal);
-    // Without a primary key the first one counts that is as good.
-    let tells_rows = |index: &&IndexDef| {
+    // Without a primary key, the first unique NOT NULL index is shown as PRI.
+    let is_candidate_key = |index: &&IndexDef| {
         index.unique
             && index.prefixes.is_empty()
             && index.columns.iter().all(|at| !table.columns[*at].nullable)
     };
-    let primary = table.primary().or_else(|| table.shown_indexes().into_iter().find(tells_rows));
+    let primary =
+        table.primary().or_else(|| table.indexes_in_display_order().into_iter().find(is_candidate_key));
     if primary.is_some_and(|p| p.columns.contains(&ordinal)) {
         "PRI"
     } else if table.indexes.iter().filter(first).any(|i| i.unique && i.columns.len() == 1) {
@@ -37,25 +38,27 @@ pub(super) fn column_key(table: &TableDef, ordinal: usize) -> &'static str {
 
 pub(super) fn default_text(column: &ColumnDef) -> (Value, &'static str) {
     match &column.default {
-        None | Some(Default::Null) => (Value::Null, ""),
-        Some(Default::Literal(value)) => match column.ty {
+        None | Some(ColumnDefault::Null) => (Value::Null, ""),
+        Some(ColumnDefault::Literal(value)) => match column.ty {
             ColumnType::Bit(_) => (text(format!("b'{:b}'", value.parse::<u64>().unwrap_or(0))), ""),
             ColumnType::Binary(_) | ColumnType::VarBinary(_) => {
-                (text(format!("0x{}", hex_text(value.as_bytes()))), "")
+                (text(format!("0x{}", upper_hex(value.as_bytes()))), "")
             }
             _ => (text(value), ""),
         },
-        Some(Default::CurrentTimestamp) => (text(current_timestamp(&column.ty)), "DEFAULT_GENERATED"),
-        Some(Default::Expression(expression)) => (text(escaped_expression(expression)), "DEFAULT_GENERATED"),
+        Some(ColumnDefault::CurrentTimestamp) => (text(current_timestamp(&column.ty)), "DEFAULT_GENERATED"),
+        Some(ColumnDefault::Expression(expression)) => {
+            (text(escaped_expression(expression)), "DEFAULT_GENERATED")
+        }
     }
 }
 
-/// An expression as MySQL keeps it: within a string.
+/// Escapes an expression as MySQL stores it, inside a string literal.
 pub(super) fn escaped_expression(expression: &str) -> String {
-    shown_expression(expression).replace('\\', "\\\\").replace('\'', "\\'")
+    canonical_expression_text(expression).replace('\\', "\\\\").replace('\'', "\\'")
 }
 
-pub(super) fn columns(table: &TableDef, viewer: &Viewer) -> Vec<Vec<Value>> {
+pub(super) fn columns(table: &TableDef, viewer: &ViewerPrivileges) -> Vec<Vec<Value>> {
     let make = |(ordinal, column): (usize, &ColumnDef)| {
         let (default, generated) = default_text(column);
         let on_update = column.on_update_now.then(|| format!("on update {}", current_timestamp(&column.ty)));
@@ -75,13 +78,13 @@ pub(super) fn columns(table: &TableDef, viewer: &Viewer) -> Vec<Vec<Value>> {
                 (most, most)
             }
             ColumnType::Geometry { .. } => (None, None),
-            ty if ty.storage() == Storage::Blob => (Some(bytes), Some(bytes)),
+            ty if ty.storage_class() == StorageClass::Blob => (Some(bytes), Some(bytes)),
             _ => {
-                let octets = collation.map(|collation| bytes / 4 * i64::from(collation.character_bytes()));
+                let octets = collation.map(|collation| bytes / 4 * i64::from(collation.max_char_bytes()));
                 (octets.map(|_| bytes / 4), octets)
             }
         };
-        let (precision, scale) = numeric(&column.ty);
+        let (precision, scale) = precision_and_scale(&column.ty);
         let temporal =
             matches!(column.ty, ColumnType::Time(_) | ColumnType::DateTime(_) | ColumnType::Timestamp(_));
         vec![
@@ -103,14 +106,22 @@ pub(super) fn columns(table: &TableDef, viewer: &Viewer) -> Vec<Vec<Value>> {
             text(column.ty.to_string()),
             text(column_key(table, ordinal)),
             text(extra.join(" ")),
-            text(viewer.on_column(table, &column.name).names().collect::<Vec<_>>().join(",").to_lowercase()),
+            text(
+                viewer
+                    .column_privileges(table, &column.name)
+                    .names()
+                    .collect::<Vec<_>>()
+                    .join(",")
+                    .to_lowercase(),
+            ),
             text(&column.comment),
             text(column.generated.as_ref().map_or(String::new(), |by| escaped_expression(&by.expression))),
             srid_of(column).into(),
         ]
     };
-    let own = table.columns.iter().enumerate().filter(|(_, column)| column.of_index().is_none());
-    viewer.of_columns(table, 3, own.map(make).collect())
+    let own =
+        table.columns.iter().enumerate().filter(|(_, column)| column.functional_index_expression().is_none());
+    viewer.retain_visible_columns(table, 3, own.map(make).collect())
 }
 
 pub(super) fn srid_of(column: &ColumnDef) -> Option<i64> {
@@ -120,18 +131,19 @@ pub(super) fn srid_of(column: &ColumnDef) -> Option<i64> {
     }
 }
 
-/// `st_geometry_columns`.
+/// Returns a table's rows in `st_geometry_columns`.
 pub(super) fn geometry_columns(table: &TableDef) -> Vec<Vec<Value>> {
     let row = |column: &ColumnDef| {
         let ColumnType::Geometry { kind, srid } = column.ty else { return None };
-        let system = srid.and_then(|srid| System::of(srid).ok()).map(|system| system.name);
+        let system =
+            srid.and_then(|srid| SpatialReferenceSystem::from_srid(srid).ok()).map(|system| system.name);
         let names = ["def", &table.database, &table.name, &column.name].map(text);
         Some(names.into_iter().chain([system.into(), srid_of(column).into(), text(kind.name())]).collect())
     };
     table.columns.iter().filter_map(row).collect()
 }
 
-pub(super) fn numeric(ty: &ColumnType) -> (Option<i64>, Option<i64>) {
+pub(super) fn precision_and_scale(ty: &ColumnType) -> (Option<i64>, Option<i64>) {
     match ty {
         ColumnType::Int { kind, unsigned, .. } => {
             let digits = match kind {
@@ -157,11 +169,11 @@ pub(super) fn numeric(ty: &ColumnType) -> (Option<i64>, Option<i64>) {
     }
 }
 
-pub(super) fn statistics(table: &TableDef, Counts { statistics, .. }: Counts) -> Vec<Vec<Value>> {
+pub(super) fn statistics(table: &TableDef, TableStats { statistics, .. }: TableStats) -> Vec<Vec<Value>> {
     let mut all = Vec::new();
     let number = |index: &IndexDef| table.indexes.iter().position(|known| known.id == index.id);
-    for index in table.shown_indexes() {
-        for (place, &ordinal) in index.columns.iter().enumerate() {
+    for index in table.indexes_in_display_order() {
+        for (position, &ordinal) in index.columns.iter().enumerate() {
             let column = &table.columns[ordinal];
             all.push(vec![
                 "def".into(),
@@ -170,21 +182,21 @@ pub(super) fn statistics(table: &TableDef, Counts { statistics, .. }: Counts) ->
                 Value::Int(i64::from(!index.unique)),
                 text(&table.database),
                 text(&index.name),
-                count(place + 1),
-                if column.of_index().is_some() { Value::Null } else { text(&column.name) },
-                match index.descending.get(place) {
+                count(position + 1),
+                if column.functional_index_expression().is_some() { Value::Null } else { text(&column.name) },
+                match index.descending.get(position) {
                     _ if index.fulltext => Value::Null,
                     Some(true) => "D".into(),
                     _ => "A".into(),
                 },
-                // Hardly two geometries are alike.
+                // Assume that all geometries are distinct.
                 count(
                     number(index)
                         .filter(|_| !index.spatial)
-                        .map_or(statistics.rows(), |index| statistics.values(index, place + 1)),
+                        .map_or(statistics.rows(), |index| statistics.cardinality(index, position + 1)),
                 ),
-                match index.prefixes.get(place).copied().flatten() {
-                    // So many bytes has the rectangle around a geometry.
+                match index.prefixes.get(position).copied().flatten() {
+                    // A geometry's bounding rectangle takes 32 bytes.
                     _ if index.spatial => Value::Int(32),
                     prefix => prefix.map(i64::from).into(),
                 },
@@ -198,7 +210,7 @@ pub(super) fn statistics(table: &TableDef, Counts { statistics, .. }: Counts) ->
                 "".into(),
                 text(&index.comment),
                 text(if index.invisible { "NO" } else { "YES" }),
-                column.of_index().map(escaped_expression).into(),
+                column.functional_index_expression().map(escaped_expression).into(),
             ]);
         }
     }

@@ -1,38 +1,40 @@
-//! InnoDB's own tables about columns, indexes and foreign keys, with the numbers that it has for their kinds.
+//! InnoDB's data dictionary tables about columns, indexes and foreign keys, using InnoDB's type codes.
 
 use node_sql_catalog::catalog::{ColumnDef, ForeignKey, IndexDef, TableDef};
-use node_sql_types::types::{ColumnType, Storage, Value};
+use node_sql_types::types::{ColumnType, StorageClass, Value};
 
-use super::{count, counted_row, text};
+use super::{count, row_with_zero_counters, text};
 
 type Cells = Vec<(&'static str, Value)>;
 
-/// The rows of a stored table in one of INNODB_COLUMNS, _INDEXES, _FIELDS, _FOREIGN and _FOREIGN_COLS.
-pub(super) fn rows(of: &TableDef, table: &TableDef) -> Vec<Vec<Value>> {
-    let index_id = |id: u32| ("INDEX_ID", number(of, "INDEX_ID", u64::from(table.id) << 16 | u64::from(id)));
+/// Returns a table's rows in INNODB_COLUMNS, INNODB_INDEXES, INNODB_FIELDS, INNODB_FOREIGN or
+/// INNODB_FOREIGN_COLS.
+pub(super) fn rows(system_table: &TableDef, table: &TableDef) -> Vec<Vec<Value>> {
+    let index_id =
+        |id: u32| ("INDEX_ID", number(system_table, "INDEX_ID", u64::from(table.id) << 16 | u64::from(id)));
     let key_id = |key: &ForeignKey| ("ID", text(format!("{}/{}", table.database, key.name)));
     let mut all: Vec<Cells> = Vec::new();
-    match of.name.as_str() {
-        "INNODB_COLUMNS" => all.extend(table.columns.iter().enumerate().map(|(place, column)| {
+    match system_table.name.as_str() {
+        "INNODB_COLUMNS" => all.extend(table.columns.iter().enumerate().map(|(position, column)| {
             let length = ("LEN", count(column.ty.key_bytes()));
             vec![
                 ("NAME", text(&column.name)),
-                ("POS", count(place)),
+                ("POS", count(position)),
                 ("MTYPE", count(main_type(column))),
                 length,
             ]
         })),
         "INNODB_INDEXES" => {
             let row = |id, name: &str, kind: u8, fields: usize| {
-                let told =
+                let cells =
                     [("TYPE", count(kind)), ("N_FIELDS", count(fields)), ("MERGE_THRESHOLD", count(50))];
                 [index_id(id), ("NAME", text(name)), ("SPACE", count(table.id))]
                     .into_iter()
-                    .chain(told)
+                    .chain(cells)
                     .collect()
             };
             if table.primary().is_none() {
-                // With a number for the row, and the two that every row has.
+                // InnoDB adds a row id and its two system columns.
                 all.push(row(1, "GEN_CLUST_INDEX", 1, table.columns.len() + 3));
             }
             all.extend(
@@ -60,19 +62,22 @@ pub(super) fn rows(of: &TableDef, table: &TableDef) -> Vec<Vec<Value>> {
                 ("N_COLS", count(key.columns.len())),
                 (
                     "TYPE",
-                    count(action_bit(&key.on_delete, [1, 2, 16]) | action_bit(&key.on_update, [4, 8, 32])),
+                    count(
+                        referential_action_bit(&key.on_delete, [1, 2, 16])
+                            | referential_action_bit(&key.on_update, [4, 8, 32]),
+                    ),
                 ),
             ]
         })),
         _ => {
             for key in &table.foreign_keys {
                 all.extend(key.columns.iter().zip(&key.parent_columns).zip(1..).map(
-                    |((own, parent), place)| {
+                    |((own, parent), position)| {
                         vec![
                             key_id(key),
                             ("FOR_COL_NAME", text(own)),
                             ("REF_COL_NAME", text(parent)),
-                            ("POS", count(place)),
+                            ("POS", count(position)),
                         ]
                     },
                 ));
@@ -80,13 +85,15 @@ pub(super) fn rows(of: &TableDef, table: &TableDef) -> Vec<Vec<Value>> {
         }
     }
     all.into_iter()
-        .map(|cells| counted_row(of, cells.into_iter().chain([("TABLE_ID", count(table.id))])))
+        .map(|cells| {
+            row_with_zero_counters(system_table, cells.into_iter().chain([("TABLE_ID", count(table.id))]))
+        })
         .collect()
 }
 
-/// A number for a column, which in some of these tables has its digits as bytes.
-pub(super) fn number(of: &TableDef, column: &str, number: u64) -> Value {
-    match of.column(column).map(|place| &of.columns[place].ty) {
+/// Returns a number for a column, as digits if the column is VARBINARY.
+pub(super) fn number(system_table: &TableDef, column: &str, number: u64) -> Value {
+    match system_table.column(column).map(|position| &system_table.columns[position].ty) {
         Some(ColumnType::VarBinary(_)) => Value::Bytes(number.to_string().into_bytes()),
         _ => count(number),
     }
@@ -95,7 +102,7 @@ pub(super) fn number(of: &TableDef, column: &str, number: u64) -> Value {
 fn main_type(column: &ColumnDef) -> u8 {
     match &column.ty {
         ColumnType::Geometry { .. } => 14,
-        ty if ty.is_large() || *ty == ColumnType::Json => 5,
+        ty if ty.is_lob() || *ty == ColumnType::Json => 5,
         ColumnType::Char { .. } => 13,
         ColumnType::VarChar { .. } => 12,
         ColumnType::VarBinary(_) => 4,
@@ -103,7 +110,7 @@ fn main_type(column: &ColumnDef) -> u8 {
         ColumnType::Double { .. } => 10,
         ColumnType::Bit(_) => 3,
         ColumnType::Date | ColumnType::Enum { .. } | ColumnType::Set { .. } => 6,
-        ty if ty.storage() == Storage::Integer => 6,
+        ty if ty.storage_class() == StorageClass::Integer => 6,
         _ => 3,
     }
 }
@@ -113,7 +120,8 @@ fn index_type(index: &IndexDef) -> u8 {
     bits.into_iter().filter_map(|(is, bit)| is.then_some(bit)).sum()
 }
 
-/// The primary key has all columns and two of InnoDB's; any other has what it lacks of the primary key.
+/// Returns N_FIELDS. The primary key has all columns plus InnoDB's two system columns; a secondary index also
+/// has the primary key columns that it lacks.
 fn fields(table: &TableDef, index: &IndexDef) -> usize {
     match table.primary() {
         _ if index.fulltext => index.columns.len(),
@@ -125,7 +133,7 @@ fn fields(table: &TableDef, index: &IndexDef) -> usize {
     }
 }
 
-fn action_bit(action: &str, [cascade, set_null, none]: [u8; 3]) -> u8 {
+fn referential_action_bit(action: &str, [cascade, set_null, none]: [u8; 3]) -> u8 {
     match action {
         "CASCADE" => cascade,
         "SET NULL" => set_null,

@@ -1,28 +1,28 @@
-//! information_schema.EVENTS.
+//! The `information_schema.EVENTS` table.
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::context::Context;
-use node_sql_catalog::schedule::{Schedule, Scheduled, Status};
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::event_schedule::{EventDef, EventStatus, Schedule};
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
-use node_sql_types::zone::Zone;
 
-use super::{Viewer, surroundings, text};
+use super::{ViewerPrivileges, charset_cells, text};
 
-pub(super) fn rows(catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Vec<Value>>> {
-    let rights = Viewer::of(catalog, ctx)?.rights;
+pub(super) fn rows(catalog: &dyn Catalog, ctx: &SessionContext) -> SqlResult<Vec<Vec<Value>>> {
+    let rights = ViewerPrivileges::for_session(catalog, ctx)?.privileges;
     let zone = ctx.session.lock().variables.zone();
     let server = ctx.instance.variables.get("server_id")?;
     let events = catalog.events()?;
-    let seen = events.iter().filter(|it| rights.on_database(&it.database).has(Privileges::EVENT));
-    seen.map(|event| Ok(row(event, catalog.last_run(event)?, zone, server.clone()))).collect()
+    let visible = events.iter().filter(|it| rights.on_database(&it.database).contains(Privileges::EVENT));
+    visible.map(|event| Ok(row(event, catalog.last_run(event)?, zone, server.clone()))).collect()
 }
 
-fn row(event: &Scheduled, last_run: Option<i64>, zone: Zone, server: Value) -> Vec<Value> {
-    let at = |seconds: Option<i64>| seconds.map(|seconds| event.shown(seconds)).into();
-    let here = |micros: i64| text(zone.of_utc(DateTime::from_micros(micros)).text(0));
+fn row(event: &EventDef, last_run: Option<i64>, zone: SqlTimeZone, server: Value) -> Vec<Value> {
+    let at = |seconds: Option<i64>| seconds.map(|seconds| event.format_local_time(seconds)).into();
+    let here = |micros: i64| text(zone.utc_to_local(DateTime::from_micros(micros)).format(0));
     let (kind, once, unit, starts, ends) = match &event.schedule {
         Schedule::Once(time) => ("ONE TIME", Some(*time), None, None, None),
         Schedule::Every { unit, starts, ends, .. } => {
@@ -39,15 +39,15 @@ fn row(event: &Scheduled, last_run: Option<i64>, zone: Zone, server: Value) -> V
         text(&event.body),
         kind.into(),
         at(once),
-        event.amount().into(),
+        event.interval_value_sql().into(),
         unit.into(),
         text(&event.sql_mode),
         at(starts),
         at(ends),
         text(match event.status {
-            Status::Enabled => "ENABLED",
-            Status::Disabled => "DISABLED",
-            Status::Elsewhere => "SLAVESIDE_DISABLED",
+            EventStatus::Enabled => "ENABLED",
+            EventStatus::Disabled => "DISABLED",
+            EventStatus::DisabledOnReplica => "SLAVESIDE_DISABLED",
         }),
         text(if event.preserve { "PRESERVE" } else { "NOT PRESERVE" }),
         here(event.created),
@@ -56,6 +56,6 @@ fn row(event: &Scheduled, last_run: Option<i64>, zone: Zone, server: Value) -> V
         text(&event.comment),
         server,
     ];
-    row.extend(surroundings(&event.made_with));
+    row.extend(charset_cells(&event.creation_context));
     row
 }

@@ -1,39 +1,40 @@
-//! What monitors ask InnoDB for: here a table is a part of the cluster's volume, of about the size that its rows have.
+//! InnoDB tables and status for monitoring tools. Each table is shown as a tablespace with the estimated size
+//! of its rows.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-use node_sql_catalog::catalog::{Catalog, Counts, TableDef};
-use node_sql_catalog::context::Context;
+use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::row_store::OpenTransaction;
 use node_sql_catalog::status;
-use node_sql_catalog::store::OpenTransaction;
-use node_sql_types::types::{Storage, Value};
+use node_sql_types::types::{StorageClass, Value};
 
-use super::{count, counted_row, moment, sizes, text};
+use super::{count, datetime_from_seconds, row_with_zero_counters, size_columns, text};
 
-const PAGE: i64 = 16_384;
+const PAGE_BYTES: i64 = 16_384;
 
-/// The row of a stored table in INNODB_TABLES, FILES, and those about tablespaces.
+/// Returns a table's row in INNODB_TABLES, FILES or one of the tablespace tables.
 pub(super) fn table_row(
-    of: &TableDef,
+    system_table: &TableDef,
     table: &TableDef,
-    Counts { statistics, next, .. }: Counts,
+    TableStats { statistics, next_auto_increment: next, .. }: TableStats,
 ) -> Vec<Value> {
     let rows = statistics.rows();
-    let [_, _, data, _, indexes, _] = sizes(table, rows);
+    let [_, _, data, _, indexes, _] = size_columns(table, rows);
     let (name, size) = (format!("{}/{}", table.database, table.name), data + indexes);
-    let pages = |bytes: u64| count(bytes / PAGE.unsigned_abs());
-    let file = of.name == "FILES";
+    let pages = |bytes: u64| count(bytes / PAGE_BYTES.unsigned_abs());
+    let file = system_table.name == "FILES";
     let mut cells = vec![
         ("TABLE_ID", count(table.id)),
-        ("SPACE", super::dictionary::number(of, "SPACE", table.id.into())),
+        ("SPACE", super::dictionary::number(system_table, "SPACE", table.id.into())),
         ("PATH", text(format!("./{name}.ibd"))),
         ("FILE_ID", count(table.id)),
-        // Three columns are InnoDB's own.
+        // InnoDB counts three system columns.
         ("N_COLS", count(table.columns.len() + 3)),
         ("ROW_FORMAT", text("Dynamic")),
         ("SPACE_TYPE", text("Single")),
-        ("PAGE_SIZE", Value::Int(PAGE)),
+        ("PAGE_SIZE", Value::Int(PAGE_BYTES)),
         ("FILE_SIZE", count(size)),
         ("ALLOCATED_SIZE", count(size)),
         ("ENCRYPTION", text("N")),
@@ -57,7 +58,7 @@ pub(super) fn table_row(
         ("STATUS", text("NORMAL")),
         ("database_name", text(&table.database)),
         ("table_name", text(&table.name)),
-        ("last_update", moment(table.created)),
+        ("last_update", datetime_from_seconds(table.created)),
         ("n_rows", count(rows)),
         ("clustered_index_size", pages(data)),
         ("sum_of_other_index_sizes", pages(indexes)),
@@ -67,42 +68,44 @@ pub(super) fn table_row(
     } else {
         cells.push(("NAME", text(name)));
     }
-    counted_row(of, cells)
+    row_with_zero_counters(system_table, cells)
 }
 
-/// The rows of a stored table in `innodb_index_stats`: how many values the first columns of each index have, and its pages.
+/// Returns a table's rows in `innodb_index_stats`: the cardinality of each index prefix, and the page counts.
 pub(super) fn index_rows(
-    of: &TableDef,
+    system_table: &TableDef,
     table: &TableDef,
-    Counts { statistics, .. }: Counts,
+    TableStats { statistics, .. }: TableStats,
 ) -> Vec<Vec<Value>> {
     let rows = statistics.rows();
-    let [_, _, data, _, others, _] = sizes(table, rows);
+    let [_, _, data, _, others, _] = size_columns(table, rows);
     let secondary = table.indexes.iter().filter(|index| !index.primary).count() as u64;
     let mut all = Vec::new();
     for (place, index) in table.indexes.iter().enumerate() {
         let bytes = if index.primary { data } else { others / secondary };
-        let pages = bytes / PAGE.unsigned_abs();
+        let pages = bytes / PAGE_BYTES.unsigned_abs();
         let mut row = |name: String, value: u64, about: String| {
-            let told = [("stat_name", name), ("stat_description", about), ("index_name", index.name.clone())];
+            let entries =
+                [("stat_name", name), ("stat_description", about), ("index_name", index.name.clone())];
             let of_table = [("database_name", text(&table.database)), ("table_name", text(&table.name))];
-            let known = [("last_update", moment(table.created)), ("stat_value", count(value))];
-            let told = told.into_iter().map(|(column, told)| (column, text(told)));
-            all.push(counted_row(of, told.chain(of_table).chain(known)));
+            let known = [("last_update", datetime_from_seconds(table.created)), ("stat_value", count(value))];
+            let entries = entries.into_iter().map(|(column, entries)| (column, text(entries)));
+            all.push(row_with_zero_counters(system_table, entries.chain(of_table).chain(known)));
         };
         let names: Vec<&str> =
             index.columns.iter().map(|column| table.columns[*column].name.as_str()).collect();
         for columns in 1..=names.len() {
-            let values = statistics.values(place, columns);
+            let values = statistics.cardinality(place, columns);
             row(format!("n_diff_pfx{columns:02}"), values, names[..columns].join(","));
         }
-        row("n_leaf_pages".to_owned(), pages, "Pages with entries".to_owned());
-        row("size".to_owned(), pages, "All pages".to_owned());
+        row("n_leaf_pages".to_owned(), pages, "Number of leaf pages in the index".to_owned());
+        row("size".to_owned(), pages, "Number of pages in the index".to_owned());
     }
     all
 }
 
-/// Metrics by their subsystems, and which of the [`counters`] they are; `=`: it goes up and down.
+/// One metric per line: its subsystem, its name and its source among the [`counters`]. A trailing `=` marks a
+/// gauge.
 const METRICS: &str = "
 lock lock_row_lock_current_waits Innodb_row_lock_current_waits
 lock lock_row_lock_time Innodb_row_lock_time
@@ -179,18 +182,18 @@ server innodb_rwlock_x_os_waits 0
 server innodb_rwlock_sx_os_waits 0
 ";
 
-/// The one of them that nobody has turned on: it is said, and not counted.
-const OFF: &str = "dml_reads";
+/// The only metric that is shown as disabled. It is not counted.
+const DISABLED_METRIC: &str = "dml_reads";
 
-/// Errors of statements that are metrics, too.
-const FAILURES: [(&str, u16); 2] = [("lock_deadlocks", 1213), ("lock_timeouts", 1205)];
+/// Metrics that count the statements that failed with an error code.
+const ERROR_METRICS: [(&str, u16); 2] = [("lock_deadlocks", 1213), ("lock_timeouts", 1205)];
 
-/// `information_schema.INNODB_METRICS`: those that somebody counts.
-pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
+/// Returns the rows of `information_schema.INNODB_METRICS`.
+pub(super) fn metrics(system_table: &TableDef, ctx: &SessionContext) -> Vec<Vec<Value>> {
     let status = counters(ctx);
     let performance = &ctx.instance.performance;
-    let (errors, began) = (performance.statements.errors(), performance.began_seconds);
-    let seconds = i64::try_from(ctx.instance.counters.begun.elapsed().as_secs()).unwrap_or(i64::MAX);
+    let (errors, began) = (performance.statements.errors(), performance.start_time_secs);
+    let seconds = i64::try_from(ctx.instance.counters.started_at.elapsed().as_secs()).unwrap_or(i64::MAX);
     let row = |system: &str, name: &str, kind: &str, value: i64, about: String| {
         let counts = kind != "value";
         let most = if counts { Value::Int(value) } else { Value::Null };
@@ -204,13 +207,13 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
             ("COUNT_RESET", Value::Int(value)),
             ("MAX_COUNT_RESET", most),
             ("AVG_COUNT_RESET", average),
-            ("TIME_ENABLED", moment(began)),
+            ("TIME_ENABLED", datetime_from_seconds(began)),
             ("TIME_ELAPSED", Value::Int(seconds)),
-            ("STATUS", text(if name == OFF { "disabled" } else { "enabled" })),
+            ("STATUS", text(if name == DISABLED_METRIC { "disabled" } else { "enabled" })),
             ("TYPE", text(kind)),
             ("COMMENT", text(about)),
         ];
-        counted_row(of, cells)
+        row_with_zero_counters(system_table, cells)
     };
     let counted = METRICS.lines().filter_map(|line| {
         let [system, name, source] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
@@ -220,62 +223,66 @@ pub(super) fn metrics(of: &TableDef, ctx: &Context) -> Vec<Vec<Value>> {
         };
         let value = status.get(source).map_or(source, String::as_str).parse().ok()?;
         let about = match source {
-            "0" => "There is none here".to_owned(),
-            source => format!("The same as {source}"),
+            "0" => "Not applicable to Borealis; always 0".to_owned(),
+            source => format!("Same as {source}"),
         };
         Some(row(system, name, kind, value, about))
     });
-    let failed = FAILURES.map(|(name, number)| {
-        let times = errors.get(&number).map_or(0, |error| error.times);
+    let failed = ERROR_METRICS.map(|(name, number)| {
+        let times = errors.get(&number).map_or(0, |error| error.count);
         row(
             "lock",
             name,
             "counter",
             i64::try_from(times).unwrap_or(i64::MAX),
-            format!("Statements that ended with error {number}"),
+            format!("Number of statements that failed with error {number}"),
         )
     });
     failed.into_iter().chain(counted).collect()
 }
 
-/// Counters of compressed pages, of which there are none.
-pub(super) fn compression(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |size: i64| counted_row(table, vec![("page_size", Value::Int(size))]);
+/// Returns the rows of the page compression tables. All counters are zero.
+pub(super) fn compression_rows(table: &TableDef) -> Vec<Vec<Value>> {
+    let row = |size: i64| row_with_zero_counters(table, vec![("page_size", Value::Int(size))]);
     [1024, 2048, 4096, 8192, 16_384].map(row).to_vec()
 }
 
-/// SHOW GLOBAL STATUS, and how large the cache is.
-fn counters(ctx: &Context) -> HashMap<String, String> {
+/// Returns the global status variables and `innodb_buffer_pool_size`.
+fn counters(ctx: &SessionContext) -> HashMap<String, String> {
     let size = "innodb_buffer_pool_size";
     let size = ctx.instance.variables.get(size).map(|bytes| (size.to_owned(), bytes.text().into_owned()));
-    status::list(ctx, false).into_iter().chain(size).collect()
+    status::show_status(ctx, false).into_iter().chain(size).collect()
 }
 
-/// The one row of INNODB_BUFFER_POOL_STATS.
-pub(super) fn pool(of: &TableDef, ctx: &Context) -> Vec<Value> {
+/// Returns the single row of INNODB_BUFFER_POOL_STATS.
+pub(super) fn buffer_pool_row(system_table: &TableDef, ctx: &SessionContext) -> Vec<Value> {
     let counters = counters(ctx);
-    let told = [
+    let entries = [
         ("POOL_SIZE", "Innodb_buffer_pool_pages_total"),
         ("FREE_BUFFERS", "Innodb_buffer_pool_pages_free"),
         ("DATABASE_PAGES", "Innodb_buffer_pool_pages_data"),
         ("NUMBER_PAGES_READ", "Innodb_pages_read"),
         ("NUMBER_PAGES_GET", "Innodb_buffer_pool_read_requests"),
     ];
-    let told = told
+    let entries = entries
         .into_iter()
         .filter_map(|(column, name)| Some((column, Value::Int(counters.get(name)?.parse().ok()?))));
-    let rates = of.columns.iter().filter(|column| column.ty.storage() == Storage::Real);
-    counted_row(of, rates.map(|column| (column.name.as_str(), Value::Double(0.0))).chain(told))
+    let rates = system_table.columns.iter().filter(|column| column.ty.storage_class() == StorageClass::Real);
+    row_with_zero_counters(
+        system_table,
+        rates.map(|column| (column.name.as_str(), Value::Double(0.0))).chain(entries),
+    )
 }
 
-/// The text of SHOW ENGINE INNODB STATUS: those of its sections and lines that monitors take apart and that have a meaning here.
-pub(crate) fn status(catalog: &dyn Catalog, ctx: &Context) -> String {
+/// Returns the text of SHOW ENGINE INNODB STATUS, limited to the sections that monitoring tools parse and
+/// that apply to Borealis.
+pub(crate) fn status(catalog: &dyn Catalog, ctx: &SessionContext) -> String {
     let counters = counters(ctx);
     let counter = |name: &str| counters.get(&format!("Innodb_{name}")).map_or("0", String::as_str);
     let mut open = catalog.open_transactions();
     open.retain(|transaction| transaction.connection != 0);
     let mut transactions = "History list length 0\nLIST OF TRANSACTIONS FOR EACH SESSION:\n".to_owned();
-    for OpenTransaction { number, connection, age, locks } in &open {
+    for OpenTransaction { id: number, connection, age, locks } in &open {
         let waits = if locks.iter().all(|lock| lock.granted) { "" } else { "LOCK WAIT " };
         let (seconds, locks) = (age.as_secs(), locks.len());
         let _ = write!(
@@ -286,7 +293,7 @@ pub(crate) fn status(catalog: &dyn Catalog, ctx: &Context) -> String {
     }
     let [total, free, data] =
         ["total", "free", "data"].map(|kind| counter(&format!("buffer_pool_pages_{kind}")));
-    let pool = format!(
+    let buffer_pool_row = format!(
         "Buffer pool size   {total}\nFree buffers       {free}\nDatabase pages     {data}\nModified db pages  0\n"
     );
     let [inserted, updated, deleted, read] =
@@ -298,7 +305,7 @@ pub(crate) fn status(catalog: &dyn Catalog, ctx: &Context) -> String {
     );
     let sections = [
         ("TRANSACTIONS", transactions),
-        ("BUFFER POOL AND MEMORY", pool),
+        ("BUFFER POOL AND MEMORY", buffer_pool_row),
         ("ROW OPERATIONS", rows),
         ("END OF INNODB MONITOR OUTPUT", String::new()),
     ];

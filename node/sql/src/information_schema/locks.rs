@@ -1,4 +1,4 @@
-//! Who has locked which rows, and who waits for whom: for those who look for what is in their way.
+//! System tables that show row locks, lock waits and open transactions.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -6,40 +6,39 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::context::Context;
+use node_sql_catalog::context::SessionContext;
 use node_sql_catalog::encoding::index_prefix;
-use node_sql_catalog::store::{Key, OpenTransaction, RowLock};
+use node_sql_catalog::row_store::{Key, OpenTransaction, RowLock};
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
 
-use super::{count, row_of, text};
+use super::{count, row_from_cells, text};
 
-/// The tables that keys are of, by their numbers.
-type ById = HashMap<u32, Arc<TableDef>>;
+type TablesById = HashMap<u32, Arc<TableDef>>;
 
-fn by_id(catalog: &dyn Catalog) -> SqlResult<ById> {
-    let mut all = ById::new();
+fn tables_by_id(catalog: &dyn Catalog) -> SqlResult<TablesById> {
+    let mut all = TablesById::new();
     for database in catalog.databases()? {
-        let tables = catalog.lasting_tables(&database.name)?;
+        let tables = catalog.permanent_tables(&database.name)?;
         all.extend(tables.into_iter().filter(|table| table.id != 0).map(|table| (table.id, table)));
     }
     Ok(all)
 }
 
-fn table_of<'t>(tables: &'t ById, lock: &RowLock) -> Option<&'t Arc<TableDef>> {
+fn locked_table<'t>(tables: &'t TablesById, lock: &RowLock) -> Option<&'t Arc<TableDef>> {
     tables.get(&u32::from_be_bytes(*lock.key.first_chunk()?))
 }
 
-/// What data_locks and data_lock_waits call a lock.
-fn id_of(transaction: u64, lock: &RowLock) -> String {
+/// Returns a lock's id in `data_locks` and `data_lock_waits`.
+fn lock_id(transaction: u64, lock: &RowLock) -> String {
     let mut hasher = DefaultHasher::new();
     lock.key.hash(&mut hasher);
     format!("{transaction}:{:x}", hasher.finish())
 }
 
-/// The index that the key is of; `None`: it is a row's own.
-fn index_of<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
+/// Returns the secondary index of a locked key, or `None` for a row key.
+fn locked_index<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
     let others = table.indexes.iter().filter(|index| !index.primary);
     let of = |index: &&node_sql_catalog::catalog::IndexDef| {
         lock.key.starts_with(&index_prefix(table.id, index.id))
@@ -47,14 +46,14 @@ fn index_of<'t>(table: &'t TableDef, lock: &RowLock) -> Option<&'t str> {
     others.into_iter().find(of).map(|index| index.name.as_str())
 }
 
-/// `performance_schema.data_locks`.
-pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
-    let known = by_id(catalog)?;
+/// Returns the rows of `performance_schema.data_locks`.
+pub(super) fn data_lock_rows(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
+    let tables = tables_by_id(catalog)?;
     let mut rows = Vec::new();
     let all = catalog.open_transactions();
     let awaited: HashSet<&Key> =
         all.iter().flat_map(|it| &it.locks).filter(|lock| !lock.granted).map(|lock| &lock.key).collect();
-    for &OpenTransaction { number, connection, ref locks, .. } in &all {
+    for &OpenTransaction { id: number, connection, ref locks, .. } in &all {
         let common = |table: &TableDef, id: String| {
             vec![
                 ("ENGINE", text("INNODB")),
@@ -69,7 +68,7 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
         };
         let mut seen = Vec::new();
         for lock in locks {
-            let Some(table) = table_of(&known, lock) else { continue };
+            let Some(table) = locked_table(&tables, lock) else { continue };
             if !seen.contains(&table.id) {
                 seen.push(table.id);
                 let exclusive = locks.iter().any(|it| it.exclusive && it.key.starts_with(&lock.key[..4]));
@@ -80,23 +79,25 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
                     ("LOCK_MODE", mode),
                     ("LOCK_STATUS", text("GRANTED")),
                 ]);
-                rows.push(row_of(of, cells));
+                rows.push(row_from_cells(of, cells));
             }
-            let (index, mut data) = (index_of(table, lock), Value::Null);
-            // An entry that goes with its row has no lock of its own in InnoDB, unless somebody waits for it.
+            let (index, mut data) = (locked_index(table, lock), Value::Null);
+            // InnoDB locks a non-unique index entry implicitly, and shows the lock only if another
+            // transaction waits for it.
             let goes_with_row =
                 |name: &str| table.indexes.iter().any(|index| index.name == name && !index.unique);
             if index.is_some_and(goes_with_row) && lock.granted && !awaited.contains(&lock.key) {
                 continue;
             }
             if index.is_none()
-                && let (Some(primary), Some(row)) = (table.primary(), catalog.row_of(table, &lock.key)?)
+                && let (Some(primary), Some(row)) =
+                    (table.primary(), catalog.committed_row(table, &lock.key)?)
             {
                 let values = primary.columns.iter().map(|column| row[*column].text().into_owned());
                 data = text(values.collect::<Vec<_>>().join(", "));
             }
             let own = if table.primary().is_some() { "PRIMARY" } else { "GEN_CLUST_INDEX" };
-            let mut cells = common(table, id_of(number, lock));
+            let mut cells = common(table, lock_id(number, lock));
             cells.extend([
                 ("INDEX_NAME", text(index.unwrap_or(own))),
                 ("LOCK_TYPE", text("RECORD")),
@@ -104,31 +105,31 @@ pub(super) fn held(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Va
                 ("LOCK_STATUS", text(if lock.granted { "GRANTED" } else { "WAITING" })),
                 ("LOCK_DATA", data),
             ]);
-            rows.push(row_of(of, cells));
+            rows.push(row_from_cells(of, cells));
         }
     }
     Ok(rows)
 }
 
-/// `performance_schema.data_lock_waits`: a row for each whom somebody waits for.
-pub(super) fn waits(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
+/// Returns the rows of `performance_schema.data_lock_waits`, one for each waiter and blocker.
+pub(super) fn lock_wait_rows(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<Value>>> {
     let all = catalog.open_transactions();
     let each = || all.iter().flat_map(|it| it.locks.iter().map(move |lock| (it, lock)));
     let mut rows = Vec::new();
-    for (waiter, wanted) in each().filter(|(_, lock)| !lock.granted) {
-        for (holder, had) in
-            each().filter(|(it, lock)| lock.granted && it.number != waiter.number && lock.key == wanted.key)
+    for (waiter, requested) in each().filter(|(_, lock)| !lock.granted) {
+        for (holder, granted_lock) in
+            each().filter(|(it, lock)| lock.granted && it.id != waiter.id && lock.key == requested.key)
         {
-            rows.push(row_of(
+            rows.push(row_from_cells(
                 of,
                 [
                     ("ENGINE", text("INNODB")),
-                    ("REQUESTING_ENGINE_LOCK_ID", text(id_of(waiter.number, wanted))),
-                    ("REQUESTING_ENGINE_TRANSACTION_ID", count(waiter.number)),
+                    ("REQUESTING_ENGINE_LOCK_ID", text(lock_id(waiter.id, requested))),
+                    ("REQUESTING_ENGINE_TRANSACTION_ID", count(waiter.id)),
                     ("REQUESTING_THREAD_ID", count(waiter.connection)),
                     ("REQUESTING_OBJECT_INSTANCE_BEGIN", count(0_u8)),
-                    ("BLOCKING_ENGINE_LOCK_ID", text(id_of(holder.number, had))),
-                    ("BLOCKING_ENGINE_TRANSACTION_ID", count(holder.number)),
+                    ("BLOCKING_ENGINE_LOCK_ID", text(lock_id(holder.id, granted_lock))),
+                    ("BLOCKING_ENGINE_TRANSACTION_ID", count(holder.id)),
                     ("BLOCKING_THREAD_ID", count(holder.connection)),
                     ("BLOCKING_OBJECT_INSTANCE_BEGIN", count(0_u8)),
                 ],
@@ -138,33 +139,33 @@ pub(super) fn waits(of: &TableDef, catalog: &dyn Catalog) -> SqlResult<Vec<Vec<V
     Ok(rows)
 }
 
-/// `information_schema.INNODB_TRX`.
+/// Returns the rows of `information_schema.INNODB_TRX`.
 pub(super) fn transactions(
     of: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
+    ctx: &SessionContext,
 ) -> SqlResult<Vec<Vec<Value>>> {
-    let known = by_id(catalog)?;
+    let tables = tables_by_id(catalog)?;
     let zone = ctx.session.lock().variables.zone();
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let ago = |age: Duration| {
         let micros = i64::try_from(now.saturating_sub(age).as_micros()).unwrap_or(i64::MAX);
-        text(zone.of_utc(DateTime::from_micros(micros)).text(0))
+        text(zone.utc_to_local(DateTime::from_micros(micros)).format(0))
     };
     let statements = &ctx.instance.performance.statements;
     let row = |it: OpenTransaction| {
         let of_rows: Vec<_> =
-            it.locks.iter().filter_map(|lock| Some((table_of(&known, lock)?, lock))).collect();
+            it.locks.iter().filter_map(|lock| Some((locked_table(&tables, lock)?, lock))).collect();
         let mut locked: Vec<u32> = of_rows.iter().map(|(table, _)| table.id).collect();
         locked.sort_unstable();
         locked.dedup();
-        let own = || of_rows.iter().filter(|(table, lock)| index_of(table, lock).is_none());
-        let wanted = it.locks.iter().find(|lock| !lock.granted);
+        let own = || of_rows.iter().filter(|(table, lock)| locked_index(table, lock).is_none());
+        let requested = it.locks.iter().find(|lock| !lock.granted);
         let current = statements.thread(it.connection).map(|thread| thread.current());
-        let current = current.filter(|event| event.took.is_none());
+        let current = current.filter(|event| event.duration.is_none());
         let since = current.as_ref().map(|event| statements.age(event));
         let numbers = [
-            ("trx_id", it.number),
+            ("trx_id", it.id),
             ("trx_weight", it.locks.len() as u64),
             ("trx_mysql_thread_id", it.connection),
             ("trx_tables_in_use", u64::from(current.is_some())),
@@ -184,17 +185,17 @@ pub(super) fn transactions(
             "trx_autocommit_non_locking",
         ];
         let texts = [
-            ("trx_state", text(if wanted.is_some() { "LOCK WAIT" } else { "RUNNING" })),
+            ("trx_state", text(if requested.is_some() { "LOCK WAIT" } else { "RUNNING" })),
             ("trx_started", ago(it.age)),
-            ("trx_requested_lock_id", wanted.map(|lock| id_of(it.number, lock)).into()),
-            ("trx_wait_started", wanted.and(since).map_or(Value::Null, ago)),
+            ("trx_requested_lock_id", requested.map(|lock| lock_id(it.id, lock)).into()),
+            ("trx_wait_started", requested.and(since).map_or(Value::Null, ago)),
             ("trx_query", current.map(|event| event.text).into()),
             ("trx_isolation_level", text("REPEATABLE READ")),
         ];
         let numbers = numbers.into_iter().map(|(name, number)| (name, count(number)));
         let nothing = nothing.into_iter().map(|name| (name, Value::Int(0)));
-        row_of(of, numbers.chain(nothing).chain(texts))
+        row_from_cells(of, numbers.chain(nothing).chain(texts))
     };
-    // Of those that are the instance's own nobody has to know.
+    // Hide the instance's internal transactions.
     Ok(catalog.open_transactions().into_iter().filter(|it| it.connection != 0).map(row).collect())
 }

@@ -1,19 +1,23 @@
-//! The process list, and which of its sessions are replicas'.
+//! The process list, including sessions forwarded from replicas.
 
 use std::collections::HashSet;
 
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::context::{Context, ProcessInfo};
-use node_sql_catalog::door::Origin;
-use node_sql_frontend::without_passwords;
+use node_sql_catalog::context::{ProcessInfo, SessionContext};
+use node_sql_catalog::forwarding::ForwardedSession;
+use node_sql_frontend::redact_passwords;
 use node_sql_types::error::SqlResult;
 use node_sql_types::types::Value;
 
-use super::{count, row_of, text};
+use super::{count, row_from_cells, text};
 
-/// `performance_schema.threads`: those of the clients.
-pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) -> SqlResult<Vec<Vec<Value>>> {
+/// Returns the rows of `performance_schema.threads`, for client connections only.
+pub(super) fn threads(
+    table: &TableDef,
+    catalog: &dyn Catalog,
+    ctx: &SessionContext,
+) -> SqlResult<Vec<Vec<Value>>> {
     const CELLS: [&str; 8] = [
         "PROCESSLIST_ID",
         "PROCESSLIST_USER",
@@ -28,8 +32,9 @@ pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) ->
         let id = cells[0].text().parse().unwrap_or(0);
         let transport = if encrypted.contains(&id) { "SSL/TLS" } else { "TCP/IP" };
         let thread = ctx.instance.performance.statements.thread(id);
-        let is_on =
-            |history| text(if thread.as_ref().is_some_and(|it| it.is_on(history)) { "YES" } else { "NO" });
+        let is_on = |history| {
+            text(if thread.as_ref().is_some_and(|it| it.is_enabled(history)) { "YES" } else { "NO" })
+        };
         let own = [("THREAD_ID", cells[0].clone()), ("NAME", "thread/sql/one_connection".into())];
         let kind = [("TYPE", "FOREGROUND".into()), ("INSTRUMENTED", is_on(false)), ("HISTORY", is_on(true))];
         let more = [
@@ -38,30 +43,35 @@ pub(super) fn threads(table: &TableDef, catalog: &dyn Catalog, ctx: &Context) ->
             ("CONNECTION_TYPE", transport),
             ("RESOURCE_GROUP", "USR_default"),
         ];
-        let more = more.map(|(column, told)| (column, text(told)));
+        let more = more.map(|(column, value)| (column, text(value)));
         let memory = ["CONTROLLED_MEMORY", "MAX_CONTROLLED_MEMORY", "TOTAL_MEMORY", "MAX_TOTAL_MEMORY"];
         let memory = memory.map(|column| (column, Value::Int(0)));
-        // The port is part of the process list only.
+        // Only the process list shows the port.
         let cells = cells.into_iter().zip(CELLS).map(|(value, name)| match name {
             "PROCESSLIST_HOST" => (name, value.text().rsplit_once(':').map_or("", |(host, _)| host).into()),
             _ => (name, value),
         });
-        row_of(table, cells.chain(own).chain(kind).chain(more).chain(memory))
+        row_from_cells(table, cells.chain(own).chain(kind).chain(more).chain(memory))
     };
     let encrypted = |process: &ProcessInfo| process.encrypted.then_some(process.id);
     let encrypted: HashSet<u64> = ctx.instance.host.processes().iter().filter_map(encrypted).collect();
     Ok(rows(catalog, ctx, false)?.into_iter().map(|cells| row(cells, &encrypted)).collect())
 }
 
-/// Those of others only for whoever may see them. `forwarded`: with what Aurora says of those that replicas pass on.
-pub(super) fn rows(catalog: &dyn Catalog, ctx: &Context, forwarded: bool) -> SqlResult<Vec<Vec<Value>>> {
+/// Returns the process list. Other users' sessions require the PROCESS privilege. `forwarded` adds Aurora's
+/// write forwarding columns.
+pub(super) fn rows(
+    catalog: &dyn Catalog,
+    ctx: &SessionContext,
+    forwarded: bool,
+) -> SqlResult<Vec<Vec<Value>>> {
     let (own, user, roles) = {
         let session = ctx.session.lock();
         (session.account.clone(), session.user.clone(), session.roles.clone())
     };
-    let all = catalog.rights(&own, &roles)?.on_server().has(Privileges::PROCESS);
-    let waits = ctx.instance.tables.waits();
-    let origins = ctx.instance.forwarded.lock().clone();
+    let all = catalog.effective_privileges(&own, &roles)?.global().contains(Privileges::PROCESS);
+    let waits = ctx.instance.table_locks.wait_states();
+    let origins = ctx.instance.forwarded_sessions.lock().clone();
     let mut rows = Vec::new();
     for mut process in ctx.instance.host.processes() {
         let origin = origins.get(&process.id);
@@ -84,13 +94,13 @@ pub(super) fn rows(catalog: &dyn Catalog, ctx: &Context, forwarded: bool) -> Sql
             text(process.command),
             count(process.seconds),
             text(state),
-            process.info.map(|sql| without_passwords(&sql, "").into_owned()).into(),
+            process.info.map(|sql| redact_passwords(&sql, "").into_owned()).into(),
         ];
         if forwarded {
             row.push(Value::Int(origin.is_some().into()));
             row.extend(match origin {
-                // Instances are called after their cluster; it is in no region.
-                Some(Origin { from: (instance, session), .. }) => {
+                // The cluster name is the prefix of the instance name. There is no region.
+                Some(ForwardedSession { source: (instance, session), .. }) => {
                     let cluster = instance.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
                     [count(*session), text(instance), cluster.into(), Value::Null]
                 }

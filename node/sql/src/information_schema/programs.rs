@@ -1,23 +1,24 @@
-//! Procedures, functions and triggers.
+//! System tables about stored procedures, functions and triggers.
 
-use node_sql_catalog::accounts::Who;
-use node_sql_catalog::catalog::{Event, MadeWith, Mode, Routine, TableDef, Trigger};
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::catalog::{CreationContext, ParameterMode, Routine, TableDef, Trigger, TriggerEvent};
 use node_sql_frontend::parse_characteristics;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::{ColumnType, Value};
 
-use super::columns::{data_type, numeric};
-use super::{Viewer, count, text};
+use super::columns::{data_type, precision_and_scale};
+use super::{ViewerPrivileges, count, text};
 
-pub(crate) fn moment(seconds: u64) -> Value {
-    text(DateTime::from_micros(i64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000)).text(0))
+pub(crate) fn datetime_from_seconds(seconds: u64) -> Value {
+    text(DateTime::from_micros(i64::try_from(seconds).unwrap_or(0).saturating_mul(1_000_000)).format(0))
 }
 
-/// Length in characters and in bytes, digits, digits after the point and of seconds, character set and collation.
-fn facts(ty: &ColumnType) -> [Value; 7] {
-    let (precision, scale) = numeric(ty);
+/// Returns a type's length in characters and bytes, precision, scale, datetime precision, character set and
+/// collation.
+fn type_attributes(ty: &ColumnType) -> [Value; 7] {
+    let (precision, scale) = precision_and_scale(ty);
     let collation = ty.collation();
-    let bytes = collation.map(|of| i64::from(ty.protocol_length()) / 4 * i64::from(of.character_bytes()));
+    let bytes = collation.map(|of| i64::from(ty.protocol_length()) / 4 * i64::from(of.max_char_bytes()));
     let temporal = matches!(ty, ColumnType::Time(_) | ColumnType::DateTime(_) | ColumnType::Timestamp(_));
     [
         collation.map(|_| i64::from(ty.protocol_length() / 4)).into(),
@@ -30,13 +31,13 @@ fn facts(ty: &ColumnType) -> [Value; 7] {
     ]
 }
 
-pub(crate) fn surroundings(made_with: &MadeWith) -> [Value; 3] {
+pub(crate) fn charset_cells(made_with: &CreationContext) -> [Value; 3] {
     [&made_with.client, &made_with.connection, &made_with.database].map(text)
 }
 
-pub(super) fn routine_row(routine: &Routine, viewer: &Viewer) -> Vec<Value> {
+pub(super) fn routine_row(routine: &Routine, viewer: &ViewerPrivileges) -> Vec<Value> {
     let returns = routine.returns.as_ref();
-    let said = parse_characteristics(&routine.characteristics).unwrap_or_default();
+    let characteristics = parse_characteristics(&routine.characteristics).unwrap_or_default();
     let mut row = vec![
         text(&routine.name),
         "def".into(),
@@ -45,59 +46,59 @@ pub(super) fn routine_row(routine: &Routine, viewer: &Viewer) -> Vec<Value> {
         text(if returns.is_some() { "FUNCTION" } else { "PROCEDURE" }),
         text(returns.map_or("".to_owned(), data_type)),
     ];
-    row.extend(returns.map_or([const { Value::Null }; 7], facts));
+    row.extend(returns.map_or([const { Value::Null }; 7], type_attributes));
     row.extend([
         returns.map(ColumnType::to_string).into(),
         "SQL".into(),
-        viewer.sees_body(routine).then_some(routine.body.as_str()).into(),
+        viewer.can_see_routine_body(routine).then_some(routine.body.as_str()).into(),
         Value::Null,
         "SQL".into(),
         "SQL".into(),
-        text(if said.deterministic == Some(true) { "YES" } else { "NO" }),
-        text(said.data.unwrap_or("CONTAINS SQL")),
+        text(if characteristics.deterministic == Some(true) { "YES" } else { "NO" }),
+        text(characteristics.data.unwrap_or("CONTAINS SQL")),
         Value::Null,
-        text(if said.invoker == Some(true) { "INVOKER" } else { "DEFINER" }),
-        moment(routine.created),
-        moment(routine.created),
+        text(if characteristics.invoker == Some(true) { "INVOKER" } else { "DEFINER" }),
+        datetime_from_seconds(routine.created),
+        datetime_from_seconds(routine.created),
         text(&routine.sql_mode),
-        text(said.comment.unwrap_or_default()),
-        text(Who::of_definer(&routine.definer).to_string()),
+        text(characteristics.comment.unwrap_or_default()),
+        text(AccountName::from_definer(&routine.definer).to_string()),
     ]);
-    row.extend(surroundings(&routine.made_with));
+    row.extend(charset_cells(&routine.creation_context));
     row
 }
 
 pub(super) fn parameter_rows(routine: &Routine) -> Vec<Vec<Value>> {
     let function = routine.returns.is_some();
-    let row = |place: usize, mode: Value, name: Value, ty: &ColumnType| {
+    let row = |position: usize, mode: Value, name: Value, ty: &ColumnType| {
         let mut row = vec![
             "def".into(),
             text(&routine.database),
             text(&routine.name),
-            count(place),
+            count(position),
             mode,
             name,
             text(data_type(ty)),
         ];
-        row.extend(facts(ty));
+        row.extend(type_attributes(ty));
         row.extend([text(ty.to_string()), text(if function { "FUNCTION" } else { "PROCEDURE" })]);
         row
     };
     let mut rows: Vec<Vec<Value>> =
         routine.returns.iter().map(|ty| row(0, Value::Null, Value::Null, ty)).collect();
-    rows.extend(routine.parameters.iter().zip(1..).map(|(parameter, place)| {
+    rows.extend(routine.parameters.iter().zip(1..).map(|(parameter, position)| {
         let mode = match parameter.mode {
-            Mode::In => "IN",
-            Mode::Out => "OUT",
-            Mode::InOut => "INOUT",
+            ParameterMode::In => "IN",
+            ParameterMode::Out => "OUT",
+            ParameterMode::InOut => "INOUT",
         };
-        row(place, mode.into(), text(&parameter.name), &parameter.ty)
+        row(position, mode.into(), text(&parameter.name), &parameter.ty)
     }));
     rows
 }
 
 pub(super) fn trigger_rows(table: &TableDef) -> Vec<Vec<Value>> {
-    let row = |(trigger, place): (&Trigger, usize)| {
+    let row = |(trigger, position): (&Trigger, usize)| {
         let mut row = vec![
             "def".into(),
             text(&table.database),
@@ -106,7 +107,7 @@ pub(super) fn trigger_rows(table: &TableDef) -> Vec<Vec<Value>> {
             "def".into(),
             text(&table.database),
             text(&table.name),
-            count(place),
+            count(position),
             Value::Null,
             text(&trigger.body),
             "ROW".into(),
@@ -115,14 +116,14 @@ pub(super) fn trigger_rows(table: &TableDef) -> Vec<Vec<Value>> {
             Value::Null,
             "OLD".into(),
             "NEW".into(),
-            moment(trigger.created),
+            datetime_from_seconds(trigger.created),
             text(&trigger.sql_mode),
-            text(Who::of_definer(&trigger.definer).to_string()),
+            text(AccountName::from_definer(&trigger.definer).to_string()),
         ];
-        row.extend(surroundings(&trigger.made_with));
+        row.extend(charset_cells(&trigger.creation_context));
         row
     };
-    // Numbered among those of the same event and time.
+    // ACTION_ORDER counts the triggers with the same event and timing.
     let number = |at: usize| {
         let kind = |trigger: &Trigger| (trigger.event, trigger.before);
         let own = kind(&table.triggers[at]);
@@ -131,10 +132,10 @@ pub(super) fn trigger_rows(table: &TableDef) -> Vec<Vec<Value>> {
     table.triggers.iter().enumerate().map(|(at, trigger)| row((trigger, number(at)))).collect()
 }
 
-pub(crate) fn event_name(event: Event) -> &'static str {
+pub(crate) fn event_name(event: TriggerEvent) -> &'static str {
     match event {
-        Event::Insert => "INSERT",
-        Event::Update => "UPDATE",
-        Event::Delete => "DELETE",
+        TriggerEvent::Insert => "INSERT",
+        TriggerEvent::Update => "UPDATE",
+        TriggerEvent::Delete => "DELETE",
     }
 }

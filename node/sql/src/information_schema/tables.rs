@@ -1,35 +1,35 @@
-//! TABLES and PARTITIONS, and about how large a table is.
+//! The TABLES and PARTITIONS system tables, and table size estimates.
 
-use node_sql_catalog::catalog::{Catalog, Counts, TableDef};
-use node_sql_catalog::context::Context;
-use node_sql_catalog::partitions::Rule;
+use node_sql_catalog::catalog::{Catalog, TableDef, TableStats};
+use node_sql_catalog::context::SessionContext;
+use node_sql_catalog::partitions::PartitionRule;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
 use node_sql_types::types::Value;
 
-use super::views::present;
-use super::{Asked, IS, count, moment, tables_asked, text};
+use super::views::resolve_view_columns;
+use super::{INFORMATION_SCHEMA, ObjectFilter, count, datetime_from_seconds, matching_tables, text};
 
-/// NULL for a computed one, which is as old as the server.
+/// Returns a table's creation time, or NULL for a system table.
 fn table_created(table: &TableDef) -> Value {
     if table.id == 0 {
         return Value::Null;
     }
     let created = i64::try_from(table.created).unwrap_or(0).saturating_mul(1_000_000);
-    text(DateTime::from_micros(created).text(0))
+    text(DateTime::from_micros(created).format(0))
 }
 
-/// About how long an index's entry is.
-const INDEX_ENTRY: u64 = 32;
+/// Estimated size of an index entry.
+const INDEX_ENTRY_BYTES: u64 = 32;
 
-/// About how many bytes a row has: texts are rarely as long as they may be.
+/// Estimates the size of a row. Strings are rarely as long as their type allows.
 fn row_bytes(table: &TableDef) -> u64 {
     let columns = table.columns.iter().map(|column| column.ty.key_bytes().min(24) as u64);
     20 + columns.sum::<u64>()
 }
 
-/// The size of so many entries, in whole pages of InnoDB's.
-fn pages(entries: u64, bytes: u64) -> u64 {
+/// Returns the size of `entries` entries, rounded up to whole InnoDB pages.
+fn paged_size_bytes(entries: u64, bytes: u64) -> u64 {
     const PAGE: u64 = 16_384;
     (entries * bytes).div_ceil(PAGE).max(1) * PAGE
 }
@@ -38,32 +38,33 @@ fn partition_count(table: &TableDef) -> u64 {
     table.partitioning.as_ref().map_or(1, |all| all.partitions.len().max(1) as u64)
 }
 
-/// TABLE_ROWS to DATA_FREE.
-pub(super) fn sizes(table: &TableDef, rows: u64) -> [u64; 6] {
+/// Returns the columns TABLE_ROWS to DATA_FREE.
+pub(super) fn size_columns(table: &TableDef, rows: u64) -> [u64; 6] {
     let others = table.indexes.iter().filter(|index| !index.primary).count() as u64;
     // Each partition has pages of its own.
     let parts = partition_count(table);
-    let all = |bytes| parts * pages(rows / parts, bytes);
+    let all = |bytes| parts * paged_size_bytes(rows / parts, bytes);
     let data = all(row_bytes(table));
-    [rows, data.checked_div(rows).unwrap_or(0), data, 0, others * all(INDEX_ENTRY), 0]
+    [rows, data.checked_div(rows).unwrap_or(0), data, 0, others * all(INDEX_ENTRY_BYTES), 0]
 }
 
-/// The rows of TABLES, which is `of`.
+/// Returns the rows of TABLES, whose definition is `system_table`.
 pub(super) fn rows(
-    of: &TableDef,
+    system_table: &TableDef,
     catalog: &dyn Catalog,
-    ctx: &Context,
-    asked: &Asked<'_>,
+    ctx: &SessionContext,
+    filter: &ObjectFilter<'_>,
 ) -> SqlResult<Vec<Vec<Value>>> {
-    let [created, comment] = ["CREATE_TIME", "TABLE_COMMENT"].map(|name| of.column(name).unwrap_or_default());
+    let [created, comment] =
+        ["CREATE_TIME", "TABLE_COMMENT"].map(|name| system_table.column(name).unwrap_or_default());
     let mut rows = Vec::new();
-    for table in tables_asked(catalog, asked, true)? {
-        let mut row = table_row(&table, catalog.counts(&table)?);
+    for table in matching_tables(catalog, filter, true)? {
+        let mut row = table_row(&table, catalog.table_stats(&table)?);
         if row[created].is_null() {
-            row[created] = moment(ctx.instance.performance.began_seconds);
+            row[created] = datetime_from_seconds(ctx.instance.performance.start_time_secs);
         }
-        // That is how people find broken views.
-        if let Err(invalid) = present(&table, catalog, ctx) {
+        // Users find broken views by the error in this comment.
+        if let Err(invalid) = resolve_view_columns(&table, catalog, ctx) {
             row[comment] = text(invalid.message);
         }
         rows.push(row);
@@ -71,10 +72,13 @@ pub(super) fn rows(
     Ok(rows)
 }
 
-fn table_row(table: &TableDef, Counts { statistics, next, changed_micros }: Counts) -> Vec<Value> {
+fn table_row(
+    table: &TableDef,
+    TableStats { statistics, next_auto_increment: next, last_modified_micros: changed_micros }: TableStats,
+) -> Vec<Value> {
     let rows = statistics.rows();
     if table.view.is_some() || table.database == "sys" && table.id == 0 && table.name != "sys_config" {
-        // Clients tell a view by what it has not.
+        // Clients recognize a view by its NULL columns.
         let mut row = vec!["def".into(), text(&table.database), text(&table.name), "VIEW".into()];
         row.resize(20, Value::Null);
         row[14] = table_created(table);
@@ -82,7 +86,7 @@ fn table_row(table: &TableDef, Counts { statistics, next, changed_micros }: Coun
         return row;
     }
     let stored = table.id != 0;
-    let computed = table.database == IS;
+    let computed = table.database == INFORMATION_SCHEMA;
     let kind = if computed { "SYSTEM VIEW" } else { "BASE TABLE" };
     let mut row = vec![
         "def".into(),
@@ -93,12 +97,12 @@ fn table_row(table: &TableDef, Counts { statistics, next, changed_micros }: Coun
         Value::Int(10),
         if computed { Value::Null } else { "Dynamic".into() },
     ];
-    // How many rows a computed table has is not known before it is read.
-    row.extend(sizes(table, rows).map(|size| count(if stored { size } else { 0 })));
+    // The row count of a system table is unknown until it is computed.
+    row.extend(size_columns(table, rows).map(|size| count(if stored { size } else { 0 })));
     row.extend([
         next.map(count).into(),
         table_created(table),
-        changed_micros.map(|micros| DateTime::from_micros(micros).text(0)).into(),
+        changed_micros.map(|micros| DateTime::from_micros(micros).format(0)).into(),
         Value::Null,
         if computed { Value::Null } else { text(table.collation.name()) },
         Value::Null,
@@ -108,7 +112,7 @@ fn table_row(table: &TableDef, Counts { statistics, next, changed_micros }: Coun
     row
 }
 
-/// As CREATE_OPTIONS has them.
+/// Formats a table's options for the CREATE_OPTIONS column.
 fn create_options(table: &TableDef) -> String {
     let option = |(name, value): &(String, String)| match name.as_str() {
         "ROW_FORMAT" => format!("row_format={value}"),
@@ -122,7 +126,7 @@ fn create_options(table: &TableDef) -> String {
 
 pub(super) fn partitions(
     table: &TableDef,
-    Counts { statistics, changed_micros, .. }: Counts,
+    TableStats { statistics, last_modified_micros: changed_micros, .. }: TableStats,
 ) -> Vec<Vec<Value>> {
     if table.id == 0 {
         return Vec::new();
@@ -130,17 +134,19 @@ pub(super) fn partitions(
     let each = statistics.rows() / partition_count(table);
     let each = match table.view {
         Some(_) => [0; 6],
-        None => sizes(&TableDef { partitioning: None, ..table.clone() }, each),
+        None => size_columns(&TableDef { partitioning: None, ..table.clone() }, each),
     };
-    let changed: Value = changed_micros.map(|micros| DateTime::from_micros(micros).text(0)).into();
-    let row = |place: Option<(usize, Option<usize>)>| {
-        let (all, partition) = match (&table.partitioning, place) {
-            (Some(all), Some((place, _))) => (Some(all), Some(&all.partitions[place])),
+    let changed: Value = changed_micros.map(|micros| DateTime::from_micros(micros).format(0)).into();
+    let row = |position: Option<(usize, Option<usize>)>| {
+        let (all, partition) = match (&table.partitioning, position) {
+            (Some(all), Some((position, _))) => (Some(all), Some(&all.partitions[position])),
             _ => (None, None),
         };
-        let within = place.and_then(|(_, within)| within);
-        let (rule, rule_within) = (all.map(|all| &all.rule), all.and_then(|all| all.within.as_ref()));
-        let number = |place: Option<usize>| -> Value { place.map(|place| place as i64 + 1).into() };
+        let within = position.and_then(|(_, within)| within);
+        let (rule, rule_within) =
+            (all.map(|all| &all.rule), all.and_then(|all| all.subpartition_rule.as_ref()));
+        let number =
+            |position: Option<usize>| -> Value { position.map(|position| position as i64 + 1).into() };
         let described =
             partition.map(|partition| partition.values.to_string()).filter(|text| !text.is_empty());
         let mut row = vec![
@@ -148,16 +154,16 @@ pub(super) fn partitions(
             text(&table.database),
             text(&table.name),
             partition.map(|partition| partition.name.as_str()).into(),
-            partition.zip(within).map(|(partition, within)| partition.within[within].as_str()).into(),
-            number(place.map(|(place, _)| place)),
+            partition.zip(within).map(|(partition, within)| partition.subpartitions[within].as_str()).into(),
+            number(position.map(|(position, _)| position)),
             number(within),
-            rule.map(Rule::method).into(),
-            rule_within.map(Rule::method).into(),
-            rule.map(Rule::told_by).into(),
-            rule_within.map(Rule::told_by).into(),
+            rule.map(PartitionRule::method_name).into(),
+            rule_within.map(PartitionRule::method_name).into(),
+            rule.map(PartitionRule::expression_sql).into(),
+            rule_within.map(PartitionRule::expression_sql).into(),
             described.into(),
         ];
-        // Nobody counts them apart.
+        // Rows are not counted per partition, so each shows an equal share.
         row.extend(each.map(count));
         row.extend([table_created(table), changed.clone(), Value::Null, Value::Null]);
         let comment = partition.map_or("", |partition| &partition.comment);
@@ -166,10 +172,11 @@ pub(super) fn partitions(
         row
     };
     let Some(all) = &table.partitioning else { return vec![row(None)] };
-    let each =
-        all.partitions.iter().enumerate().flat_map(|(place, partition)| match partition.within.len() {
-            0 => vec![row(Some((place, None)))],
-            count => (0..count).map(|within| row(Some((place, Some(within))))).collect(),
-        });
+    let each = all.partitions.iter().enumerate().flat_map(|(position, partition)| {
+        match partition.subpartitions.len() {
+            0 => vec![row(Some((position, None)))],
+            count => (0..count).map(|within| row(Some((position, Some(within))))).collect(),
+        }
+    });
     each.collect()
 }

@@ -1,15 +1,15 @@
-//! SIGNAL and RESIGNAL.
+//! The SIGNAL and RESIGNAL statements.
 
 use std::sync::Arc;
 
-use node_sql_catalog::program::Signal;
+use node_sql_catalog::stored_program::Signal;
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::{Run, level_of};
+use super::{Interpreter, condition_level};
 
-impl Run<'_, '_> {
+impl Interpreter<'_, '_> {
     pub(super) fn signal(&mut self, signal: &Signal) -> SqlResult<()> {
-        match self.signalled(signal, None)? {
+        match self.build_condition(signal, None)? {
             warning if warning.sqlstate.starts_with("01") => self.raise(warning),
             error => Err(error),
         }
@@ -20,15 +20,15 @@ impl Run<'_, '_> {
         let handled = self.handled.last().cloned().ok_or_else(|| SqlError::new(1645, text))?;
         let mut error = handled.clone();
         if let Some(signal) = signal {
-            error = self.signalled(signal, Some(error))?;
+            error = self.build_condition(signal, Some(error))?;
         }
-        // One that is not named is the same condition, changed.
+        // Without a new SQLSTATE, RESIGNAL modifies the current condition.
         let other = signal.as_ref().is_some_and(|signal| signal.state.is_some());
         let mut session = self.runner.context().session.lock();
         if other {
-            // It comes after the handled one, whatever the handler's statements have said since.
-            session.forget_warnings();
-            session.note(level_of(&handled), &handled);
+            // The new condition follows the handled one, replacing any that the handler's statements raised.
+            session.clear_warnings();
+            session.add_condition(condition_level(&handled), &handled);
         }
         session.resignalled = other;
         if !other && session.warnings.last().is_some_and(|last| last.message == handled.message) {
@@ -39,8 +39,8 @@ impl Run<'_, '_> {
         if error.sqlstate.starts_with("01") { self.raise(error) } else { Err(error) }
     }
 
-    /// The error that a SIGNAL raises, or what a RESIGNAL makes of another one.
-    fn signalled(&mut self, signal: &Signal, before: Option<SqlError>) -> SqlResult<SqlError> {
+    /// Builds the condition that SIGNAL raises, or applies RESIGNAL's changes to `before`.
+    fn build_condition(&mut self, signal: &Signal, before: Option<SqlError>) -> SqlResult<SqlError> {
         let signals = before.is_none();
         let mut error =
             before.unwrap_or_else(|| SqlError::new(1644, "Unhandled user-defined exception condition"));
@@ -58,7 +58,7 @@ impl Run<'_, '_> {
         }
         let mut given = Vec::new();
         for (name, piece) in &signal.items {
-            let value = self.value(piece)?;
+            let value = self.evaluate(piece)?;
             let shown = value.display().unwrap_or_else(|| "NULL".to_owned());
             let wrong =
                 || SqlError::new(1231, format!("Variable '{name}' can't be set to the value of '{shown}'"));
@@ -75,8 +75,8 @@ impl Run<'_, '_> {
             }
         }
         if !given.is_empty() {
-            given.extend(error.given.iter().flat_map(|before| before.iter().cloned()));
-            error.given = Some(Arc::new(given));
+            given.extend(error.condition_items.iter().flat_map(|before| before.iter().cloned()));
+            error.condition_items = Some(Arc::new(given));
         }
         Ok(error)
     }

@@ -1,13 +1,13 @@
-//! CHECKSUM TABLE: the number that InnoDB gives the same rows, so that a copy can be compared with what it was made of.
+//! CHECKSUM TABLE. The result equals InnoDB's for the same rows, so a copy can be compared with its source.
 //!
-//! Each row's number is the CRC-32 of its bits for NULL and of its columns as InnoDB's server keeps them in memory; those of
-//! all rows are added up, so their order does not matter.
+//! A row's checksum is the CRC-32 of its NULL bitmap and its columns in MySQL's in-memory format. The row
+//! checksums are summed, so row order does not matter.
 
-use node_sql_catalog::catalog::{ColumnDef, Default as ColumnDefault, TableDef};
-use node_sql_catalog::catalog_rows::after;
+use node_sql_catalog::catalog::{ColumnDef, ColumnDefault, TableDef};
+use node_sql_catalog::catalog_rows::key_after;
 use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
-use node_sql_catalog::plan::Checksum;
-use node_sql_catalog::store::ReadMode;
+use node_sql_catalog::plan::ChecksumTable;
+use node_sql_catalog::row_store::ReadMode;
 use node_sql_functions::Crc;
 use node_sql_types::charset::Charset;
 use node_sql_types::error::SqlResult;
@@ -20,12 +20,12 @@ use crate::rows::with_txn;
 const BATCH: usize = 256;
 
 impl Session {
-    pub(super) fn checksum(&mut self, asked: &Checksum, sink: &mut dyn ResultSink) -> SqlResult<()> {
+    pub(super) fn checksum(&mut self, request: &ChecksumTable, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let columns = [("Table", ColumnType::varchar(256)), ("Checksum", ColumnType::BIGINT)];
         sink.columns(&columns.map(|(name, ty)| ColumnMeta::expression(name, ty)))?;
-        for (name, table) in &asked.tables {
+        for (name, table) in &request.tables {
             let sum = match table.as_ref().filter(|table| table.view.is_none() && table.id != 0) {
-                Some(table) if !asked.quick => Value::Int(self.checksum_of(table)?.into()),
+                Some(table) if !request.quick => Value::Int(self.table_checksum(table)?.into()),
                 _ => Value::Null,
             };
             sink.row(&[name.as_str().into(), sum])?;
@@ -33,18 +33,18 @@ impl Session {
         sink.done(&self.completion())
     }
 
-    fn checksum_of(&mut self, table: &TableDef) -> SqlResult<u32> {
+    fn table_checksum(&mut self, table: &TableDef) -> SqlResult<u32> {
         self.begin_statement()?;
         let mut range = index_range(table.id, ROW_INDEX);
         let mut sum = 0_u32;
         loop {
             let rows = with_txn(&self.slot, |txn| txn.scan(&range, false, BATCH, ReadMode::Snapshot));
-            let rows = rows.map_err(|error| self.failed(error))?;
+            let rows = rows.map_err(|error| self.abort_statement(error))?;
             for (_, row) in &rows {
-                sum = sum.wrapping_add(checksum_of_row(table, &decode_row(table, row)?));
+                sum = sum.wrapping_add(row_checksum(table, &decode_row(table, row)?));
             }
             match rows.last() {
-                Some((last, _)) if rows.len() == BATCH => range.start = after(last),
+                Some((last, _)) if rows.len() == BATCH => range.start = key_after(last),
                 _ => break,
             }
         }
@@ -53,8 +53,8 @@ impl Session {
     }
 }
 
-/// Whether a row is longer or shorter with its values, as the server sees it.
-fn is_long(ty: &ColumnType) -> bool {
+/// Returns whether MySQL treats the type as variable-length.
+fn is_variable_length(ty: &ColumnType) -> bool {
     matches!(
         ty,
         ColumnType::VarChar { .. }
@@ -65,30 +65,32 @@ fn is_long(ty: &ColumnType) -> bool {
     )
 }
 
-fn checksum_of_row(table: &TableDef, row: &[Value]) -> u32 {
-    // Rows of one length keep a bit for themselves.
-    let own = usize::from(!table.columns.iter().any(|column| is_long(&column.ty)));
+fn row_checksum(table: &TableDef, row: &[Value]) -> u32 {
+    // Fixed-length rows reserve one extra bit in the NULL bitmap.
+    let own = usize::from(!table.columns.iter().any(|column| is_variable_length(&column.ty)));
     let nullable = table.columns.iter().zip(row).filter(|(column, _)| column.nullable);
     let bits: Vec<bool> =
         std::iter::repeat_n(true, own).chain(nullable.map(|(_, value)| value.is_null())).collect();
     let byte = |bits: &[bool]| {
-        // Bits that nobody uses are set.
-        (0..8).fold(0, |byte, place| byte | u8::from(bits.get(place).copied().unwrap_or(true)) << place)
+        // Unused bits are set.
+        (0..8).fold(0, |byte, position| {
+            byte | u8::from(bits.get(position).copied().unwrap_or(true)) << position
+        })
     };
     let mut crc = Crc::new();
     crc.update(&bits.chunks(8).map(byte).collect::<Vec<_>>());
-    table.columns.iter().zip(row).for_each(|(column, value)| crc.update(&bytes_of(column, value)));
+    table.columns.iter().zip(row).for_each(|(column, value)| crc.update(&encode_value(column, value)));
     crc.sum()
 }
 
-/// A value as the server keeps it; in the place of NULL there is the default.
-fn bytes_of(column: &ColumnDef, value: &Value) -> Vec<u8> {
+/// Encodes a value in MySQL's in-memory format. NULL is encoded as the column's default.
+fn encode_value(column: &ColumnDef, value: &Value) -> Vec<u8> {
     let default = match &column.default {
         Some(ColumnDefault::Literal(text)) => Some(text.as_str()),
         _ => None,
     };
     let written = if value.is_null() { None } else { Some(value.text()) };
-    let Some(text) = written.as_deref().or(default) else { return bytes_of_nothing(&column.ty) };
+    let Some(text) = written.as_deref().or(default) else { return encode_zero_value(&column.ty) };
     let encoded = |text: &str| match column.ty.collation().map(|collation| collation.info().charset) {
         Some(charset) => {
             Charset::by_name(charset).map_or(text.as_bytes().to_vec(), |it| it.encode(text).into_owned())
@@ -104,42 +106,42 @@ fn bytes_of(column: &ColumnDef, value: &Value) -> Vec<u8> {
         bytes
     };
     match &column.ty {
-        ColumnType::Int { kind, .. } => integer(text, width(*kind)),
+        ColumnType::Int { kind, .. } => encode_integer(text, width(*kind)),
         ColumnType::Year => vec![text.parse::<u16>().unwrap_or(0).saturating_sub(1900) as u8],
         ColumnType::Float { .. } => text.parse::<f32>().unwrap_or(0.0).to_le_bytes().to_vec(),
         ColumnType::Double { .. } => text.parse::<f64>().unwrap_or(0.0).to_le_bytes().to_vec(),
         ColumnType::Decimal { precision, scale, .. } => {
-            decimal(text, usize::from(*precision), usize::from(*scale))
+            encode_decimal(text, usize::from(*precision), usize::from(*scale))
         }
         ColumnType::Date => {
-            let [year, month, day, ..] = parts(text);
+            let [year, month, day, ..] = datetime_fields(text);
             (day + month * 32 + year * 512).to_le_bytes()[..3].to_vec()
         }
         ColumnType::DateTime(digits) => {
-            let [year, month, day, hour, minute, second, micros] = parts(text);
+            let [year, month, day, hour, minute, second, micros] = datetime_fields(text);
             let date = (year * 13 + month) << 5 | day;
             let packed = date << 17 | hour << 12 | minute << 6 | second;
             with_fraction(&(packed + (1 << 39)).to_be_bytes()[3..], micros, *digits)
         }
         ColumnType::Timestamp(digits) => {
-            let moment = parse_datetime(text).map_or(0, |moment| moment.to_micros());
-            let seconds = u32::try_from(moment.div_euclid(1_000_000)).unwrap_or(0);
-            with_fraction(&seconds.to_be_bytes(), moment.rem_euclid(1_000_000).unsigned_abs(), *digits)
+            let unix_time = parse_datetime(text).map_or(0, |unix_time| unix_time.to_micros());
+            let seconds = u32::try_from(unix_time.div_euclid(1_000_000)).unwrap_or(0);
+            with_fraction(&seconds.to_be_bytes(), unix_time.rem_euclid(1_000_000).unsigned_abs(), *digits)
         }
-        ColumnType::Time(digits) => time(parse_time(text).unwrap_or(0), *digits),
+        ColumnType::Time(digits) => encode_time(parse_time(text).unwrap_or(0), *digits),
         ColumnType::Enum { labels, .. } => {
-            let place = labels.iter().position(|label| label == text).map_or(0, |place| place + 1);
-            place.to_le_bytes()[..if labels.len() < 256 { 1 } else { 2 }].to_vec()
+            let position = labels.iter().position(|label| label == text).map_or(0, |position| position + 1);
+            position.to_le_bytes()[..if labels.len() < 256 { 1 } else { 2 }].to_vec()
         }
         ColumnType::Set { labels, .. } => {
-            let chosen = |(place, label): (usize, &String)| {
-                u64::from(text.split(',').any(|one| one == label)) << place
+            let chosen = |(position, label): (usize, &String)| {
+                u64::from(text.split(',').any(|one| one == label)) << position
             };
             let bits: u64 = labels.iter().enumerate().map(chosen).sum();
             bits.to_le_bytes()[..set_width(labels.len())].to_vec()
         }
         ColumnType::Char { length, collation } => {
-            padded(encoded(text), *length as usize * collation.character_bytes() as usize, b' ')
+            padded(encoded(text), *length as usize * collation.max_char_bytes() as usize, b' ')
         }
         ColumnType::Binary(length) => padded(raw(), *length as usize, 0),
         ColumnType::Bit(bits) => {
@@ -150,23 +152,23 @@ fn bytes_of(column: &ColumnDef, value: &Value) -> Vec<u8> {
     }
 }
 
-fn bytes_of_nothing(ty: &ColumnType) -> Vec<u8> {
+fn encode_zero_value(ty: &ColumnType) -> Vec<u8> {
     match ty {
         ColumnType::Int { kind, .. } => vec![0; width(*kind)],
         ColumnType::Year => vec![0],
         ColumnType::Float { .. } => vec![0; 4],
         ColumnType::Double { .. } => vec![0; 8],
         ColumnType::Decimal { precision, scale, .. } => {
-            decimal("0", usize::from(*precision), usize::from(*scale))
+            encode_decimal("0", usize::from(*precision), usize::from(*scale))
         }
         ColumnType::Date => vec![0; 3],
         ColumnType::DateTime(digits) => with_fraction(&[0x80, 0, 0, 0, 0], 0, *digits),
         ColumnType::Timestamp(digits) => with_fraction(&[0; 4], 0, *digits),
-        ColumnType::Time(digits) => time(0, *digits),
+        ColumnType::Time(digits) => encode_time(0, *digits),
         ColumnType::Enum { labels, .. } => vec![0; if labels.len() < 256 { 1 } else { 2 }],
         ColumnType::Set { labels, .. } => vec![0; set_width(labels.len())],
         ColumnType::Char { length, collation } => {
-            vec![b' '; *length as usize * collation.character_bytes() as usize]
+            vec![b' '; *length as usize * collation.max_char_bytes() as usize]
         }
         ColumnType::Binary(length) => vec![0; *length as usize],
         ColumnType::Bit(bits) => vec![0; usize::from(*bits).div_ceil(8)],
@@ -189,29 +191,29 @@ fn set_width(labels: usize) -> usize {
     if bytes > 4 { 8 } else { bytes }
 }
 
-fn integer(text: &str, width: usize) -> Vec<u8> {
+fn encode_integer(text: &str, width: usize) -> Vec<u8> {
     text.parse::<i128>().unwrap_or(0).to_le_bytes()[..width].to_vec()
 }
 
-/// Year, month, day, hour, minute, second and microseconds, as far as they are written.
-fn parts(text: &str) -> [u64; 7] {
+/// Splits a datetime into year, month, day, hour, minute, second and microseconds. Missing parts are 0.
+fn datetime_fields(text: &str) -> [u64; 7] {
     let mut all = [0; 7];
-    for (place, digits) in text.split(|letter: char| !letter.is_ascii_digit()).take(7).enumerate() {
-        let digits = if place == 6 { format!("{digits:0<6}") } else { digits.to_owned() };
-        all[place] = digits.parse().unwrap_or(0);
+    for (position, digits) in text.split(|letter: char| !letter.is_ascii_digit()).take(7).enumerate() {
+        let digits = if position == 6 { format!("{digits:0<6}") } else { digits.to_owned() };
+        all[position] = digits.parse().unwrap_or(0);
     }
     all
 }
 
-/// Two digits of a second's parts take a byte.
+/// Appends fractional seconds, using one byte per two digits.
 fn with_fraction(whole: &[u8], micros: u64, digits: u8) -> Vec<u8> {
     let bytes = usize::from(digits).div_ceil(2);
     let part = micros / 10_u64.pow(6 - 2 * bytes as u32);
     [whole, &part.to_be_bytes()[8 - bytes..]].concat()
 }
 
-/// Microseconds, which may be negative: then the number as a whole is taken from the middle.
-fn time(micros: i64, digits: u8) -> Vec<u8> {
+/// Encodes a TIME given in microseconds, as a signed offset from the middle of the range.
+fn encode_time(micros: i64, digits: u8) -> Vec<u8> {
     let bytes = usize::from(digits).div_ceil(2);
     let (seconds, part) = (micros.unsigned_abs() / 1_000_000, micros.unsigned_abs() % 1_000_000);
     let packed = ((seconds / 3600) << 12) | ((seconds / 60 % 60) << 6) | (seconds % 60);
@@ -220,8 +222,9 @@ fn time(micros: i64, digits: u8) -> Vec<u8> {
     (middle + if micros < 0 { -whole } else { whole }).to_be_bytes()[5 - bytes..].to_vec()
 }
 
-/// Nine digits take four bytes, fewer take fewer; the first bit says that the number is not negative.
-fn decimal(text: &str, precision: usize, scale: usize) -> Vec<u8> {
+/// Encodes a DECIMAL: four bytes per nine digits, fewer for the remainder. The first bit is set for
+/// non-negative numbers.
+fn encode_decimal(text: &str, precision: usize, scale: usize) -> Vec<u8> {
     const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
     let (negative, digits) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
     let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
@@ -253,11 +256,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_kept_as_innodb_has_them() {
-        assert_eq!(decimal("-12.50", 12, 2), [0x7f, 0xff, 0xff, 0xff, 0xf3, 0xcd]);
-        assert_eq!(decimal("0", 12, 2), [0x80, 0, 0, 0, 0, 0]);
-        assert_eq!(time(0, 2), [0x80, 0, 0, 0]);
-        assert_eq!(time(-1_000_000, 0), [0x7f, 0xff, 0xff]);
-        assert_eq!(parts("2024-02-29 12:00:01.5"), [2024, 2, 29, 12, 0, 1, 500_000]);
+    fn values_are_encoded_like_innodb() {
+        assert_eq!(encode_decimal("-12.50", 12, 2), [0x7f, 0xff, 0xff, 0xff, 0xf3, 0xcd]);
+        assert_eq!(encode_decimal("0", 12, 2), [0x80, 0, 0, 0, 0, 0]);
+        assert_eq!(encode_time(0, 2), [0x80, 0, 0, 0]);
+        assert_eq!(encode_time(-1_000_000, 0), [0x7f, 0xff, 0xff]);
+        assert_eq!(datetime_fields("2024-02-29 12:00:01.5"), [2024, 2, 29, 12, 0, 1, 500_000]);
     }
 }

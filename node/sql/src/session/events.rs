@@ -1,110 +1,120 @@
-//! Events, as sessions know them: what a statement says of one, and how one runs.
+//! Session support for scheduled events: evaluating their schedules and running their bodies.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node_sql_catalog::accounts::{Privileges, Who};
+use node_sql_catalog::accounts::{AccountName, Privileges};
 use node_sql_catalog::catalog::Catalog;
-use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, Timing};
-use node_sql_catalog::schedule::{Schedule, Scheduled};
-use node_sql_catalog::store::{Freshness, Store};
+use node_sql_catalog::event_schedule::{EventDef, Schedule};
+use node_sql_catalog::plan::{Ddl, EventChange, EventSpec, Query, ScheduleSpec};
+use node_sql_catalog::row_store::{Freshness, RowStore};
 use node_sql_frontend::{ProgramKind, parse_program};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::interval::span_of_text;
-use node_sql_types::literals::text;
+use node_sql_types::interval::parse_interval;
+use node_sql_types::literals::quote_string;
 use node_sql_types::temporal::parse_datetime;
 
-use super::call::Silent;
-use super::{ResultSink, Session, Sessions};
+use super::call::DiscardSink;
+use super::{ResultSink, Session, SessionManager};
 use crate::connection::BindValues;
 use crate::schema::SchemaView;
 
-/// Connections have smaller numbers.
-static NEXT: AtomicU64 = AtomicU64::new(1 << 32);
+/// The next connection id for an event session. Client connections have smaller ids.
+static NEXT_EVENT_CONNECTION_ID: AtomicU64 = AtomicU64::new(1 << 32);
 
-impl Sessions {
-    /// What events need, if they run here now.
-    pub(crate) fn for_events(&self) -> Option<(Arc<dyn Store>, SchemaView)> {
+impl SessionManager {
+    /// Returns the row store and catalog for the scheduler, if events should run on this instance.
+    pub(crate) fn scheduler_context(&self) -> Option<(Arc<dyn RowStore>, SchemaView)> {
         let on = self.instance.variables.get("event_scheduler").ok()?.display()? == "ON";
-        let runs = on && self.store.writable();
+        let runs = on && self.store.is_writable();
         runs.then(|| (self.store.clone(), self.schema.view_at_login(Freshness::Local)))
     }
 
-    /// A session of an event's definer.
-    pub(crate) fn open_event(&self, event: &Scheduled) -> SqlResult<Session> {
-        let who = Who::of_definer(&event.definer);
+    /// Opens a session as the event's definer.
+    pub(crate) fn open_event_session(&self, event: &EventDef) -> SqlResult<Session> {
+        let definer = AccountName::from_definer(&event.definer);
         let accounts = self.schema.view_at_login(Freshness::Local).accounts()?;
-        let Some(account) = accounts.get(&who).cloned() else {
-            return Err(SqlError::unknown_definer(who.grantee()));
+        let Some(account) = accounts.get(&definer).cloned() else {
+            return Err(SqlError::unknown_definer(definer.grantee()));
         };
-        let mut session = self.begin(NEXT.fetch_add(1, Ordering::Relaxed), &who.user, &who.host, account)?;
-        if !session.rights()?.on_database(&event.database).has(Privileges::EVENT) {
-            return Err(SqlError::database_denied(who.grantee(), &event.database));
+        let mut session = self.create_session(
+            NEXT_EVENT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed),
+            &definer.user,
+            &definer.host,
+            account,
+        )?;
+        if !session.privileges()?.on_database(&event.database).contains(Privileges::EVENT) {
+            return Err(SqlError::database_denied(definer.grantee(), &event.database));
         }
         session.use_database(&event.database)?;
-        let set = format!("SET sql_mode = {}, time_zone = {}", text(&event.sql_mode), text(&event.zone));
-        session.query(&set, false, &mut Silent)?;
+        let set = format!(
+            "SET sql_mode = {}, time_zone = {}",
+            quote_string(&event.sql_mode),
+            quote_string(&event.zone)
+        );
+        session.query(&set, false, &mut DiscardSink)?;
         Ok(session)
     }
 }
 
 impl Session {
-    /// Runs what an event does.
-    pub(crate) fn run_event(&mut self, event: &Scheduled) -> SqlResult<()> {
-        self.begin_clock();
+    /// Runs the body of an event.
+    pub(crate) fn run_event(&mut self, event: &EventDef) -> SqlResult<()> {
+        self.set_statement_time();
         let database = Some(event.database.as_str());
         let program = parse_program(&event.body, &event.sql_mode, database, &[], ProgramKind::Procedure)?;
-        self.run_program(&program, &mut Silent)
+        self.run_program(&program, &mut DiscardSink)
     }
 
-    /// CREATE EVENT and ALTER EVENT.
+    /// Executes CREATE EVENT or ALTER EVENT.
     pub(super) fn change_event(
         &mut self,
         change: &EventChange,
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let schedule = change.timing.as_ref().map(|timing| self.schedule(timing, values)).transpose()?;
+        let schedule =
+            change.timing.as_ref().map(|timing| self.evaluate_schedule(timing, values)).transpose()?;
         let zone = self.context.session.lock().variables.get("time_zone")?.display().unwrap_or_default();
         let event = Box::new(EventSpec { zone, schedule, ..change.event.clone() });
         let ddl = match change.create {
             Some(if_not_exists) => Ddl::CreateEvent { event, if_not_exists },
             None => Ddl::AlterEvent(event),
         };
-        self.define(&ddl, values, sink)
+        self.execute_ddl(&ddl, values, sink)
     }
 
-    fn schedule(&mut self, timing: &Timing, values: BindValues<'_>) -> SqlResult<Schedule> {
+    fn evaluate_schedule(&mut self, timing: &ScheduleSpec, values: BindValues<'_>) -> SqlResult<Schedule> {
         let (starts, ends) = match timing {
-            Timing::At(at) => return Ok(Schedule::Once(self.moment("AT", at, values)?)),
-            Timing::Every { starts, ends, .. } => (starts, ends),
+            ScheduleSpec::At(at) => return Ok(Schedule::Once(self.evaluate_time("AT", at, values)?)),
+            ScheduleSpec::Every { starts, ends, .. } => (starts, ends),
         };
-        let Timing::Every { amount, unit, .. } = timing else {
-            return Err(SqlError::internal("no interval"));
+        let ScheduleSpec::Every { amount, unit, .. } = timing else {
+            return Err(SqlError::internal("a recurring event has no interval"));
         };
-        let amount = self.one_value(amount, values)?.display();
+        let amount = self.query_scalar(amount, values)?.display();
         let Some(amount) = amount else {
             return Err(SqlError::new(1525, "Incorrect INTERVAL value: 'NULL'"));
         };
-        if span_of_text(&amount, unit).is_none_or(|span| span.seconds() <= 0) {
+        if parse_interval(&amount, unit).is_none_or(|span| span.approximate_seconds() <= 0) {
             return Err(SqlError::new(1542, "INTERVAL is either not positive or too big"));
         }
         let now = self.context.session.lock().statement_micros.div_euclid(1_000_000);
-        let starts = starts.as_ref().map_or(Ok(now), |it| self.moment("STARTS", it, values))?;
-        let ends = ends.as_ref().map(|it| self.moment("ENDS", it, values)).transpose()?;
+        let starts = starts.as_ref().map_or(Ok(now), |it| self.evaluate_time("STARTS", it, values))?;
+        let ends = ends.as_ref().map(|it| self.evaluate_time("ENDS", it, values)).transpose()?;
         if ends.is_some_and(|ends| ends < starts) {
             return Err(SqlError::new(1543, "ENDS is either invalid or before STARTS"));
         }
         Ok(Schedule::Every { amount, unit: unit.clone(), starts, ends })
     }
 
-    /// A time that a statement names, in seconds since 1970.
-    fn moment(&mut self, clause: &str, value: &Query, values: BindValues<'_>) -> SqlResult<i64> {
-        let text = self.one_value(value, values)?.display().unwrap_or_else(|| "NULL".to_owned());
+    /// Evaluates a time expression to seconds since the Unix epoch.
+    fn evaluate_time(&mut self, clause: &str, value: &Query, values: BindValues<'_>) -> SqlResult<i64> {
+        let text = self.query_scalar(value, values)?.display().unwrap_or_else(|| "NULL".to_owned());
         let Some(local) = parse_datetime(&text) else {
             return Err(SqlError::new(1525, format!("Incorrect {clause} value: '{text}'")));
         };
         let zone = self.context.session.lock().variables.zone();
-        Ok(zone.to_utc(local).to_micros().div_euclid(1_000_000))
+        Ok(zone.local_to_utc(local).to_micros().div_euclid(1_000_000))
     }
 }

@@ -1,40 +1,40 @@
-//! Carrying out statements, by kind.
+//! Dispatches and executes each kind of statement.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use node_sql_catalog::accounts::{Account, Grant, Level as GrantLevel, Privileges};
+use node_sql_catalog::accounts::{Account, Grant, GrantLevel, Privileges};
 use node_sql_catalog::catalog::{Catalog, Routine};
-use node_sql_catalog::catalog_rows::{definition_key, is_row_of};
-use node_sql_catalog::context::Level;
-use node_sql_catalog::faults::Fault;
+use node_sql_catalog::catalog_rows::{definition_key, matches_table_version};
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::faults::InjectedFault;
 use node_sql_catalog::plan::{
-    AccountChange, AlterAction, Bind, Ddl, Delete, Diagnostics, ExplainForm, Explained, Handler, Insert,
-    InsertKind, InsertSource, IsolationLevel, Query, RoleChoice, Show, Statement, TableName, TableUse,
-    Target, Transaction, Update, is_diagnostic,
+    AccountChange, AlterAction, AssignmentTarget, BindSource, Ddl, Delete, ExplainFormat, ExplainStatement,
+    GetDiagnostics, HandlerStatement, Insert, InsertKind, InsertSource, IsolationLevel, Query, RoleSelection,
+    Show, Statement, TableName, TableReference, Transaction, Update, is_diagnostic,
 };
-use node_sql_catalog::store::{Freshness, ReadMode, TxnOptions};
-use node_sql_catalog::table_locks::Use;
-use node_sql_catalog::xa::Xa;
+use node_sql_catalog::row_store::{Freshness, ReadMode, TxnOptions};
+use node_sql_catalog::table_locks::MetadataLockMode;
+use node_sql_catalog::xa::XaStatement;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
-use super::cache::Plans;
-use super::{Completion, PreparedText, ResultSink, Session};
-use crate::change::{Change, Changed};
+use super::plan_cache::PlanCache;
+use super::{PreparedText, ResultSink, Session, StatementCompletion};
 use crate::connection::BindValues;
-use crate::ddl::{Definer, chosen};
-use crate::diagnostics::answers;
+use crate::ddl::{DdlExecutor, resolve_roles};
+use crate::diagnostics::get_diagnostics;
+use crate::dml::{DmlExecutor, DmlResult};
 use crate::explain;
 use crate::interpreter::no_data;
 use crate::rows::with_txn;
 
-const DUPLICATE: u16 = 1062;
+const ER_DUP_ENTRY: u16 = 1062;
 
 impl Session {
-    pub(super) fn carry_out(
+    pub(super) fn execute_statement(
         &mut self,
         statement: &Statement,
         values: BindValues<'_>,
@@ -42,7 +42,8 @@ impl Session {
     ) -> SqlResult<()> {
         match statement {
             Statement::Query(query) => {
-                let locks = |used: &TableUse| used.access.changes() && used.table.temporary.is_none();
+                let locks =
+                    |used: &TableReference| used.access.is_exclusive() && used.table.temporary.is_none();
                 if query.tables.iter().any(locks) && self.is_read_only() {
                     return Err(SqlError::read_only_transaction());
                 }
@@ -51,41 +52,42 @@ impl Session {
             Statement::Explain(explained) => return self.explain(explained, values, sink),
             Statement::Show(show) => return self.show(show, sink),
             Statement::Ddl(ddl) => {
-                let doomed = self.doomed.len();
-                let defined = self.define(ddl, values, sink);
-                // Temporary tables that it has dropped are gone.
-                return if self.doomed.len() == doomed {
+                let dropped_before = self.dropped_temporary_tables.len();
+                let defined = self.execute_ddl(ddl, values, sink);
+                // The statement has already dropped temporary tables, so it must not be retried.
+                return if self.dropped_temporary_tables.len() == dropped_before {
                     defined
                 } else {
-                    defined.map_err(SqlError::for_good)
+                    defined.map_err(SqlError::without_retry)
                 };
             }
             Statement::Event(change) => return self.change_event(change, values, sink),
             Statement::Execute { name, using } => return self.execute_named(name, using, sink),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) => {
                 let client = RefCell::new(&mut *sink);
-                // A client sends its file once.
-                let asked = Cell::new(false);
+                // A client sends its file only once, so do not retry after requesting it.
+                let file_requested = Cell::new(false);
                 let file = |name: &str| {
-                    asked.set(true);
-                    client.borrow_mut().part_of_file(name)
+                    file_requested.set(true);
+                    client.borrow_mut().read_local_file_chunk(name)
                 };
-                let changed = self.change(statement, BindValues { file: Some(&file), ..values });
-                let changed = changed.map_err(|error| if asked.get() { error.for_good() } else { error })?;
-                return self.changed(changed, sink);
+                let changed = self.execute_dml(statement, BindValues { file: Some(&file), ..values });
+                let changed = changed
+                    .map_err(|error| if file_requested.get() { error.without_retry() } else { error })?;
+                return self.complete_dml(changed, sink);
             }
             Statement::SelectInto(query, targets) => {
                 let affected =
                     self.within_time_limit(query, |session| session.select_into(query, targets, values))?;
-                return self.changed(Changed { affected, ..Changed::default() }, sink);
+                return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
-            Statement::Call(call) => {
+            Statement::CallProcedure(call) => {
                 self.call(call, values, sink)?;
-                return self.called(sink);
+                return self.complete_call(sink);
             }
-            Statement::Transaction(transaction) => self.transaction(transaction)?,
-            Statement::Xa(Xa::Recover { hex }) => return self.recover(*hex, sink),
-            Statement::Xa(command) => self.xa(command)?,
+            Statement::Transaction(transaction) => self.execute_transaction_statement(transaction)?,
+            Statement::Xa(XaStatement::Recover { hex }) => return self.xa_recover(*hex, sink),
+            Statement::Xa(command) => self.execute_xa(command)?,
             Statement::Set(items) => self.set(items, values)?,
             Statement::Use(name) => self.use_database(name)?,
             Statement::Prepare { name, text } => self.prepare_named(name, text)?,
@@ -94,66 +96,70 @@ impl Session {
                 known.ok_or_else(|| SqlError::unknown_statement(name, "DEALLOCATE PREPARE"))?;
             }
             Statement::Do(query) => {
-                self.read(query, values, &mut |_| Ok(()))?;
+                self.run_query(query, values, &mut |_| Ok(()))?;
             }
             Statement::Kill { connection, id } => {
-                let id = self.one_value(id, values)?;
+                let id = self.query_scalar(id, values)?;
                 let wrong = || SqlError::new(1094, format!("Unknown thread id: {}", id.text()));
                 self.kill(id.text().parse().map_err(|_| wrong())?, *connection)?;
             }
-            Statement::Checksum(asked) => return self.checksum(asked, sink),
+            Statement::Checksum(file_requested) => return self.checksum(file_requested, sink),
             Statement::Histograms(change) => return self.change_histograms(change, values, sink),
-            Statement::Measured(change) => {
-                let affected = self.change_measured(change, values)?;
-                return self.changed(Changed { affected, ..Changed::default() }, sink);
+            Statement::Instrumentation(change) => {
+                let affected = self.update_instrumentation(change, values)?;
+                return self.complete_dml(DmlResult { affected, ..DmlResult::default() }, sink);
             }
             Statement::SetRole(choice) => self.set_role(choice)?,
-            Statement::Diagnostics(asked) => return self.diagnose(asked, values, sink),
-            Statement::Program(program) => self.run_program(program, sink)?,
-            Statement::Fail(Fault::Replicas(fault)) => {
-                self.define_with(|definer| definer.fail_replicas(fault))?;
+            Statement::GetDiagnostics(file_requested) => {
+                return self.execute_get_diagnostics(file_requested, values, sink);
             }
-            Statement::Fail(fault) => self.context.instance.host.fail(fault)?,
-            Statement::Lock(lock) => self.lock(lock)?,
-            Statement::Handler(Handler::Read(read)) => return self.read_handler(read, sink),
-            Statement::Handler(handler) => self.open_or_close(handler)?,
-            Statement::Flush { logins, .. } => {
+            Statement::Program(program) => self.run_program(program, sink)?,
+            Statement::InjectFault(InjectedFault::Replicas(fault)) => {
+                self.with_ddl_executor(|executor| executor.inject_replica_fault(fault))?;
+            }
+            Statement::InjectFault(fault) => self.context.instance.host.inject_fault(fault)?,
+            Statement::Locking(lock) => self.execute_lock_statement(lock)?,
+            Statement::Handler(HandlerStatement::Read(run_query)) => {
+                return self.read_handler(run_query, sink);
+            }
+            Statement::Handler(handler) => self.open_or_close_handler(handler)?,
+            Statement::Flush { clears_login_cache: logins, .. } => {
                 self.commit()?;
                 if *logins {
-                    self.context.instance.logins.forget();
-                    self.context.instance.usage.forget();
+                    self.context.instance.login_cache.clear();
+                    self.context.instance.usage.reset();
                 }
             }
-            Statement::Nothing => {}
+            Statement::NoOp => {}
         }
         self.context.session.lock().row_count = 0;
         sink.done(&self.completion())
     }
 
-    /// GET DIAGNOSTICS leaves what it reads as it was.
-    fn diagnose(
+    /// Executes GET DIAGNOSTICS, which leaves the diagnostics area unchanged.
+    fn execute_get_diagnostics(
         &mut self,
-        asked: &Diagnostics,
+        request: &GetDiagnostics,
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
-        let condition = asked.condition.as_ref();
-        let condition = condition.map(|number| self.one_value(number, values)).transpose()?;
+        let condition = request.condition.as_ref();
+        let condition = condition.map(|number| self.query_scalar(number, values)).transpose()?;
         let before = self.completion().warnings;
-        let answers = answers(asked, condition.as_ref(), None, &mut self.context.session.lock())?;
-        self.assign(answers, &[])?;
+        let answers = get_diagnostics(request, condition.as_ref(), None, &mut self.context.session.lock())?;
+        self.assign_user_variables(answers, &[])?;
         let completion = self.completion();
-        sink.done(&Completion { warnings: completion.warnings - before, ..completion })
+        sink.done(&StatementCompletion { warnings: completion.warnings - before, ..completion })
     }
 
-    /// CALL has changed as many rows as the last statement in it.
-    fn called(&self, sink: &mut dyn ResultSink) -> SqlResult<()> {
+    /// Completes a CALL with the affected row count of the procedure's last statement.
+    fn complete_call(&self, sink: &mut dyn ResultSink) -> SqlResult<()> {
         let affected_rows = {
             let mut session = self.context.session.lock();
             session.row_count = session.row_count.max(0);
             u64::try_from(session.row_count).unwrap_or(0)
         };
-        sink.done(&Completion { affected_rows, ..self.completion() })
+        sink.done(&StatementCompletion { affected_rows, ..self.completion() })
     }
 
     fn kill(&self, id: u64, connection: bool) -> SqlResult<()> {
@@ -166,58 +172,58 @@ impl Session {
         }
     }
 
-    fn set_role(&mut self, choice: &RoleChoice) -> SqlResult<()> {
-        let who = self.context.session.lock().account.clone();
+    fn set_role(&mut self, choice: &RoleSelection) -> SqlResult<()> {
+        let account = self.context.session.lock().account.clone();
         let accounts = self.view().accounts()?;
-        let roles = chosen(choice, accounts.get(&who).unwrap_or(&Account::default()))?;
+        let roles = resolve_roles(choice, accounts.get(&account).unwrap_or(&Account::default()))?;
         self.context.session.lock().roles = roles;
-        self.plans = Plans::default();
+        self.plans = PlanCache::default();
         Ok(())
     }
 
-    fn changed(&mut self, changed: Changed, sink: &mut dyn ResultSink) -> SqlResult<()> {
-        let told = {
+    fn complete_dml(&mut self, changed: DmlResult, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        let reported_id = {
             let mut session = self.context.session.lock();
             if changed.last_insert_id > 0 {
                 session.last_insert_id = changed.last_insert_id;
             }
             session.row_count = i64::try_from(changed.affected).unwrap_or(i64::MAX);
             match (changed.last_insert_id, session.last_insert_id_expr.take()) {
-                (0, Some(given)) => given,
+                (0, Some(explicit)) => explicit,
                 (0, None) => changed.last_value,
-                (made, _) => made,
+                (generated, _) => generated,
             }
         };
-        let completion = Completion {
+        let completion = StatementCompletion {
             affected_rows: changed.affected,
-            last_insert_id: told,
+            last_insert_id: reported_id,
             info: changed.info,
             ..self.completion()
         };
         sink.done(&completion)
     }
 
-    // ---- reading ----
+    // ---- queries ----
 
     fn select(&mut self, query: &Query, values: BindValues<'_>, sink: &mut dyn ResultSink) -> SqlResult<()> {
-        let mut described = false;
-        let shown = shown_rows(query, values);
+        let mut columns_sent = false;
+        let shown = returned_row_range(query, values);
         let mut number = 0;
         let interrupt = self.interrupt.clone();
-        let count = self.read(query, values, &mut |row| {
+        let count = self.run_query(query, values, &mut |row| {
             // An interrupted SLEEP gives its row only in a query without tables.
             if !query.tables.is_empty() {
                 interrupt.kill.check()?;
             }
-            if !described {
-                described = true;
+            if !columns_sent {
+                columns_sent = true;
                 sink.columns(&query.columns)?;
             }
             number += 1;
             if shown.contains(&(number - 1)) { sink.row(row) } else { Ok(()) }
         });
-        let count = count.map_err(|error| if described { error.for_good() } else { error })?;
-        if !described {
+        let count = count.map_err(|error| if columns_sent { error.without_retry() } else { error })?;
+        if !columns_sent {
             sink.columns(&query.columns)?;
         }
         {
@@ -229,23 +235,27 @@ impl Session {
         sink.done(&self.completion())
     }
 
-    /// Runs a query in the transaction, or in one of its own.
-    pub(super) fn read(
+    /// Runs a query in the open transaction, or in one of its own.
+    pub(super) fn run_query(
         &mut self,
         query: &Query,
         values: BindValues<'_>,
-        each: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
+        on_row: &mut dyn FnMut(&[Value]) -> SqlResult<()>,
     ) -> SqlResult<u64> {
-        if query.tables.is_empty() && !query.calls {
-            return self.engine.query(query, values, true, each);
+        if query.tables.is_empty() && !query.calls_stored_functions {
+            return self.engine.query(query, values, true, on_row);
         }
         self.begin_statement()?;
-        // Before anything is looked at: what the statement has to wait for may change it.
-        let ready = self.engine.hold_all(query).and_then(|()| self.verify(query));
-        let ready = ready.and_then(|()| self.verify_size(query));
-        // Functions may change rows.
-        let mark = if query.calls { Some(with_txn(&self.slot, |txn| Ok(txn.mark()))?) } else { None };
-        let result = ready.and_then(|()| self.engine.query(query, values, true, each));
+        // Take the metadata locks first: the definitions may change while the statement waits.
+        let ready = self.engine.lock_query_tables(query).and_then(|()| self.verify_definitions(query));
+        let ready = ready.and_then(|()| self.check_max_join_size(query));
+        // Stored functions may change rows, so set a savepoint.
+        let mark = if query.calls_stored_functions {
+            Some(with_txn(&self.slot, |txn| Ok(txn.savepoint()))?)
+        } else {
+            None
+        };
+        let result = ready.and_then(|()| self.engine.query(query, values, true, on_row));
         if let (Err(_), Some(mark), Some(txn)) = (&result, mark, self.slot.lock().txn.as_mut()) {
             txn.rollback_to(mark);
         }
@@ -254,62 +264,74 @@ impl Session {
                 self.end_statement()?;
                 Ok(count)
             }
-            Err(error) => Err(self.failed(error)),
+            Err(error) => Err(self.abort_statement(error)),
         }
     }
 
-    /// Makes sure that the tables are what the plan takes them for, at the point that is read. They may not be
-    /// if another instance has changed one a moment ago, or if the snapshot is older than a change: an index
-    /// made since has no entries at the snapshot. Otherwise the statement begins again.
-    fn verify(&self, query: &Query) -> SqlResult<()> {
+    /// Checks that the table definitions at the read point match the plan, and otherwise retries the
+    /// statement. They can differ if another instance has just changed a table, or if the snapshot predates a
+    /// schema change, in which case a new index has no entries.
+    fn verify_definitions(&self, query: &Query) -> SqlResult<()> {
         let now = self.store.catalog_version();
         let settled = now == self.catalog_at_plan && now == self.catalog_at_begin;
-        if settled && self.context.session.lock().variables.consistency(self.wrote) == Freshness::Local {
+        if settled
+            && self.context.session.lock().variables.consistency(self.has_forwarded_write) == Freshness::Local
+        {
             return Ok(());
         }
         for used in query.tables.iter().filter(|used| used.table.id != 0 && used.table.temporary.is_none()) {
             let key = definition_key(&used.table);
             let mode = match self.slot.lock().mode(used.access) {
                 ReadMode::Snapshot => ReadMode::Snapshot,
-                _ => ReadMode::Present,
+                _ => ReadMode::Latest,
             };
             let row = with_txn(&self.slot, |txn| txn.get(&key, mode))?;
-            if !row.is_some_and(|row| is_row_of(&row, &used.table)) {
+            if !row.is_some_and(|row| matches_table_version(&row, &used.table)) {
                 return Err(SqlError::stale_definition());
             }
         }
         Ok(())
     }
 
-    fn verify_size(&self, query: &Query) -> SqlResult<()> {
-        match query.examined_max {
-            Some(most) if explain::examined(&self.engine.plan_of(query)?) > most => {
+    fn check_max_join_size(&self, query: &Query) -> SqlResult<()> {
+        match query.max_examined_rows {
+            Some(max_rows) if explain::estimate_examined_rows(&self.engine.query_plan(query)?) > max_rows => {
                 Err(SqlError::too_big_select())
             }
             _ => Ok(()),
         }
     }
 
-    /// The same for the rows of an UPDATE or DELETE. With `sql_safe_updates` they must be found by an index.
-    fn verify_changed(&self, select: &Query) -> SqlResult<()> {
-        self.verify(select)?;
-        if select.keyed.is_empty() {
+    /// Verifies the definitions for an UPDATE or DELETE. With `sql_safe_updates`, its rows must also be found
+    /// through an index.
+    fn verify_dml_query(&self, select: &Query) -> SqlResult<()> {
+        self.verify_definitions(select)?;
+        if select.require_index_tables.is_empty() {
             return Ok(());
         }
-        let plan = self.engine.plan_of(select)?;
-        let is_whole = |detail: &str| detail.contains(" equal=0") && !detail.contains(" range");
+        let plan = self.engine.query_plan(select)?;
+        let is_full_scan = |detail: &str| detail.contains(" equal=0") && !detail.contains(" range");
         let of = |alias: &String| format!("SCAN {alias} ");
-        let read_as_a_whole =
-            |alias| plan.iter().any(|(.., detail)| detail.starts_with(&of(alias)) && is_whole(detail));
-        if select.keyed.iter().any(read_as_a_whole) { Err(SqlError::safe_update()) } else { Ok(()) }
+        let is_fully_scanned =
+            |alias| plan.iter().any(|(.., detail)| detail.starts_with(&of(alias)) && is_full_scan(detail));
+        if select.require_index_tables.iter().any(is_fully_scanned) {
+            Err(SqlError::safe_update())
+        } else {
+            Ok(())
+        }
     }
 
-    /// How many rows there were: none is no error.
-    fn select_into(&mut self, query: &Query, targets: &[Target], values: BindValues<'_>) -> SqlResult<u64> {
+    /// Executes SELECT ... INTO and returns the row count. An empty result is only a warning.
+    fn select_into(
+        &mut self,
+        query: &Query,
+        targets: &[AssignmentTarget],
+        values: BindValues<'_>,
+    ) -> SqlResult<u64> {
         let mut found: Option<Vec<Value>> = None;
-        self.read(query, values, &mut |row| {
+        self.run_query(query, values, &mut |row| {
             if found.is_some() {
-                return Err(SqlError::several_rows());
+                return Err(SqlError::too_many_rows());
             }
             found = Some(row.to_vec());
             Ok(())
@@ -320,11 +342,11 @@ impl Session {
         match found {
             Some(row) => {
                 let types: Vec<_> = query.columns.iter().map(|column| &column.ty).collect();
-                self.assign(targets.iter().cloned().zip(row), &types)?;
+                self.assign_user_variables(targets.iter().cloned().zip(row), &types)?;
                 Ok(1)
             }
             None => {
-                self.context.session.lock().note(Level::Warning, &no_data());
+                self.context.session.lock().add_condition(WarningLevel::Warning, &no_data());
                 Ok(0)
             }
         }
@@ -332,20 +354,20 @@ impl Session {
 
     fn explain(
         &mut self,
-        explained: &Explained,
+        explained: &ExplainStatement,
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let mut actual = None;
-        if explained.form == ExplainForm::Analyze {
+        if explained.format == ExplainFormat::Analyze {
             let begin = Instant::now();
-            let count = self.read(&explained.query, values, &mut |_| Ok(()))?;
+            let count = self.run_query(&explained.query, values, &mut |_| Ok(()))?;
             actual = Some((begin.elapsed(), count));
         }
         self.begin_statement()?;
-        let plan = self.engine.plan_of(&explained.query).map_err(|error| self.failed(error))?;
+        let plan = self.engine.query_plan(&explained.query).map_err(|error| self.abort_statement(error))?;
         self.end_statement()?;
-        sink.columns(&explain::columns(explained.form))?;
+        sink.columns(&explain::columns(explained.format))?;
         for row in explain::rows(explained, &plan, actual) {
             sink.row(&row)?;
         }
@@ -368,60 +390,65 @@ impl Session {
         }
         self.context.session.lock().row_count = -1;
         let completion = self.completion();
-        // Those that it has listed are not its own.
+        // The warnings that SHOW WARNINGS lists do not count as its own.
         let warnings = if is_diagnostic(show) { 0 } else { completion.warnings };
-        sink.done(&Completion { warnings, ..completion })
+        sink.done(&StatementCompletion { warnings, ..completion })
     }
 
-    // ---- changing ----
+    // ---- DML and DDL ----
 
-    /// INSERT, UPDATE, DELETE: one that stands alone is tried again when it loses a vote.
-    pub(super) fn change(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<Changed> {
-        self.refuse_locked_changes(statement)?;
-        if !self.store.writable() {
+    /// Executes an INSERT, UPDATE or DELETE. An autocommit statement is retried if it loses a commit
+    /// conflict.
+    pub(super) fn execute_dml(
+        &mut self,
+        statement: &Statement,
+        values: BindValues<'_>,
+    ) -> SqlResult<DmlResult> {
+        self.check_writes_allowed(statement)?;
+        if !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let _changing = self.changing()?;
-        let alone = !self.holds_transaction();
-        // A client sends its file once.
-        let retries = if alone && !statement.reads_file() {
+        let _changing = self.acquire_global_write_lock()?;
+        let autocommit = !self.keeps_transaction_open();
+        // A client sends its file only once, so LOAD DATA cannot be retried.
+        let retries = if autocommit && !statement.reads_file() {
             self.context.session.lock().variables.autocommit_retries()
         } else {
             0
         };
         let mut tries = 0;
-        let mut assume_present = alone && only_writes(statement);
+        let mut assume_present = autocommit && is_plain_insert(statement);
         loop {
-            self.context.session.lock().reserved.clear();
-            match self.change_once(statement, values, assume_present) {
-                // Nothing but these two can be due to what was taken for the present. Above all not an unknown
-                // outcome: the row may be there.
-                Err(error) if assume_present && (error.is_lost() || error.code == DUPLICATE) => {
+            self.context.session.lock().reserved_auto_increment.clear();
+            match self.try_dml_once(statement, values, assume_present) {
+                // Only a conflict or a duplicate key can result from assuming that the cache is current.
+                // Never retry an unknown outcome: the row may have been inserted.
+                Err(error) if assume_present && (error.is_conflict() || error.code == ER_DUP_ENTRY) => {
                     assume_present = false;
-                    // It begins again with the same values.
-                    self.give_numbers_back();
+                    // Retry with the same AUTO_INCREMENT values.
+                    self.release_auto_increment_values();
                 }
-                Err(error) if error.is_lost() && tries < retries => tries += 1,
+                Err(error) if error.is_conflict() && tries < retries => tries += 1,
                 result => return result,
             }
             self.context.session.lock().undo_attempt();
         }
     }
 
-    fn change_once(
+    fn try_dml_once(
         &mut self,
         statement: &Statement,
         values: BindValues<'_>,
         assume_present: bool,
-    ) -> SqlResult<Changed> {
+    ) -> SqlResult<DmlResult> {
         self.begin_statement()?;
         let mark = with_txn(&self.slot, |txn| {
             if assume_present {
-                txn.assume_present();
+                txn.allow_stale_reads();
             }
-            Ok(txn.mark())
+            Ok(txn.savepoint())
         })?;
-        match self.apply(statement, values) {
+        match self.apply_dml(statement, values) {
             Ok(changed) => {
                 self.end_statement()?;
                 Ok(changed)
@@ -429,46 +456,47 @@ impl Session {
             Err(error) => {
                 let mut stored = false;
                 if let Some(txn) = self.slot.lock().txn.as_mut() {
-                    stored = txn.mark() != mark;
+                    stored = txn.savepoint() != mark;
                     txn.rollback_to(mark);
                 }
-                if !stored && error.code != DUPLICATE {
-                    // No row has come so far that it would have had its number.
-                    self.give_numbers_back();
+                if !stored && error.code != ER_DUP_ENTRY {
+                    // No row was written, so the reserved values are unused.
+                    self.release_auto_increment_values();
                 }
-                Err(self.failed(error))
+                Err(self.abort_statement(error))
             }
         }
     }
 
-    /// The AUTO_INCREMENT values that the statement has reserved.
-    fn give_numbers_back(&self) {
-        for (table, first, count) in self.context.session.lock().reserved.drain(..).rev() {
-            self.store.auto_increment_back(table, first, count);
+    /// Returns the statement's reserved AUTO_INCREMENT values to the counter.
+    fn release_auto_increment_values(&self) {
+        for (table, first, count) in self.context.session.lock().reserved_auto_increment.drain(..).rev() {
+            self.store.release_auto_increment(table, first, count);
         }
     }
 
-    fn apply(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<Changed> {
+    fn apply_dml(&mut self, statement: &Statement, values: BindValues<'_>) -> SqlResult<DmlResult> {
         match statement {
             Statement::Insert(insert) => {
-                self.engine.hold(&insert.table, Use::Write)?;
+                self.engine.lock_table(&insert.table, MetadataLockMode::Write)?;
                 if let InsertSource::Select(query) = &insert.source {
-                    self.engine.hold_all(query)?;
-                    self.verify(query)?;
+                    self.engine.lock_query_tables(query)?;
+                    self.verify_definitions(query)?;
                 }
             }
             Statement::Update(Update { select, .. }) | Statement::Delete(Delete { select, .. }) => {
-                self.engine.hold_all(select)?;
-                self.verify_changed(select)?;
+                self.engine.lock_query_tables(select)?;
+                self.verify_dml_query(select)?;
             }
             _ => {}
         }
         let view = self.view();
-        let change = Change { found_rows: self.found_rows, ..Change::new(&self.engine, &view, values) };
-        change.carry_out(statement)
+        let change =
+            DmlExecutor { found_rows: self.found_rows, ..DmlExecutor::new(&self.engine, &view, values) };
+        change.execute(statement)
     }
 
-    pub(super) fn define(
+    pub(super) fn execute_ddl(
         &mut self,
         ddl: &Ddl,
         values: BindValues<'_>,
@@ -477,8 +505,8 @@ impl Session {
         if self.is_read_only() && !matches!(ddl, Ddl::Truncate(_)) {
             return Err(SqlError::read_only_transaction());
         }
-        let stored = self.as_stored(ddl)?;
-        let as_said = ddl;
+        let stored = self.resolve_temporary_names(ddl)?;
+        let original = ddl;
         let mut ddl = stored.as_ref().unwrap_or(ddl);
         let rest;
         let temporary = match ddl {
@@ -486,7 +514,7 @@ impl Session {
             Ddl::DropTable { tables, if_exists, temporary } => {
                 let tables = self.drop_temporary(tables, *if_exists, *temporary)?;
                 if tables.is_empty() {
-                    return self.changed(Changed::default(), sink);
+                    return self.complete_dml(DmlResult::default(), sink);
                 }
                 rest = Ddl::DropTable { tables, if_exists: *if_exists, temporary: false };
                 ddl = &rest;
@@ -499,19 +527,21 @@ impl Session {
                 return Err(SqlError::read_only_transaction());
             }
             if stored.is_none() {
-                self.refuse_unless_locked(ddl)?;
+                self.check_ddl_under_lock_tables(ddl)?;
             }
             self.commit()?;
         }
-        if !self.store.writable() {
+        if !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let _holds = if temporary { None } else { Some(self.hold_definitions(ddl)?) };
+        let _holds = if temporary { None } else { Some(self.lock_ddl_targets(ddl)?) };
         let _filling = match ddl {
-            Ddl::CreateTable { table, select: Some(_), .. } if !temporary => Some(self.begin_to_fill(table)),
+            Ddl::CreateTable { table, select: Some(_), .. } if !temporary => {
+                Some(self.register_unfilled_table(table))
+            }
             _ => None,
         };
-        let (affected, made) = match ddl {
+        let (affected, created) = match ddl {
             Ddl::CreateTable { table, if_not_exists, .. } if temporary => {
                 let name = TableName { database: table.database.clone(), table: table.name.clone() };
                 (0, self.create_temporary(ddl, &name, *if_not_exists)?)
@@ -519,22 +549,22 @@ impl Session {
             Ddl::CreateTableLike { name, if_not_exists, .. } if temporary => {
                 (0, self.create_temporary(ddl, name, *if_not_exists)?)
             }
-            _ => self.define_with(|definer| {
-                let affected = definer.run(ddl)?;
-                Ok((affected, definer.notes.is_empty()))
+            _ => self.with_ddl_executor(|executor| {
+                let affected = executor.run(ddl)?;
+                Ok((affected, executor.notes.is_empty()))
             })?,
         };
         if let Ddl::CreateTable { table, select: Some(select), .. } = ddl
-            && made
+            && created
         {
-            let changed = self.fill(table, select, temporary, values)?;
-            return self.changed(changed, sink);
+            let changed = self.populate_table(table, select, temporary, values)?;
+            return self.complete_dml(changed, sink);
         }
         if let Ddl::CreateRoutine { routine, .. } = ddl {
-            self.keep_rights_on(routine)?;
+            self.grant_creator_privileges(routine)?;
         }
-        self.follow_renamed(as_said);
-        self.follow_locked(ddl)?;
+        self.track_temporary_rename(original);
+        self.update_locks_after_ddl(ddl)?;
         if let Ddl::DropDatabase { name, .. } = ddl {
             let mut session = self.context.session.lock();
             if session.database.as_ref() == Some(name) {
@@ -542,121 +572,121 @@ impl Session {
             }
         }
         let info = match ddl {
-            Ddl::Alter { actions, .. } if !only_renames(actions) => {
+            Ddl::Alter { actions, .. } if !is_rename_only(actions) => {
                 let warnings = self.context.session.lock().warning_count;
                 format!("Records: {affected}  Duplicates: 0  Warnings: {warnings}")
             }
             _ => String::new(),
         };
-        self.changed(Changed { affected, info, ..Changed::default() }, sink)
+        self.complete_dml(DmlResult { affected, info, ..DmlResult::default() }, sink)
     }
 
-    /// Whoever makes a routine may call and drop it.
-    fn keep_rights_on(&mut self, routine: &Routine) -> SqlResult<()> {
+    /// Grants a routine's creator the privileges to execute, alter and drop it.
+    fn grant_creator_privileges(&mut self, routine: &Routine) -> SqlResult<()> {
         let (function, privileges) =
-            (routine.returns.is_some(), Privileges::EXECUTE.and(Privileges::ALTER_ROUTINE));
-        if self.rights()?.on_routine(&routine.database, &routine.name, function).has(privileges) {
+            (routine.returns.is_some(), Privileges::EXECUTE.union(Privileges::ALTER_ROUTINE));
+        if self.privileges()?.on_routine(&routine.database, &routine.name, function).contains(privileges) {
             return Ok(());
         }
         let on = GrantLevel::Routine(routine.database.clone(), routine.name.clone(), function);
         let to = vec![self.context.session.lock().account.clone()];
         let change = AccountChange::Grant { grants: vec![Grant { on, privileges }], to };
-        self.define_with(|definer| definer.run(&Ddl::Accounts(change)))?;
+        self.with_ddl_executor(|executor| executor.run(&Ddl::Accounts(change)))?;
         Ok(())
     }
 
-    pub(super) fn define_with<T>(
+    pub(super) fn with_ddl_executor<T>(
         &mut self,
-        body: impl FnOnce(&mut Definer<'_>) -> SqlResult<T>,
+        body: impl FnOnce(&mut DdlExecutor<'_>) -> SqlResult<T>,
     ) -> SqlResult<T> {
         let view = self.view();
         let (strict, foreign_keys, now_micros, zone) = {
             let session = self.context.session.lock();
             let variables = &session.variables;
-            let foreign_keys = variables.number("foreign_key_checks") != 0;
-            (variables.strict(), foreign_keys, session.statement_micros, variables.zone())
+            let foreign_keys = variables.get_int("foreign_key_checks") != 0;
+            (variables.is_strict(), foreign_keys, session.statement_micros, variables.zone())
         };
-        let administrator = self.context.instance.administrator.now();
-        let mut definer = Definer {
+        let administrator = self.context.instance.administrator.current();
+        let mut executor = DdlExecutor {
             store: &self.store,
-            options: TxnOptions { read_only: false, ..self.options() },
+            options: TxnOptions { read_only: false, ..self.txn_options() },
             wait: self.lock_wait(),
             host: &*self.context.instance.host,
             administrator: &administrator,
             notes: Vec::new(),
             warnings: RefCell::default(),
             strict,
-            foreign_keys,
+            foreign_key_checks: foreign_keys,
             now_micros,
             zone,
             engine: &self.engine,
             catalog: &view,
             temporary: None,
-            garbage: false,
-            changing: Vec::new(),
+            has_garbage: false,
+            changing_tables: Vec::new(),
         };
-        let result = body(&mut definer);
-        if !definer.changing.is_empty() {
-            let mut changing = self.context.instance.changing.lock();
-            definer.changing.iter().for_each(|table| _ = changing.remove(table));
+        let result = body(&mut executor);
+        if !executor.changing_tables.is_empty() {
+            let mut changing = self.context.instance.tables_in_ddl.lock();
+            executor.changing_tables.iter().for_each(|table| _ = changing.remove(table));
         }
-        let (notes, warnings) = (definer.notes, definer.warnings.into_inner());
-        if definer.garbage {
-            self.sweep_behind();
+        let (notes, warnings) = (executor.notes, executor.warnings.into_inner());
+        if executor.has_garbage {
+            self.schedule_garbage_collection();
         }
         let result = result?;
         let mut session = self.context.session.lock();
-        for (level, said) in [(Level::Note, notes), (Level::Warning, warnings)] {
-            said.into_iter().for_each(|it| session.warn(level, it.code, it.message));
+        for (level, conditions) in [(WarningLevel::Note, notes), (WarningLevel::Warning, warnings)] {
+            conditions.into_iter().for_each(|it| session.warn(level, it.code, it.message));
         }
         Ok(result)
     }
 
     // ---- transactions ----
 
-    fn transaction(&mut self, transaction: &Transaction) -> SqlResult<()> {
+    fn execute_transaction_statement(&mut self, transaction: &Transaction) -> SqlResult<()> {
         match transaction {
             Transaction::Begin { read_only, consistent_snapshot } => {
                 let next = (self.next_isolation, self.next_read_only);
                 self.unlock_tables()?;
                 self.commit()?;
                 (self.next_isolation, self.next_read_only) = next;
-                self.start(*read_only);
+                self.start_transaction(*read_only);
                 if *consistent_snapshot {
                     self.begin_statement()?;
                     let taken = with_txn(&self.slot, |txn| txn.take_snapshot());
-                    taken.map_err(|error| self.failed(error))?;
+                    taken.map_err(|error| self.abort_statement(error))?;
                 }
             }
             Transaction::Commit { chain, release: _ } => {
                 let next = (self.next_isolation, self.read_only);
                 self.commit()?;
                 if *chain {
-                    self.start_as(next);
+                    self.start_chained_transaction(next);
                 }
             }
             Transaction::Rollback { chain, release: _ } => {
                 if let Some(branch) = &self.branch {
-                    return Err(branch.refuses());
+                    return Err(branch.state_error());
                 }
                 let next = (self.next_isolation, self.read_only);
-                self.forget_transaction();
+                self.reset_transaction();
                 if *chain {
-                    self.start_as(next);
+                    self.start_chained_transaction(next);
                 }
             }
             Transaction::Savepoint(name) => self.savepoint(name)?,
             Transaction::RollbackTo(name) => {
-                let place = self.savepoint_place(name)?;
-                let mark = self.savepoints[place].1;
-                self.savepoints.truncate(place + 1);
+                let position = self.savepoint_position(name)?;
+                let mark = self.savepoints[position].1;
+                self.savepoints.truncate(position + 1);
                 if let Some(txn) = self.slot.lock().txn.as_mut() {
                     txn.rollback_to(mark);
                 }
             }
             Transaction::Release(name) => {
-                let place = self.savepoint_place(name)?;
-                self.savepoints.truncate(place);
+                let position = self.savepoint_position(name)?;
+                self.savepoints.truncate(position);
             }
             Transaction::Set { scope, isolation, read_only } => {
                 self.set_transaction(*scope, *isolation, *read_only)?;
@@ -665,38 +695,38 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn start(&mut self, read_only: Option<bool>) {
+    pub(super) fn start_transaction(&mut self, read_only: Option<bool>) {
         let by_default = self.context.session.lock().variables.read_only();
-        self.explicit = true;
+        self.explicit_transaction = true;
         self.read_only = read_only.or(self.next_read_only).unwrap_or(by_default);
     }
 
-    /// AND CHAIN: a transaction as the one before it.
-    fn start_as(&mut self, (isolation, read_only): (Option<IsolationLevel>, bool)) {
+    /// Starts a transaction with the characteristics of the previous one, for AND CHAIN.
+    fn start_chained_transaction(&mut self, (isolation, read_only): (Option<IsolationLevel>, bool)) {
         self.next_isolation = isolation;
-        self.start(Some(read_only));
+        self.start_transaction(Some(read_only));
     }
 
     fn savepoint(&mut self, name: &str) -> SqlResult<()> {
-        if !self.holds_transaction() {
+        if !self.keeps_transaction_open() {
             return Ok(());
         }
         self.begin_statement()?;
         self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
-        let mark = with_txn(&self.slot, |txn| Ok(txn.mark()))?;
+        let mark = with_txn(&self.slot, |txn| Ok(txn.savepoint()))?;
         self.savepoints.push((name.to_owned(), mark));
         Ok(())
     }
 
-    fn savepoint_place(&self, name: &str) -> SqlResult<usize> {
-        let place = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
-        place.ok_or_else(|| SqlError::does_not_exist("SAVEPOINT", name))
+    fn savepoint_position(&self, name: &str) -> SqlResult<usize> {
+        let position = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
+        position.ok_or_else(|| SqlError::does_not_exist("SAVEPOINT", name))
     }
 
-    // ---- prepared statements of SQL ----
+    // ---- PREPARE and EXECUTE ----
 
     fn prepare_named(&mut self, name: &str, text: &Query) -> SqlResult<()> {
-        let text = self.one_value(text, BindValues::default())?;
+        let text = self.query_scalar(text, BindValues::default())?;
         let text = text.display().unwrap_or_else(|| "NULL".to_owned());
         let (first, rest) = self.first_statement(&text);
         if !rest.trim().is_empty() {
@@ -707,7 +737,7 @@ impl Session {
         if !plan.translated.statement.is_preparable() {
             return Err(SqlError::not_preparable());
         }
-        self.context.session.lock().note_all(&plan.translated.warnings);
+        self.context.session.lock().add_warnings(&plan.translated.warnings);
         let prepared = PreparedText { text: first.to_owned(), database: self.database() };
         self.named.insert(name.to_owned(), Arc::new(prepared));
         Ok(())
@@ -737,16 +767,16 @@ impl Session {
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let plan = self.plan(text)?;
-        if plan.translated.parameters != parameters.len() {
+        if plan.translated.parameter_count != parameters.len() {
             return Err(SqlError::wrong_arguments("EXECUTE"));
         }
-        self.using = using.to_vec();
-        self.run_fresh(text, parameters, sink)
+        self.execute_using = using.to_vec();
+        self.run_with_retry(text, parameters, sink)
     }
 }
 
-/// Whether a statement that succeeds has written upon all that it has read: an INSERT of values.
-fn only_writes(statement: &Statement) -> bool {
+/// Returns whether the statement writes every key that it reads, which holds for a plain INSERT of values.
+fn is_plain_insert(statement: &Statement) -> bool {
     let Statement::Insert(Insert { kind: InsertKind::Insert, on_duplicate: None, source, .. }) = statement
     else {
         return false;
@@ -754,17 +784,19 @@ fn only_writes(statement: &Statement) -> bool {
     matches!(source, InsertSource::Rows(rows) if rows.iter().all(|row| row.expressions.is_none()))
 }
 
-/// ALTER TABLE … RENAME says nothing of rows.
-fn only_renames(actions: &[AlterAction]) -> bool {
+/// Returns whether an ALTER TABLE only renames the table, in which case it reports no row counts.
+fn is_rename_only(actions: &[AlterAction]) -> bool {
     let renames = |action: &AlterAction| matches!(action, AlterAction::RenameTable(_));
-    let says_how = |action: &AlterAction| matches!(action, AlterAction::Algorithm(_) | AlterAction::Lock(_));
-    actions.iter().any(renames) && actions.iter().all(|action| renames(action) || says_how(action))
+    let is_algorithm_or_lock =
+        |action: &AlterAction| matches!(action, AlterAction::Algorithm(_) | AlterAction::LockOption(_));
+    actions.iter().any(renames)
+        && actions.iter().all(|action| renames(action) || is_algorithm_or_lock(action))
 }
 
-/// Which rows of the result the client gets, from 0.
-fn shown_rows(query: &Query, values: BindValues<'_>) -> Range<u64> {
+/// Returns the zero-based range of result rows that the client receives.
+fn returned_row_range(query: &Query, values: BindValues<'_>) -> Range<u64> {
     let Some(page) = &query.page else { return 0..u64::MAX };
-    let number = |bind: &Bind| match values.of(bind) {
+    let number = |bind: &BindSource| match values.resolve(bind) {
         Value::Int(number) => u64::try_from(*number).unwrap_or(0),
         Value::UInt(number) => *number,
         other => other.text().parse().unwrap_or(0),

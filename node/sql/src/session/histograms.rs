@@ -1,8 +1,8 @@
-//! ANALYZE TABLE … UPDATE HISTOGRAM: how often the values of a column come. Here no plan needs to know it; tools show it, and
-//! dumps ask for it to be made again.
+//! ANALYZE TABLE ... UPDATE HISTOGRAM. The planner does not use histograms; they exist because tools display
+//! them and dumps recreate them.
 
 use node_sql_catalog::catalog::TableDef;
-use node_sql_catalog::plan::{Histograms, Query, Show, TableName};
+use node_sql_catalog::plan::{HistogramUpdate, Query, Show, TableName};
 use node_sql_functions::base64;
 use node_sql_types::error::SqlResult;
 use node_sql_types::temporal::DateTime;
@@ -12,8 +12,8 @@ use super::{ResultSink, Session};
 use crate::connection::BindValues;
 use crate::show::columns;
 
-/// What a histogram calls a column's type, and its values.
-fn kind_of(ty: &ColumnType) -> &'static str {
+/// Returns the `data-type` name of a column type in a histogram.
+fn histogram_data_type(ty: &ColumnType) -> &'static str {
     match ty {
         ColumnType::Int { unsigned, .. } => ["int", "uint"][usize::from(*unsigned)],
         ColumnType::Decimal { .. } => "decimal",
@@ -36,9 +36,9 @@ fn json(value: &Value, kind: &str) -> String {
     }
 }
 
-/// Of a column's values, in their order.
+/// Row, NULL and distinct value counts of a column.
 #[derive(Default)]
-struct Counted {
+struct ColumnCounts {
     rows: u64,
     nulls: u64,
     values: u64,
@@ -47,23 +47,26 @@ struct Counted {
 impl Session {
     pub(super) fn change_histograms(
         &mut self,
-        change: &Histograms,
+        change: &HistogramUpdate,
         values: BindValues<'_>,
         sink: &mut dyn ResultSink,
     ) -> SqlResult<()> {
         let table = &change.table;
         let name = TableName { database: table.database.clone(), table: table.name.clone() };
-        let (mut made, mut rows) = (Vec::new(), Vec::new());
+        let (mut updated, mut rows) = (Vec::new(), Vec::new());
         for (column, counted) in &change.columns {
             let known = table.histograms.iter().any(|(other, _)| other == column);
             let (kind, message) = match (counted, change.buckets) {
-                (Err(why), Some(_)) => ("Error", format!("The column '{column}' {why}")),
+                (Err(reason), Some(_)) => ("Error", format!("The column '{column}' {reason}")),
                 (Ok(query), Some(buckets)) => {
-                    made.push((column.clone(), Some(self.histogram(table, column, query, buckets, values)?)));
+                    updated.push((
+                        column.clone(),
+                        Some(self.build_histogram(table, column, query, buckets, values)?),
+                    ));
                     ("status", format!("Histogram statistics created for column '{column}'."))
                 }
                 (_, None) if known => {
-                    made.push((column.clone(), None));
+                    updated.push((column.clone(), None));
                     ("status", format!("Histogram statistics removed for column '{column}'."))
                 }
                 (_, None) => ("Error", format!("No histogram statistics found for column '{column}'.")),
@@ -71,8 +74,8 @@ impl Session {
             let place = format!("{}.{}", name.database, name.table);
             rows.push(vec![place, "histogram".to_owned(), kind.to_owned(), message]);
         }
-        if !made.is_empty() {
-            self.define_with(|definer| definer.set_histograms(&name, made))?;
+        if !updated.is_empty() {
+            self.with_ddl_executor(|executor| executor.set_histograms(&name, updated))?;
         }
         let shown = Show::Maintenance { rows, analyzed: Vec::new(), checked: Vec::new() };
         sink.columns(&columns(&shown))?;
@@ -84,8 +87,8 @@ impl Session {
         sink.done(&self.completion())
     }
 
-    /// Reads the values twice, so that however many there are only the buckets take memory.
-    fn histogram(
+    /// Builds a column's histogram as JSON. It reads the values twice, so that only the buckets need memory.
+    fn build_histogram(
         &mut self,
         table: &TableDef,
         column: &str,
@@ -95,8 +98,8 @@ impl Session {
     ) -> SqlResult<String> {
         let count =
             |row: &[Value]| row.get(1).and_then(|count| count.text().parse::<u64>().ok()).unwrap_or(0);
-        let mut all = Counted::default();
-        self.read(query, values, &mut |row| {
+        let mut all = ColumnCounts::default();
+        self.run_query(query, values, &mut |row| {
             all.rows += count(row);
             if row[0].is_null() {
                 all.nulls += count(row)
@@ -106,11 +109,11 @@ impl Session {
             Ok(())
         })?;
         let ty = table.column(column).map(|place| table.columns[place].ty.clone()).unwrap_or(ColumnType::INT);
-        let kind = kind_of(&ty);
+        let kind = histogram_data_type(&ty);
         let singleton = all.values <= u64::from(buckets);
         let share = |rows: u64| rows as f64 / all.rows.max(1) as f64;
-        let (mut shown, mut so_far, mut begun) = (Vec::new(), 0, None::<(String, u64)>);
-        self.read(query, values, &mut |row| {
+        let (mut shown, mut so_far, mut open_bucket) = (Vec::new(), 0, None::<(String, u64)>);
+        self.run_query(query, values, &mut |row| {
             if row[0].is_null() {
                 return Ok(());
             }
@@ -120,22 +123,22 @@ impl Session {
                 shown.push(format!("[{value}, {:?}]", share(so_far)));
                 return Ok(());
             }
-            let (first, distinct) = begun.take().unwrap_or_else(|| (value.clone(), 0));
-            // A bucket ends where its part of all rows does.
+            let (first, distinct) = open_bucket.take().unwrap_or_else(|| (value.clone(), 0));
+            // A bucket ends once it holds its share of the rows.
             let full = (shown.len() as u64 + 1) * (all.rows - all.nulls) / u64::from(buckets);
             if so_far >= full {
                 shown.push(format!("[{first}, {value}, {:?}, {}]", share(so_far), distinct + 1));
             } else {
-                begun = Some((first, distinct + 1));
+                open_bucket = Some((first, distinct + 1));
             }
             Ok(())
         })?;
-        let now = DateTime::from_micros(self.context.session.lock().statement_micros).text(6);
+        let now = DateTime::from_micros(self.context.session.lock().statement_micros).format(6);
         let collation = ty.collation().map_or(8, |collation| collation.info().id);
-        let way = if singleton { "singleton" } else { "equi-height" };
+        let histogram_type = if singleton { "singleton" } else { "equi-height" };
         Ok(format!(
             "{{\"buckets\": [{}], \"data-type\": \"{kind}\", \"null-values\": {:?}, \"collation-id\": {collation}, \
-             \"last-updated\": \"{now}\", \"sampling-rate\": 1.0, \"histogram-type\": \"{way}\", \
+             \"last-updated\": \"{now}\", \"sampling-rate\": 1.0, \"histogram-type\": \"{histogram_type}\", \
              \"number-of-buckets-specified\": {buckets}}}",
             shown.join(", "),
             share(all.nulls)

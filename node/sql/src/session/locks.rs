@@ -1,7 +1,8 @@
-//! What a session keeps others from: LOCK TABLES, FLUSH TABLES WITH READ LOCK, LOCK INSTANCE FOR BACKUP.
+//! Explicit locks: LOCK TABLES, FLUSH TABLES WITH READ LOCK and LOCK INSTANCE FOR BACKUP.
 //!
-//! Locks hold between the sessions of one instance. Where others may write all the same (on a replica, and in multi-master
-//! mode), whoever has locked tables for reading reads one snapshot of them until it gives them up.
+//! These locks only apply among the sessions of one instance. Where other instances can still write (on a
+//! replica and in multi-master mode), a session with read locks reads from a single snapshot until it
+//! unlocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,82 +10,84 @@ use std::sync::Arc;
 use node_sql_catalog::accounts::Privileges;
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::plan::{
-    AlterAction, Ddl, InsertSource, Lock, LockedTable, Query, Statement, TableName,
+    AlterAction, Ddl, InsertSource, LockStatement, LockedTable, Query, Statement, TableName,
 };
-use node_sql_catalog::table_locks::{Holds, Place, Use};
-use node_sql_frontend::{TranslateContext, translate_piece};
+use node_sql_catalog::table_locks::{LockKey, MetadataLockMode, MetadataLockSet};
+use node_sql_frontend::{TranslateContext, translate_program_statement};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
-use super::cache::Plans;
+use super::plan_cache::PlanCache;
 use crate::connection::with_translation;
 use crate::rows::with_txn;
 use crate::schema::SchemaView;
 
-/// What a session has locked until it says otherwise.
+/// The locks that a session holds until it releases them explicitly.
 #[derive(Default)]
-pub(super) struct Locked {
-    tables: Option<Holds>,
-    changes: Option<Holds>,
-    definitions: Option<Holds>,
-    /// All that is read comes from one snapshot.
+pub(super) struct ExplicitLocks {
+    tables: Option<MetadataLockSet>,
+    changes: Option<MetadataLockSet>,
+    definitions: Option<MetadataLockSet>,
+    /// All reads use one snapshot.
     pub(super) snapshot: bool,
 }
 
-/// What LOCK TABLES means: what the session may use, and what has to be locked for it.
+/// The resolved form of LOCK TABLES: the tables that the session may use, and the locks that this requires.
 #[derive(Default, PartialEq)]
-struct Meant {
+struct TableLockSet {
     usable: Vec<LockedTable>,
-    /// By database and name.
-    places: BTreeMap<(String, String), Use>,
+    /// The lock mode of each table, by database and name.
+    modes: BTreeMap<(String, String), MetadataLockMode>,
 }
 
-impl Meant {
-    fn lock(&mut self, table: &TableDef, wanted: Use) -> bool {
+impl TableLockSet {
+    fn add_table(&mut self, table: &TableDef, mode: MetadataLockMode) -> bool {
         if table.id == 0 || table.temporary.is_some() {
             return false;
         }
         let name = (table.database.clone(), table.name.clone());
-        let known = self.places.get(&name).copied();
-        self.places.insert(name, known.map_or(wanted, |known| known.max(wanted)));
-        known.is_none_or(|known| known < wanted)
+        let known = self.modes.get(&name).copied();
+        self.modes.insert(name, known.map_or(mode, |known| known.max(mode)));
+        known.is_none_or(|known| known < mode)
     }
 }
 
 impl Session {
-    pub(super) fn lock(&mut self, lock: &Lock) -> SqlResult<()> {
+    pub(super) fn execute_lock_statement(&mut self, lock: &LockStatement) -> SqlResult<()> {
         let multi_master = self.context.instance.host.multi_master();
         match lock {
-            Lock::Tables(tables) => self.lock_tables(tables)?,
-            Lock::NoTables => {
+            LockStatement::Tables(tables) => self.lock_tables(tables)?,
+            LockStatement::UnlockTables => {
                 self.unlock_tables()?;
-                self.kept.changes = None;
+                self.explicit_locks.changes = None;
                 self.end_snapshot()?;
             }
-            Lock::Changes if multi_master => {
+            LockStatement::GlobalRead if multi_master => {
                 let text = "FLUSH TABLES WITH READ LOCK in a multi-master cluster";
                 return Err(SqlError::unsupported(text));
             }
-            Lock::Definitions if multi_master => {
+            LockStatement::InstanceForBackup if multi_master => {
                 return Err(SqlError::unsupported("LOCK INSTANCE FOR BACKUP in a multi-master cluster"));
             }
-            Lock::Changes => {
-                if self.kept.tables.is_some() {
+            LockStatement::GlobalRead => {
+                if self.explicit_locks.tables.is_some() {
                     return Err(SqlError::has_locked_tables());
                 }
                 self.commit()?;
-                if self.kept.changes.is_none() {
-                    self.kept.changes = Some(self.keep(&[(Place::CHANGES, Use::Keep)])?);
+                if self.explicit_locks.changes.is_none() {
+                    self.explicit_locks.changes =
+                        Some(self.acquire_if_writer(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::ReadOnly)])?);
                 }
-                self.begin_snapshot(!self.store.writable())?;
+                self.begin_snapshot(!self.store.is_writable())?;
             }
-            Lock::Definitions => {
-                if self.kept.definitions.is_none() {
-                    let holds = self.keep(&[(Place::DEFINITIONS, Use::Keep)])?;
-                    self.kept.definitions = Some(holds);
+            LockStatement::InstanceForBackup => {
+                if self.explicit_locks.definitions.is_none() {
+                    let holds =
+                        self.acquire_if_writer(&[(LockKey::GLOBAL_DDL, MetadataLockMode::ReadOnly)])?;
+                    self.explicit_locks.definitions = Some(holds);
                 }
             }
-            Lock::NoDefinitions => self.kept.definitions = None,
+            LockStatement::UnlockInstance => self.explicit_locks.definitions = None,
         }
         Ok(())
     }
@@ -96,29 +99,30 @@ impl Session {
         if writes && self.is_read_only() {
             return Err(SqlError::read_only_transaction());
         }
-        if writes && self.kept.changes.is_some() {
+        if writes && self.explicit_locks.changes.is_some() {
             return Err(SqlError::conflicting_read_lock());
         }
-        if writes && !self.store.writable() {
+        if writes && !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let mut meant = self.meant(tables)?;
+        let mut lock_set = self.resolve_lock_set(tables)?;
         let holds = loop {
-            let place =
-                |((database, table), used): (&(String, String), &Use)| (Place::table(database, table), *used);
-            let places: Vec<(Place, Use)> = meant.places.iter().map(place).collect();
-            let holds = self.keep(&places)?;
-            // Somebody may have changed a definition while this waited.
-            let now = self.meant(tables)?;
-            if now == meant {
+            let place = |((database, table), used): (&(String, String), &MetadataLockMode)| {
+                (LockKey::table(database, table), *used)
+            };
+            let places: Vec<(LockKey, MetadataLockMode)> = lock_set.modes.iter().map(place).collect();
+            let holds = self.acquire_if_writer(&places)?;
+            // A definition may have changed while this session waited for the locks.
+            let now = self.resolve_lock_set(tables)?;
+            if now == lock_set {
                 break holds;
             }
-            meant = now;
+            lock_set = now;
         };
-        self.kept.tables = Some(holds);
-        self.context.session.lock().locked = Some(Arc::new(meant.usable));
-        self.plans = Plans::default();
-        let others_write = !self.store.writable() || self.context.instance.host.multi_master();
+        self.explicit_locks.tables = Some(holds);
+        self.context.session.lock().locked_tables = Some(Arc::new(lock_set.usable));
+        self.plans = PlanCache::default();
+        let others_write = !self.store.is_writable() || self.context.instance.host.multi_master();
         let begun = self.begin_snapshot(others_write && !writes);
         if begun.is_err() {
             self.unlock_tables()?;
@@ -126,150 +130,164 @@ impl Session {
         begun
     }
 
-    /// On a replica there is nobody to keep from anything, and should it become the writer nobody is to wait for who has
-    /// read there.
-    fn keep(&self, places: &[(Place, Use)]) -> SqlResult<Holds> {
-        self.engine.hold_beside(if self.store.writable() { places } else { &[] })
+    /// Acquires locks that outlive the transaction. A replica takes none: it has no writes to block, and its
+    /// readers must not block writes after a promotion.
+    fn acquire_if_writer(&self, places: &[(LockKey, MetadataLockMode)]) -> SqlResult<MetadataLockSet> {
+        self.engine.acquire_explicit_locks(if self.store.is_writable() { places } else { &[] })
     }
 
-    /// Ends LOCK TABLES, and with it the open transaction.
+    /// Releases the locks of LOCK TABLES and commits the open transaction.
     pub(super) fn unlock_tables(&mut self) -> SqlResult<()> {
-        if self.kept.tables.is_none() {
+        if self.explicit_locks.tables.is_none() {
             return Ok(());
         }
         self.end_snapshot()?;
         self.commit()?;
-        self.kept.tables = None;
-        self.context.session.lock().locked = None;
-        self.plans = Plans::default();
+        self.explicit_locks.tables = None;
+        self.context.session.lock().locked_tables = None;
+        self.plans = PlanCache::default();
         Ok(())
     }
 
-    fn begin_snapshot(&mut self, wanted: bool) -> SqlResult<()> {
-        self.kept.snapshot |= wanted;
-        if wanted {
+    fn begin_snapshot(&mut self, needed: bool) -> SqlResult<()> {
+        self.explicit_locks.snapshot |= needed;
+        if needed {
             self.begin_statement()?;
-            with_txn(&self.slot, |txn| txn.take_snapshot()).map_err(|error| self.failed(error))?;
+            with_txn(&self.slot, |txn| txn.take_snapshot()).map_err(|error| self.abort_statement(error))?;
         }
         Ok(())
     }
 
     fn end_snapshot(&mut self) -> SqlResult<()> {
-        if std::mem::take(&mut self.kept.snapshot) { self.end_statement() } else { Ok(()) }
+        if std::mem::take(&mut self.explicit_locks.snapshot) { self.end_statement() } else { Ok(()) }
     }
 
-    fn meant(&self, tables: &[LockedTable]) -> SqlResult<Meant> {
-        let (view, mut meant) = (self.view(), Meant::default());
-        for (place, asked) in tables.iter().enumerate() {
-            let name = &asked.table;
-            if tables[..place].iter().any(|it| it.alias.eq_ignore_ascii_case(&asked.alias)) {
-                return Err(SqlError::not_unique(&asked.alias));
+    fn resolve_lock_set(&self, tables: &[LockedTable]) -> SqlResult<TableLockSet> {
+        let (view, mut lock_set) = (self.view(), TableLockSet::default());
+        for (place, requested) in tables.iter().enumerate() {
+            let name = &requested.table;
+            if tables[..place].iter().any(|it| it.alias.eq_ignore_ascii_case(&requested.alias)) {
+                return Err(SqlError::non_unique_table_alias(&requested.alias));
             }
-            self.may_lock(name)?;
+            self.check_lock_privileges(name)?;
             let Some(table) = view.table(&name.database, &name.table)? else {
                 return Err(match view.database(&name.database)? {
                     Some(_) => SqlError::no_such_table(&name.database, &name.table),
                     None => SqlError::unknown_database(&name.database),
                 });
             };
-            meant.usable.push(asked.clone());
-            self.lock_with(&view, &table, asked.write, &mut meant)?;
+            lock_set.usable.push(requested.clone());
+            self.add_with_dependencies(&view, &table, requested.write, &mut lock_set)?;
         }
-        Ok(meant)
+        Ok(lock_set)
     }
 
-    fn may_lock(&self, name: &TableName) -> SqlResult<()> {
-        let rights = self.rights()?;
+    fn check_lock_privileges(&self, name: &TableName) -> SqlResult<()> {
+        let rights = self.privileges()?;
         let session = self.context.session.lock();
-        let may = rights.on_database(&name.database).has(Privileges::LOCK_TABLES);
-        if name.database == "information_schema" || !(may || rights.is_all()) {
+        let may = rights.on_database(&name.database).contains(Privileges::LOCK_TABLES);
+        if name.database == "information_schema" || !(may || rights.is_superuser()) {
             return Err(SqlError::database_denied(session.account.grantee(), &name.database));
         }
-        if rights.is_all() || rights.on_table(&name.database, &name.table).has(Privileges::SELECT) {
+        if rights.is_superuser() || rights.on_table(&name.database, &name.table).contains(Privileges::SELECT)
+        {
             return Ok(());
         }
-        Err(SqlError::command_denied("SELECT", session.who(), &name.table))
+        Err(SqlError::command_denied("SELECT", session.account_for_errors(), &name.table))
     }
 
-    /// Locks a table with all that a statement on it may read and change beside it.
-    fn lock_with(
+    /// Adds a table to the lock set, with all tables that its view definition, triggers and foreign keys may
+    /// use.
+    fn add_with_dependencies(
         &self,
         view: &SchemaView,
         table: &Arc<TableDef>,
         write: bool,
-        meant: &mut Meant,
+        lock_set: &mut TableLockSet,
     ) -> SqlResult<()> {
-        let usage = |write| if write { Use::Lock } else { Use::Keep };
-        if !meant.lock(table, usage(write)) {
+        let usage = |write| if write { MetadataLockMode::NoReadWrite } else { MetadataLockMode::ReadOnly };
+        if !lock_set.add_table(table, usage(write)) {
             return Ok(());
         }
-        let mut beside: Vec<(Arc<TableDef>, bool)> = Vec::new();
+        let mut dependencies: Vec<(Arc<TableDef>, bool)> = Vec::new();
         if table.view.is_some() {
             let quoted = |name: &str| format!("`{}`", name.replace('`', "``"));
             let all = format!("SELECT * FROM {}.{}", quoted(&table.database), quoted(&table.name));
             let read = with_translation(&self.context, view, |ctx| {
                 node_sql_frontend::translate(&all, &TranslateContext { nested: true, ..*ctx })
             })?;
-            beside.extend(used_by(&read.statement).into_iter().map(|(table, _)| (table, write)));
+            dependencies
+                .extend(statement_tables(&read.statement).into_iter().map(|(table, _)| (table, write)));
         }
         if write {
             for program in view.triggers(table)?.iter() {
-                for piece in program.pieces() {
+                for piece in program.sql_fragments() {
                     let translated = with_translation(&self.context, view, |ctx| {
-                        translate_piece(program, piece, &TranslateContext { nested: true, ..*ctx })
+                        translate_program_statement(
+                            program,
+                            piece,
+                            &TranslateContext { nested: true, ..*ctx },
+                        )
                     });
-                    // What fails here will when it runs.
-                    beside.extend(translated.iter().flat_map(|it| used_by(&it.statement)));
+                    // Ignore translation errors; they are reported when the trigger runs.
+                    dependencies.extend(translated.iter().flat_map(|it| statement_tables(&it.statement)));
                 }
             }
             for key in &table.foreign_keys {
                 if let Some(parent) = view.table(&key.parent_database, &key.parent_table)? {
-                    meant.lock(&parent, Use::Keep);
+                    lock_set.add_table(&parent, MetadataLockMode::ReadOnly);
                 }
             }
-            for child in view.children(table)?.iter() {
-                meant.lock(&child.table, usage(child.follows()));
+            for child in view.referencing_foreign_keys(table)?.iter() {
+                lock_set.add_table(&child.table, usage(child.cascades()));
             }
         }
-        for (table, write) in beside {
+        for (table, write) in dependencies {
             let name = TableName { database: table.database.clone(), table: table.name.clone() };
-            meant.usable.push(LockedTable { alias: name.table.clone(), table: name, write });
-            self.lock_with(view, &table, write, meant)?;
+            lock_set.usable.push(LockedTable { alias: name.table.clone(), table: name, write });
+            self.add_with_dependencies(view, &table, write, lock_set)?;
         }
         Ok(())
     }
 
-    // ---- changes of definitions ----
+    // ---- DDL ----
 
-    /// Waits until nobody uses what is about to change, and keeps everybody from it meanwhile.
-    pub(super) fn hold_definitions(&mut self, ddl: &Ddl) -> SqlResult<Holds> {
-        if self.kept.changes.is_some() {
+    /// Takes exclusive metadata locks on the objects that a DDL statement changes.
+    pub(super) fn lock_ddl_targets(&mut self, ddl: &Ddl) -> SqlResult<MetadataLockSet> {
+        if self.explicit_locks.changes.is_some() {
             return Err(SqlError::conflicting_read_lock());
         }
-        let mut all = changed_by(ddl);
+        let mut all = ddl_targets(ddl);
         if let Ddl::DropDatabase { name, .. } = ddl {
             let name_of =
                 |table: Arc<TableDef>| TableName { database: name.clone(), table: table.name.clone() };
             all.extend(self.view().tables(name)?.into_iter().map(name_of));
-            let filling = self.context.instance.filling.lock().clone();
+            let filling = self.context.instance.tables_being_filled.lock().clone();
             let own = filling.into_iter().filter(|(database, _)| database == name);
             all.extend(own.map(|(database, table)| TableName { database, table }));
         }
-        // As MySQL does: who locks the same tables waits for the same one first.
+        // Lock in name order, as MySQL does, so that sessions locking the same tables queue on the same one.
         let names: BTreeSet<(&str, &str)> = all.iter().map(|it| (&*it.database, &*it.table)).collect();
-        let mut places = vec![(Place::CHANGES, Use::Write), (Place::DEFINITIONS, Use::Write)];
-        places.extend(names.into_iter().map(|(database, table)| (Place::table(database, table), Use::Alone)));
-        let mut holds = self.engine.hold_beside(&places)?;
+        let mut places = vec![
+            (LockKey::GLOBAL_WRITE, MetadataLockMode::Write),
+            (LockKey::GLOBAL_DDL, MetadataLockMode::Write),
+        ];
+        places.extend(
+            names
+                .into_iter()
+                .map(|(database, table)| (LockKey::table(database, table), MetadataLockMode::Exclusive)),
+        );
+        let mut holds = self.engine.acquire_explicit_locks(&places)?;
         if matches!(ddl, Ddl::Alter { .. }) {
-            // It can be read while it is stored anew.
-            holds.relax(Use::Alone, Use::Alter);
+            // The table stays readable while it is rebuilt.
+            holds.downgrade(MetadataLockMode::Exclusive, MetadataLockMode::Alter);
         }
         Ok(holds)
     }
 
-    /// After LOCK TABLES only what is locked for writing may change.
-    pub(super) fn refuse_unless_locked(&self, ddl: &Ddl) -> SqlResult<()> {
-        let Some(locked) = self.context.session.lock().locked.clone() else { return Ok(()) };
+    /// Under LOCK TABLES, allows DDL only on tables that are locked for writing.
+    pub(super) fn check_ddl_under_lock_tables(&self, ddl: &Ddl) -> SqlResult<()> {
+        let Some(locked) = self.context.session.lock().locked_tables.clone() else { return Ok(()) };
         let of = |name: &TableName| locked.iter().filter(|it| it.table == *name).collect::<Vec<_>>();
         let one = |name: &TableName, write: bool| match &of(name)[..] {
             [] => Err(SqlError::not_locked(&name.table)),
@@ -290,20 +308,20 @@ impl Session {
             | Ddl::DropEvent { .. } => Err(SqlError::has_locked_tables()),
             Ddl::Accounts(_) => Err(SqlError::not_locked("user")),
             Ddl::CreateTable { .. } | Ddl::CreateTableLike { .. } => {
-                changed_by(ddl).iter().try_for_each(|name| one(name, false))
+                ddl_targets(ddl).iter().try_for_each(|name| one(name, false))
             }
             Ddl::Rename(pairs) => pairs.iter().try_for_each(|(from, _)| one(from, true)),
             Ddl::Alter { table, .. } => one(table, true),
             Ddl::DropTable { .. }
             | Ddl::Truncate(_)
             | Ddl::CreateTrigger { .. }
-            | Ddl::DropTrigger { .. } => changed_by(ddl).iter().try_for_each(|name| one(name, true)),
+            | Ddl::DropTrigger { .. } => ddl_targets(ddl).iter().try_for_each(|name| one(name, true)),
         }
     }
 
-    /// After a change of definitions: what is locked may have another name, or be gone.
-    pub(super) fn follow_locked(&mut self, ddl: &Ddl) -> SqlResult<()> {
-        let Some(holds) = &mut self.kept.tables else { return Ok(()) };
+    /// Updates the LOCK TABLES state after DDL has renamed or dropped locked tables.
+    pub(super) fn update_locks_after_ddl(&mut self, ddl: &Ddl) -> SqlResult<()> {
+        let Some(holds) = &mut self.explicit_locks.tables else { return Ok(()) };
         let renamed: Vec<(&TableName, Option<&TableName>)> = match ddl {
             Ddl::Rename(pairs) => pairs.iter().map(|(from, to)| (from, Some(to))).collect(),
             Ddl::Alter { table, actions } => {
@@ -316,10 +334,10 @@ impl Session {
             Ddl::DropTable { tables, .. } => tables.iter().map(|name| (name, None)).collect(),
             _ => return Ok(()),
         };
-        // Who waits for one that is gone goes on with its next.
-        renamed.iter().for_each(|(from, _)| holds.give_up_one(Place::table(&from.database, &from.table)));
+        // Release the old names, so that sessions waiting for them can proceed.
+        renamed.iter().for_each(|(from, _)| holds.release_one(LockKey::table(&from.database, &from.table)));
         let mut session = self.context.session.lock();
-        let Some(locked) = session.locked.as_mut().map(Arc::make_mut) else { return Ok(()) };
+        let Some(locked) = session.locked_tables.as_mut().map(Arc::make_mut) else { return Ok(()) };
         let mut now = Vec::new();
         for (from, to) in renamed {
             locked.retain_mut(|it| {
@@ -331,7 +349,7 @@ impl Session {
                     it.alias.clone_from(&to.table);
                 }
                 it.table = to.clone();
-                now.push(Place::table(&to.database, &to.table));
+                now.push(LockKey::table(&to.database, &to.table));
                 true
             });
         }
@@ -340,32 +358,35 @@ impl Session {
         if none_left {
             return self.unlock_tables();
         }
-        self.plans = Plans::default();
-        // The statement still holds them.
-        now.into_iter().try_for_each(|place| holds.take(place, Use::Lock, &self.context))
+        self.plans = PlanCache::default();
+        // This does not block, because the DDL statement still holds these locks.
+        now.into_iter()
+            .try_for_each(|place| holds.acquire(place, MetadataLockMode::NoReadWrite, &self.context))
     }
 
-    /// Keeps FLUSH TABLES WITH READ LOCK waiting while something changes.
-    pub(super) fn changing(&self) -> SqlResult<Holds> {
-        self.engine.hold_beside(&[(Place::CHANGES, Use::Write)])
+    /// Takes a lock that blocks FLUSH TABLES WITH READ LOCK while this session writes.
+    pub(super) fn acquire_global_write_lock(&self) -> SqlResult<MetadataLockSet> {
+        self.engine.acquire_explicit_locks(&[(LockKey::GLOBAL_WRITE, MetadataLockMode::Write)])
     }
 
-    /// 1792 in a READ ONLY transaction, 1223 after this session's own FLUSH TABLES WITH READ LOCK, but for
-    /// temporary tables.
-    pub(super) fn refuse_locked_changes(&self, statement: &Statement) -> SqlResult<()> {
+    /// Rejects writes to non-temporary tables: 1792 in a READ ONLY transaction, and 1223 under this session's
+    /// own FLUSH TABLES WITH READ LOCK.
+    pub(super) fn check_writes_allowed(&self, statement: &Statement) -> SqlResult<()> {
         let read_only = self.is_read_only();
         let written = |(table, write): &(Arc<TableDef>, bool)| *write && table.temporary.is_none();
-        if !read_only && self.kept.changes.is_none() || !used_by(statement).iter().any(written) {
+        if !read_only && self.explicit_locks.changes.is_none()
+            || !statement_tables(statement).iter().any(written)
+        {
             return Ok(());
         }
         Err(if read_only { SqlError::read_only_transaction() } else { SqlError::conflicting_read_lock() })
     }
 }
 
-/// The tables that a statement names, and whether it changes them.
-fn used_by(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
+/// Returns the tables that a statement uses, and whether it writes each.
+fn statement_tables(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
     let of = |query: &Query| {
-        let each = query.tables.iter().map(|used| (used.table.clone(), used.access.changes()));
+        let each = query.tables.iter().map(|used| (used.table.clone(), used.access.is_exclusive()));
         each.collect::<Vec<_>>()
     };
     match statement {
@@ -387,8 +408,8 @@ fn used_by(statement: &Statement) -> Vec<(Arc<TableDef>, bool)> {
     }
 }
 
-/// The tables and views whose definitions a statement changes.
-fn changed_by(ddl: &Ddl) -> Vec<TableName> {
+/// Returns the tables and views whose definitions a DDL statement changes.
+fn ddl_targets(ddl: &Ddl) -> Vec<TableName> {
     let named = |table: &TableDef| TableName { database: table.database.clone(), table: table.name.clone() };
     match ddl {
         Ddl::CreateTable { table, .. } | Ddl::CreateView { view: table, .. } => vec![named(table)],

@@ -1,7 +1,7 @@
-//! SET: system variables, user variables, names, and the next transaction.
+//! The SET statement: system variables, user variables, character sets and transaction characteristics.
 
-use node_sql_catalog::plan::{IsolationLevel, Query, Scope, SetItem, SetValue};
-use node_sql_catalog::variables::SetTo;
+use node_sql_catalog::plan::{IsolationLevel, Query, SetItem, SetValue, VariableScope};
+use node_sql_catalog::variables::AssignedValue;
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
@@ -10,11 +10,11 @@ use crate::connection::BindValues;
 
 impl Session {
     pub(super) fn set(&mut self, items: &[SetItem], values: BindValues<'_>) -> SqlResult<()> {
-        let mut lasts = false;
+        let mut has_side_effects = false;
         for item in items {
             let set = self.set_item(item, values);
-            set.map_err(|error| if lasts { error.for_good() } else { error })?;
-            lasts |= item.lasts();
+            set.map_err(|error| if has_side_effects { error.without_retry() } else { error })?;
+            has_side_effects |= item.has_irreversible_effects();
         }
         Ok(())
     }
@@ -22,15 +22,15 @@ impl Session {
     fn set_item(&mut self, item: &SetItem, values: BindValues<'_>) -> SqlResult<()> {
         match item {
             SetItem::Variable { scope, name, value } => {
-                let value = self.set_value(value, values)?;
-                self.set_variable(*scope, name, value.map_or(SetTo::Default, SetTo::Value))?;
+                let value = self.evaluate_set_value(value, values)?;
+                self.set_variable(*scope, name, value.map_or(AssignedValue::Default, AssignedValue::Value))?;
             }
             SetItem::User { name, value } => {
                 let decimal = value.is_decimal();
-                let value = self.set_value(value, values)?.unwrap_or(Value::Null);
+                let value = self.evaluate_set_value(value, values)?.unwrap_or(Value::Null);
                 self.context.session.lock().set_user_variable(name, value, decimal)?;
             }
-            // A program's variables are assigned by it.
+            // The interpreter assigns a stored program's local variables.
             SetItem::Local { .. } => {}
             SetItem::Names { charset, collation, literals } => {
                 let mut session = self.context.session.lock();
@@ -40,26 +40,26 @@ impl Session {
         Ok(())
     }
 
-    /// `None`: DEFAULT.
-    fn set_value(&mut self, value: &SetValue, values: BindValues<'_>) -> SqlResult<Option<Value>> {
+    /// Evaluates the value of an assignment. Returns `None` for DEFAULT.
+    fn evaluate_set_value(&mut self, value: &SetValue, values: BindValues<'_>) -> SqlResult<Option<Value>> {
         Ok(match value {
             SetValue::Default => None,
             SetValue::Constant(value) => Some(value.clone()),
-            SetValue::Expression(query) => Some(self.one_value(query, values)?),
+            SetValue::Expression(query) => Some(self.query_scalar(query, values)?),
         })
     }
 
-    /// What a query of one row and one column gives.
-    pub(super) fn one_value(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
+    /// Runs a scalar query and returns its value.
+    pub(super) fn query_scalar(&mut self, query: &Query, values: BindValues<'_>) -> SqlResult<Value> {
         let mut found = Value::Null;
-        self.read(query, values, &mut |row| {
+        self.run_query(query, values, &mut |row| {
             found = row.first().cloned().unwrap_or(Value::Null);
             Ok(())
         })?;
         Ok(found)
     }
 
-    fn set_variable(&mut self, scope: Scope, name: &str, to: SetTo) -> SqlResult<()> {
+    fn set_variable(&mut self, scope: VariableScope, name: &str, to: AssignedValue) -> SqlResult<()> {
         let level = ["aurora_mm_session_consistency_level", "aurora_replica_read_consistency"];
         if self.in_transaction() && level.contains(&name) {
             let text = format!("Variable '{name}' cannot be changed while a transaction is open");
@@ -68,7 +68,7 @@ impl Session {
         let before = self.autocommit();
         self.context.session.lock().set_variable(scope, name, to)?;
         if name == "autocommit" && !before && self.autocommit() {
-            // MySQL commits what is open when autocommit is switched on.
+            // MySQL commits the open transaction when autocommit is switched on.
             self.commit()?;
         }
         Ok(())
@@ -76,7 +76,7 @@ impl Session {
 
     pub(super) fn set_transaction(
         &mut self,
-        scope: Option<Scope>,
+        scope: Option<VariableScope>,
         isolation: Option<IsolationLevel>,
         read_only: Option<bool>,
     ) -> SqlResult<()> {
@@ -84,7 +84,7 @@ impl Session {
             return Err(SqlError::not_serializable());
         }
         let Some(scope) = scope else {
-            if self.explicit {
+            if self.explicit_transaction {
                 let text = "Transaction characteristics can't be changed while a transaction is in progress";
                 return Err(SqlError::new(1568, text));
             }
@@ -92,8 +92,8 @@ impl Session {
             self.next_read_only = read_only.or(self.next_read_only);
             return Ok(());
         };
-        // What the session is set to replaces what its next transaction alone was to be.
-        if scope == Scope::Session && !self.explicit {
+        // A session-level setting overrides an earlier one for the next transaction.
+        if scope == VariableScope::Session && !self.explicit_transaction {
             self.next_isolation = self.next_isolation.filter(|_| isolation.is_none());
             self.next_read_only = self.next_read_only.filter(|_| read_only.is_none());
         }
@@ -102,7 +102,7 @@ impl Session {
             session.variables.set_isolation(scope, level)?;
         }
         if let Some(read_only) = read_only {
-            let value = SetTo::Value(Value::Int(i64::from(read_only)));
+            let value = AssignedValue::Value(Value::Int(i64::from(read_only)));
             session.variables.set(scope, "transaction_read_only", value)?;
         }
         Ok(())

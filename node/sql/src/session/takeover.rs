@@ -1,5 +1,5 @@
-//! What an instance does when it becomes the writer: it undoes what the last one has left half done, and brings up to date
-//! what an earlier release has stored. Statements need not wait for it but where they meet with such a table.
+//! Cleanup after an instance becomes the writer: rolls back the previous writer's unfinished schema changes,
+//! and upgrades tables stored by an earlier release. Only statements on affected tables wait for it.
 
 use std::io;
 use std::sync::Arc;
@@ -7,53 +7,59 @@ use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use node_sql_catalog::context::Kill;
+use node_sql_catalog::context::KillSignal;
 use node_sql_types::error::SqlResult;
 
-use super::Sessions;
+use super::SessionManager;
 
-/// Between two tries, where something could not be done.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Pause between attempts while work remains.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-impl Sessions {
-    /// Begins it, on a thread that ends when all is done or another instance writes.
-    pub fn take_over(self: &Arc<Self>) -> io::Result<JoinHandle<()>> {
+impl SessionManager {
+    /// Starts the cleanup on a thread, which exits when it is done or this instance is no longer the writer.
+    pub fn start_takeover_cleanup(self: &Arc<Self>) -> io::Result<JoinHandle<()>> {
         let sessions = self.clone();
-        let reign = self.instance.host.reign();
+        let reign = self.instance.host.writer_term();
         let work = move || {
-            let is_writer = || sessions.writable() && sessions.instance.host.reign() == reign;
+            let is_writer = || sessions.writable() && sessions.instance.host.writer_term() == reign;
             while is_writer() {
-                match sessions.put_in_order(&is_writer) {
+                match sessions.run_takeover_cleanup(&is_writer) {
                     Ok(true) => break,
                     Ok(false) => {}
                     Err(error) => {
-                        tracing::warn!(%error, "what an earlier writer has left is not in order yet")
+                        tracing::warn!(%error, "cleanup after the previous writer failed; retrying")
                     }
                 }
-                Kill::default().wait(PAUSE);
+                KillSignal::default().wait(RETRY_PAUSE);
             }
         };
         thread::Builder::new().name("takeover".to_owned()).spawn(work)
     }
 
-    /// False if something is left to do. What fails for one table keeps no other from its turn.
-    fn put_in_order(&self, is_writer: &dyn Fn() -> bool) -> SqlResult<bool> {
-        let mut session = self.open_alone()?;
-        session.define_with(|definer| definer.undo_abandoned())?;
-        session.define_with(|definer| definer.sweep())?;
-        let tables = session.define_with(|definer| definer.outdated())?;
+    /// Runs one cleanup pass and returns false if work remains. A failure on one table does not stop the
+    /// others.
+    fn run_takeover_cleanup(&self, is_writer: &dyn Fn() -> bool) -> SqlResult<bool> {
+        let mut session = self.open_internal()?;
+        session.with_ddl_executor(|executor| executor.roll_back_abandoned_changes())?;
+        session.with_ddl_executor(|executor| executor.collect_garbage())?;
+        let tables = session.with_ddl_executor(|executor| executor.outdated_tables())?;
         let (mut left, mut failed) = (tables.len(), None);
-        let told = &self.instance.outdated_tables;
-        told.store(left, Ordering::Relaxed);
+        let gauge = &self.instance.outdated_tables;
+        gauge.store(left, Ordering::Relaxed);
         for table in &tables {
             if !is_writer() {
                 return Ok(false);
             }
-            tracing::info!(table.database, table.name, left, "a table of an earlier release is stored anew");
-            match session.define_with(|definer| definer.upgrade(table)) {
+            tracing::info!(
+                table.database,
+                table.name,
+                left,
+                "rebuilding a table that an earlier release stored in an older format"
+            );
+            match session.with_ddl_executor(|executor| executor.upgrade_table(table)) {
                 Ok(true) => {
                     left -= 1;
-                    told.store(left, Ordering::Relaxed);
+                    gauge.store(left, Ordering::Relaxed);
                 }
                 Ok(false) => {}
                 Err(error) => failed = Some(error),

@@ -1,26 +1,26 @@
-//! Temporary tables: one session sees them, and they are gone with it.
+//! Temporary tables, which are visible to one session and dropped with it.
 //!
-//! The catalog has each under a name that no client says, so they are stored, read and changed as other tables are.
-//! Making and dropping one does not end a transaction. As the open one may have written to a table that is dropped, its
-//! rows go after that has ended.
+//! Each is stored in the catalog under an internal name, so it is read and written like any other table.
+//! Creating or dropping one does not commit. The open transaction may have written to a dropped table, so the
+//! table is removed only after that transaction ends.
 
-use node_sql_catalog::context::Level;
+use node_sql_catalog::context::WarningLevel;
 use node_sql_catalog::plan::{AlterAction, Ddl, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
-use crate::session::cache::Plans;
+use crate::session::plan_cache::PlanCache;
 
 impl Session {
-    /// What a table of that name is called in the catalog, if it is a temporary one.
+    /// Returns the internal catalog name of a temporary table, or `None` if `name` is not one.
     fn stored_name(&self, name: &TableName) -> Option<TableName> {
         let session = self.context.session.lock();
-        let stored = session.temporary.get(&(name.database.clone(), name.table.clone()))?;
+        let stored = session.temporary_tables.get(&(name.database.clone(), name.table.clone()))?;
         Some(TableName { database: name.database.clone(), table: stored.clone() })
     }
 
-    /// Changes a temporary table, or anything else, as the catalog has it; ends the open transaction.
-    pub(super) fn as_stored(&self, ddl: &Ddl) -> SqlResult<Option<Ddl>> {
+    /// Rewrites DDL on a temporary table to use its internal name. Returns `None` for other statements.
+    pub(super) fn resolve_temporary_names(&self, ddl: &Ddl) -> SqlResult<Option<Ddl>> {
         Ok(match ddl {
             Ddl::Truncate(name) => self.stored_name(name).map(Ddl::Truncate),
             Ddl::CreateTableLike { name, like, if_not_exists, temporary } => {
@@ -45,18 +45,19 @@ impl Session {
         })
     }
 
-    /// After ALTER TABLE: a temporary table may have another name.
-    pub(super) fn follow_renamed(&mut self, ddl: &Ddl) {
+    /// Updates the session's name for a temporary table after ALTER TABLE ... RENAME.
+    pub(super) fn track_temporary_rename(&mut self, ddl: &Ddl) {
         let Ddl::Alter { table, actions } = ddl else { return };
         let Some(to) = new_name(actions) else { return };
         let mut session = self.context.session.lock();
-        if let Some(stored) = session.temporary.remove(&(table.database.clone(), table.table.clone())) {
-            session.temporary.insert((to.database.clone(), to.table.clone()), stored);
-            self.plans = Plans::default();
+        if let Some(stored) = session.temporary_tables.remove(&(table.database.clone(), table.table.clone()))
+        {
+            session.temporary_tables.insert((to.database.clone(), to.table.clone()), stored);
+            self.plans = PlanCache::default();
         }
     }
 
-    /// Makes a temporary table. Whether there is a new one: IF NOT EXISTS may have passed it over.
+    /// Creates a temporary table. Returns false if it already exists and IF NOT EXISTS is given.
     pub(super) fn create_temporary(
         &mut self,
         ddl: &Ddl,
@@ -68,23 +69,24 @@ impl Session {
             if !if_not_exists {
                 return Err(exists);
             }
-            self.context.session.lock().warn(Level::Note, exists.code, exists.message);
+            self.context.session.lock().warn(WarningLevel::Note, exists.code, exists.message);
             return Ok(false);
         }
         self.next_temporary += 1;
         let connection = self.context.session.lock().connection_id;
-        let stored = format!("#sql{:x}-{connection}-{}", self.run, self.next_temporary);
-        self.define_with(|definer| {
-            definer.temporary = Some(stored.clone());
-            definer.run(ddl)
+        let stored = format!("#sql{:x}-{connection}-{}", self.incarnation, self.next_temporary);
+        self.with_ddl_executor(|executor| {
+            executor.temporary = Some(stored.clone());
+            executor.run(ddl)
         })?;
-        self.plans = Plans::default();
+        self.plans = PlanCache::default();
         let key = (name.database.clone(), name.table.clone());
-        self.context.session.lock().temporary.insert(key, stored);
+        self.context.session.lock().temporary_tables.insert(key, stored);
         Ok(true)
     }
 
-    /// DROP TABLE of tables of which some are temporary, or of temporary ones only. Returns those that are left to drop.
+    /// Drops the temporary tables among `tables`, and returns the others. With `only` (DROP TEMPORARY TABLE),
+    /// other names count as unknown tables.
     pub(super) fn drop_temporary(
         &mut self,
         tables: &[TableName],
@@ -99,43 +101,46 @@ impl Session {
             if !if_exists {
                 return Err(unknown);
             }
-            self.context.session.lock().warn(Level::Note, unknown.code, unknown.message);
+            self.context.session.lock().warn(WarningLevel::Note, unknown.code, unknown.message);
         }
         for name in own {
-            self.doomed.extend(self.stored_name(&name));
-            self.context.session.lock().temporary.remove(&(name.database, name.table));
-            self.plans = Plans::default();
+            self.dropped_temporary_tables.extend(self.stored_name(&name));
+            self.context.session.lock().temporary_tables.remove(&(name.database, name.table));
+            self.plans = PlanCache::default();
         }
         Ok(if only { Vec::new() } else { others })
     }
 
-    /// Removes the dropped ones, once no transaction is open that may have written to them.
-    pub(super) fn remove_doomed(&mut self) {
-        if self.doomed.is_empty() || self.in_transaction() || !self.store.writable() {
+    /// Removes dropped temporary tables from the catalog, once no transaction that may have written to them
+    /// is open.
+    pub(super) fn purge_dropped_temporary_tables(&mut self) {
+        if self.dropped_temporary_tables.is_empty() || self.in_transaction() || !self.store.is_writable() {
             return;
         }
-        let tables = std::mem::take(&mut self.doomed);
-        let removed = self.define_with(|definer| {
-            definer.run(&Ddl::DropTable { tables: tables.clone(), if_exists: true, temporary: false })
+        let tables = std::mem::take(&mut self.dropped_temporary_tables);
+        let removed = self.with_ddl_executor(|executor| {
+            executor.run(&Ddl::DropTable { tables: tables.clone(), if_exists: true, temporary: false })
         });
         if removed.is_err() {
-            self.doomed = tables;
+            self.dropped_temporary_tables = tables;
         }
     }
 
-    /// The session ends, perhaps because it was killed. What cannot be removed now is when this instance starts again.
+    /// Drops all temporary tables when the session ends, even if it was killed. Any that remain are removed
+    /// after this instance restarts.
     pub(super) fn drop_all_temporary(&mut self) {
-        let left = std::mem::take(&mut self.context.session.lock().temporary);
-        self.doomed.extend(left.into_iter().map(|((database, _), table)| TableName { database, table }));
-        if !self.doomed.is_empty() {
+        let left = std::mem::take(&mut self.context.session.lock().temporary_tables);
+        self.dropped_temporary_tables
+            .extend(left.into_iter().map(|((database, _), table)| TableName { database, table }));
+        if !self.dropped_temporary_tables.is_empty() {
             self.interrupt.clear();
-            self.forget_transaction();
-            self.remove_doomed();
+            self.reset_transaction();
+            self.purge_dropped_temporary_tables();
         }
     }
 }
 
-/// What ALTER TABLE makes of a table's name.
+/// Returns the table's new name, if the ALTER TABLE renames it.
 fn new_name(actions: &[AlterAction]) -> Option<&TableName> {
     actions.iter().rev().find_map(|action| match action {
         AlterAction::RenameTable(to) => Some(to),

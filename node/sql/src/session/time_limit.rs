@@ -1,17 +1,17 @@
-//! `max_execution_time`, and the hint of the same name.
+//! Enforces `max_execution_time` and the optimizer hint of the same name.
 
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use node_sql_catalog::context::Kill;
+use node_sql_catalog::context::KillSignal;
 use node_sql_catalog::plan::Query;
 use node_sql_types::error::{SqlError, SqlResult};
 
 use super::Session;
 use crate::interpreter::in_program;
 
-/// SQLite forgets an interruption that comes before it has started the query.
+/// Interval at which the interrupt is repeated. SQLite ignores one that arrives before the query has started.
 const REPEAT_INTERRUPT: Duration = Duration::from_millis(20);
 
 impl Session {
@@ -22,9 +22,9 @@ impl Session {
         query: &Query,
         select: impl FnOnce(&mut Self) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let limit = query.time_limit.or_else(|| self.context.session.lock().variables.time_limit());
+        let limit = query.time_limit.or_else(|| self.context.session.lock().variables.max_execution_time());
         let Some(limit) = limit.filter(|_| !in_program()) else { return select(self) };
-        let (done, interrupt) = (Arc::new(Kill::default()), self.interrupt.clone());
+        let (done, interrupt) = (Arc::new(KillSignal::default()), self.interrupt.clone());
         let ended = done.clone();
         let watch = move || {
             let in_time = ended.wait(limit);
@@ -42,6 +42,6 @@ impl Session {
             return result;
         }
         self.interrupt.clear();
-        result.map_err(|_| SqlError::out_of_time())
+        result.map_err(|_| SqlError::query_timeout())
     }
 }

@@ -1,168 +1,172 @@
-//! XA: a session's branch, from its beginning until it is prepared. From then on it is the store's, and anybody's to end.
+//! XA transactions. A branch belongs to its session until it is prepared; after that the row store holds it,
+//! and any session can commit or roll it back.
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::store::TxnOptions;
-use node_sql_catalog::xa::{Branch, Joining, State, Xa, Xid, rolled_back, unknown_xid, wrong_state};
+use node_sql_catalog::row_store::TxnOptions;
+use node_sql_catalog::xa::{
+    XaBranch, XaStartMode, XaState, XaStatement, Xid, rolled_back_error, unknown_xid_error, wrong_state_error,
+};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::hex_text;
+use node_sql_types::literals::upper_hex;
 use node_sql_types::types::{ColumnMeta, ColumnType, Value};
 
 use super::{ResultSink, Session};
 
 impl Session {
-    pub(super) fn xa(&mut self, command: &Xa) -> SqlResult<()> {
+    pub(super) fn execute_xa(&mut self, command: &XaStatement) -> SqlResult<()> {
         match command {
-            Xa::Start(xid, joining) => self.start_branch(xid, *joining),
-            Xa::End { suspend: true, .. } => Err(invalid()),
-            Xa::End { xid, .. } => {
-                let branch = self.branch_in(State::Active, xid)?;
-                branch.state = State::Idle;
-                branch.rolled_back().map_or(Ok(()), Err)
+            XaStatement::Start(xid, joining) => self.start_branch(xid, *joining),
+            XaStatement::End { suspend: true, .. } => Err(invalid_arguments_error()),
+            XaStatement::End { xid, .. } => {
+                let branch = self.branch_in(XaState::Active, xid)?;
+                branch.state = XaState::Idle;
+                branch.check_rolled_back().map_or(Ok(()), Err)
             }
-            Xa::Prepare(xid) => {
-                self.branch_in(State::Idle, xid)?;
+            XaStatement::Prepare(xid) => {
+                self.branch_in(XaState::Idle, xid)?;
                 self.prepare_branch(xid)
             }
-            Xa::Commit { xid, one_phase } => match self.own_branch(xid) {
+            XaStatement::Commit { xid, one_phase } => match self.own_branch(xid) {
                 None => self.end_prepared(xid, true),
                 Some(branch) => {
-                    if let Some(error) = branch.rolled_back() {
+                    if let Some(error) = branch.check_rolled_back() {
                         self.leave_branch();
-                        self.forget_transaction();
+                        self.reset_transaction();
                         return Err(error);
                     }
-                    if branch.state != State::Idle || !one_phase {
-                        return Err(branch.refuses());
+                    if branch.state != XaState::Idle || !one_phase {
+                        return Err(branch.state_error());
                     }
                     self.leave_branch();
-                    self.commit().map_err(outcome)
+                    self.commit().map_err(to_xa_error)
                 }
             },
-            Xa::Rollback(xid) => match self.own_branch(xid) {
+            XaStatement::Rollback(xid) => match self.own_branch(xid) {
                 None => self.end_prepared(xid, false),
-                Some(branch) if branch.state == State::Active => Err(branch.refuses()),
+                Some(branch) if branch.state == XaState::Active => Err(branch.state_error()),
                 Some(_) => {
                     self.leave_branch();
-                    self.forget_transaction();
+                    self.reset_transaction();
                     Ok(())
                 }
             },
-            // Gives rows: see `recover`.
-            Xa::Recover { .. } => Ok(()),
+            // XA RECOVER returns rows, so `xa_recover` handles it.
+            XaStatement::Recover { .. } => Ok(()),
         }
     }
 
-    fn start_branch(&mut self, xid: &Xid, joining: Joining) -> SqlResult<()> {
+    fn start_branch(&mut self, xid: &Xid, joining: XaStartMode) -> SqlResult<()> {
         match &mut self.branch {
-            Some(branch) if branch.state == State::Idle && joining == Joining::Resume => {
+            Some(branch) if branch.state == XaState::Idle && joining == XaStartMode::Resume => {
                 if branch.xid != *xid {
-                    return Err(unknown_xid());
+                    return Err(unknown_xid_error());
                 }
-                branch.state = State::Active;
+                branch.state = XaState::Active;
                 return Ok(());
             }
-            _ if joining != Joining::New => return Err(invalid()),
-            Some(branch) => return Err(branch.refuses()),
+            _ if joining != XaStartMode::New => return Err(invalid_arguments_error()),
+            Some(branch) => return Err(branch.state_error()),
             None => {}
         }
         if self.context.instance.host.multi_master() {
-            // Another instance could change what is prepared.
+            // Another instance could modify the rows of a prepared branch.
             return Err(SqlError::unsupported("XA transactions in a multi-master cluster"));
         }
         if self.in_transaction() {
             return Err(SqlError::new(1400, "XAER_OUTSIDE: Some work is done outside global transaction"));
         }
         let taken = || SqlError::new(1440, "XAER_DUPID: The XID already exists");
-        if !self.context.instance.branches.lock().insert(xid.clone()) {
+        if !self.context.instance.active_xids.lock().insert(xid.clone()) {
             return Err(taken());
         }
-        self.branch = Some(Branch { xid: xid.clone(), state: State::Active, lost: None });
-        let prepared = self.store.prepared(self.options());
+        self.branch = Some(XaBranch { xid: xid.clone(), state: XaState::Active, rollback_cause: None });
+        let prepared = self.store.prepared_transactions(self.txn_options());
         if !matches!(&prepared, Ok(names) if names.iter().all(|name| **name != *xid.to_bytes())) {
             self.leave_branch();
             return Err(prepared.map_or_else(SqlError::from, |_| taken()));
         }
-        self.start(None);
-        self.slot.lock().is_branch = true;
+        self.start_transaction(None);
+        self.slot.lock().is_xa_branch = true;
         Ok(())
     }
 
-    fn own_branch(&mut self, xid: &Xid) -> Option<&mut Branch> {
+    fn own_branch(&mut self, xid: &Xid) -> Option<&mut XaBranch> {
         self.branch.as_mut().filter(|branch| branch.xid == *xid)
     }
 
-    fn branch_in(&mut self, state: State, xid: &Xid) -> SqlResult<&mut Branch> {
+    fn branch_in(&mut self, state: XaState, xid: &Xid) -> SqlResult<&mut XaBranch> {
         match &mut self.branch {
-            None => Err(wrong_state("NON-EXISTING")),
-            Some(branch) if branch.state != state => Err(branch.refuses()),
-            Some(branch) if branch.xid != *xid => Err(unknown_xid()),
+            None => Err(wrong_state_error("NON-EXISTING")),
+            Some(branch) if branch.state != state => Err(branch.state_error()),
+            Some(branch) if branch.xid != *xid => Err(unknown_xid_error()),
             Some(branch) => Ok(branch),
         }
     }
 
-    /// The session's transaction is an ordinary one from here on.
+    /// Detaches the XA branch, leaving an ordinary transaction.
     pub(super) fn leave_branch(&mut self) {
         if let Some(branch) = self.branch.take() {
-            self.context.instance.branches.lock().remove(&branch.xid);
-            self.slot.lock().is_branch = false;
+            self.context.instance.active_xids.lock().remove(&branch.xid);
+            self.slot.lock().is_xa_branch = false;
         }
     }
 
     fn prepare_branch(&mut self, xid: &Xid) -> SqlResult<()> {
-        let options = self.options();
+        let options = self.txn_options();
         let txn = self.slot.lock().txn.take().unwrap_or_else(|| self.store.begin(options));
         let prepared = txn.prepare(&xid.to_bytes()).map_err(SqlError::from);
         self.leave_branch();
-        self.forget_transaction();
-        prepared.map_err(outcome)
+        self.reset_transaction();
+        prepared.map_err(to_xa_error)
     }
 
     fn end_prepared(&mut self, xid: &Xid, commit: bool) -> SqlResult<()> {
         if let Some(branch) = &self.branch {
-            return Err(branch.refuses());
+            return Err(branch.state_error());
         }
         if self.in_transaction() {
-            return Err(wrong_state("NON-EXISTING"));
+            return Err(wrong_state_error("NON-EXISTING"));
         }
-        if !self.store.writable() {
+        if !self.store.is_writable() {
             return Err(SqlError::read_only_server());
         }
-        let options = TxnOptions { read_only: false, ..self.options() };
-        match self.store.end_prepared(&xid.to_bytes(), commit, options)? {
+        let options = TxnOptions { read_only: false, ..self.txn_options() };
+        match self.store.finish_prepared(&xid.to_bytes(), commit, options)? {
             true => Ok(()),
-            false => Err(unknown_xid()),
+            false => Err(unknown_xid_error()),
         }
     }
 
-    /// XA RECOVER.
-    pub(super) fn recover(&mut self, hex: bool, sink: &mut dyn ResultSink) -> SqlResult<()> {
-        if !self.rights()?.on_server().has(Privileges::XA_RECOVER_ADMIN) {
+    /// Executes XA RECOVER.
+    pub(super) fn xa_recover(&mut self, hex: bool, sink: &mut dyn ResultSink) -> SqlResult<()> {
+        if !self.privileges()?.global().contains(Privileges::XA_RECOVER_ADMIN) {
             let text = "XAER_RMERR: Fatal error occurred in the transaction branch - check your data for consistency";
             return Err(SqlError::new(1401, text));
         }
-        let prepared = self.store.prepared(self.options())?;
+        let prepared = self.store.prepared_transactions(self.txn_options())?;
         let number = |name| ColumnMeta::expression(name, ColumnType::INT);
         let data = ColumnMeta::expression("data", ColumnType::varchar(258));
         sink.columns(&[number("formatID"), number("gtrid_length"), number("bqual_length"), data])?;
         for xid in prepared.iter().filter_map(|name| Xid::from_bytes(name)) {
-            let data = [&xid.global[..], &xid.branch].concat();
+            let data = [&xid.gtrid[..], &xid.bqual].concat();
             let data = match hex {
-                true => format!("0x{}", hex_text(&data)),
+                true => format!("0x{}", upper_hex(&data)),
                 false => String::from_utf8_lossy(&data).into_owned(),
             };
             let length = |part: &[u8]| Value::Int(part.len() as i64);
-            let format = Value::Int(xid.format.into());
-            sink.row(&[format, length(&xid.global), length(&xid.branch), Value::Text(data)])?;
+            let format = Value::Int(xid.format_id.into());
+            sink.row(&[format, length(&xid.gtrid), length(&xid.bqual), Value::Text(data)])?;
         }
         sink.done(&self.completion())
     }
 }
 
-/// A conflict has rolled the branch back. Of an outcome that is not known nothing else may be said.
-fn outcome(error: SqlError) -> SqlError {
-    if error.code == 1213 { rolled_back() } else { error }
+/// Reports a conflict as a rolled-back branch. Other errors, such as an unknown outcome, must pass through
+/// unchanged.
+fn to_xa_error(error: SqlError) -> SqlError {
+    if error.code == 1213 { rolled_back_error() } else { error }
 }
 
-fn invalid() -> SqlError {
+fn invalid_arguments_error() -> SqlError {
     SqlError::new(1398, "XAER_INVAL: Invalid arguments (or unsupported command)")
 }

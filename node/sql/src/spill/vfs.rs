@@ -1,6 +1,6 @@
-//! SQLite's way to [`TemporaryFile`]: the only files that a session's SQLite can open. What has a name is
-//! refused, so no statement reaches the files of the machine.
-#![allow(unsafe_code)] // SQLite's C interface: each callback states what SQLite guarantees.
+//! A SQLite VFS backed by [`TemporaryFile`]. It refuses named files, so no statement can access the host's
+//! file system.
+#![allow(unsafe_code)] // Implements SQLite's C API; each callback states what SQLite guarantees.
 
 use std::ffi::{CStr, c_int, c_void};
 use std::io;
@@ -8,14 +8,14 @@ use std::io;
 use libsqlite3_sys as ffi;
 
 use super::TemporaryFile;
-use crate::table::guarded;
+use crate::virtual_table::catch_panic;
 
-/// What connections are opened with.
+/// The VFS name with which connections are opened.
 pub(crate) const NAME: &CStr = c"borealis-temporary";
-/// What SQLite may take for written at once; it does not matter for files that no crash outlives.
+/// Sector size reported to SQLite. It is irrelevant for files that do not survive a crash.
 const SECTOR_BYTES: c_int = 4096;
 
-/// What SQLite makes room for when it opens a file.
+/// The file handle that SQLite allocates when it opens a file.
 #[repr(C)]
 struct OpenFile {
     base: ffi::sqlite3_file,
@@ -23,16 +23,16 @@ struct OpenFile {
 }
 
 static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
-    // Not 3: then SQLite would map the files into memory.
+    // Version 3 would let SQLite memory-map the files.
     iVersion: 1,
     xClose: Some(close),
     xRead: Some(read),
     xWrite: Some(write),
     xTruncate: Some(truncate),
-    xSync: Some(nothing),
+    xSync: Some(no_op),
     xFileSize: Some(size),
-    xLock: Some(nothing),
-    xUnlock: Some(nothing),
+    xLock: Some(no_op),
+    xUnlock: Some(no_op),
     xCheckReservedLock: Some(check_reserved_lock),
     xFileControl: Some(control),
     xSectorSize: Some(sector_size),
@@ -45,9 +45,9 @@ static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
     xUnfetch: None,
 };
 
-/// Makes [`NAME`] known to SQLite. To be called once, before the first connection.
+/// Registers the VFS as [`NAME`]. Call this once, before opening the first connection.
 pub(crate) fn register() {
-    // SAFETY: SQLite's own default, which always exists and is never freed; the copy and its name live for ever.
+    // SAFETY: SQLite's default VFS always exists and is never freed; the copy and its name live forever.
     let code = unsafe {
         let mut vfs = *ffi::sqlite3_vfs_find(std::ptr::null());
         vfs.szOsFile = size_of::<OpenFile>() as c_int;
@@ -56,24 +56,24 @@ pub(crate) fn register() {
         vfs.xOpen = Some(open);
         ffi::sqlite3_vfs_register(Box::leak(Box::new(vfs)), 0)
     };
-    assert_eq!(code, ffi::SQLITE_OK, "SQLite takes any file system that has a name");
+    assert_eq!(code, ffi::SQLITE_OK, "registering a named VFS cannot fail");
 }
 
 /// # Safety
 ///
 /// `file` was opened by [`open`] and is not closed; one thread uses it.
 unsafe fn file_of<'a>(file: *mut ffi::sqlite3_file) -> &'a mut TemporaryFile {
-    // SAFETY: as the caller promises; the pointer is `open`'s.
+    // SAFETY: guaranteed by the caller; the pointer was stored by `open`.
     unsafe { &mut *(*file.cast::<OpenFile>()).file }
 }
 
-/// SQLite's code for an error, `other` unless it is one of room.
-fn code_of(result: io::Result<()>, other: c_int) -> c_int {
+/// Converts a result to a SQLite code: `SQLITE_FULL` if out of space, and `other` for any other error.
+fn sqlite_code(result: io::Result<()>, other: c_int) -> c_int {
     match result {
         Ok(()) => ffi::SQLITE_OK,
         Err(error) if error.kind() == io::ErrorKind::StorageFull => ffi::SQLITE_FULL,
         Err(error) => {
-            tracing::warn!(%error, "a temporary file failed");
+            tracing::warn!(%error, "I/O error on a temporary file");
             other
         }
     }
@@ -86,17 +86,18 @@ unsafe extern "C" fn open(
     flags: c_int,
     flags_out: *mut c_int,
 ) -> c_int {
-    guarded(|| {
+    catch_panic(|| {
         let opened = if name.is_null() {
             TemporaryFile::create()
         } else {
-            Err(io::Error::other("SQLite asked for a file by its name"))
+            Err(io::Error::other("SQLite may only open anonymous temporary files"))
         };
         let (methods, pointer, result) = match opened {
             Ok(opened) => (&raw const METHODS, Box::into_raw(Box::new(opened)), Ok(())),
             Err(error) => (std::ptr::null(), std::ptr::null_mut(), Err(error)),
         };
-        // SAFETY: SQLite has made room for an `OpenFile`; without methods it does not close it.
+        // SAFETY: SQLite has allocated space for an `OpenFile`. With null methods, it does not close the
+        // file.
         unsafe {
             file.cast::<OpenFile>()
                 .write(OpenFile { base: ffi::sqlite3_file { pMethods: methods }, file: pointer });
@@ -104,12 +105,12 @@ unsafe extern "C" fn open(
                 *flags_out = flags;
             }
         }
-        code_of(result, ffi::SQLITE_CANTOPEN)
+        sqlite_code(result, ffi::SQLITE_CANTOPEN)
     })
 }
 
 unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
-    // SAFETY: made by `Box::into_raw` in `open`; SQLite closes a file once.
+    // SAFETY: created by `Box::into_raw` in `open`; SQLite closes a file once.
     drop(unsafe { Box::from_raw((*file.cast::<OpenFile>()).file) });
     ffi::SQLITE_OK
 }
@@ -120,19 +121,19 @@ unsafe extern "C" fn read(
     length: c_int,
     at: ffi::sqlite3_int64,
 ) -> c_int {
-    guarded(|| {
-        // SAFETY: an open file, and a buffer of SQLite's with its length.
+    catch_panic(|| {
+        // SAFETY: the file is open, and SQLite passes a buffer of `length` bytes.
         let (file, buffer) = unsafe {
             (file_of(file), std::slice::from_raw_parts_mut(buffer.cast::<u8>(), length.max(0) as usize))
         };
         match file.read_at(buffer, at.max(0) as u64) {
             Ok(read) if read == buffer.len() => ffi::SQLITE_OK,
             Ok(read) => {
-                // SQLite wants zeros for what the file does not have.
+                // SQLite requires a short read to be padded with zeros.
                 buffer[read..].fill(0);
                 ffi::SQLITE_IOERR_SHORT_READ
             }
-            Err(error) => code_of(Err(error), ffi::SQLITE_IOERR_READ),
+            Err(error) => sqlite_code(Err(error), ffi::SQLITE_IOERR_READ),
         }
     })
 }
@@ -143,36 +144,36 @@ unsafe extern "C" fn write(
     length: c_int,
     at: ffi::sqlite3_int64,
 ) -> c_int {
-    guarded(|| {
-        // SAFETY: an open file, and bytes of SQLite's with their length.
+    catch_panic(|| {
+        // SAFETY: the file is open, and SQLite passes `length` readable bytes.
         let (file, bytes) = unsafe {
             (file_of(file), std::slice::from_raw_parts(bytes.cast::<u8>(), length.max(0) as usize))
         };
-        code_of(file.write_at(bytes, at.max(0) as u64), ffi::SQLITE_IOERR_WRITE)
+        sqlite_code(file.write_at(bytes, at.max(0) as u64), ffi::SQLITE_IOERR_WRITE)
     })
 }
 
 unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, length: ffi::sqlite3_int64) -> c_int {
-    guarded(|| {
-        // SAFETY: an open file.
+    catch_panic(|| {
+        // SAFETY: the file is open.
         let file = unsafe { file_of(file) };
-        code_of(file.truncate(length.max(0) as u64), ffi::SQLITE_IOERR_TRUNCATE)
+        sqlite_code(file.truncate(length.max(0) as u64), ffi::SQLITE_IOERR_TRUNCATE)
     })
 }
 
 unsafe extern "C" fn size(file: *mut ffi::sqlite3_file, out: *mut ffi::sqlite3_int64) -> c_int {
-    // SAFETY: an open file, and a number of SQLite's.
+    // SAFETY: the file is open, and `out` is a valid pointer from SQLite.
     unsafe { *out = file_of(file).length() as i64 };
     ffi::SQLITE_OK
 }
 
-/// Syncing and locking: nobody else sees the file, and nobody reads it after a crash.
-unsafe extern "C" fn nothing(_file: *mut ffi::sqlite3_file, _how: c_int) -> c_int {
+/// A no-op for sync and lock calls: the file is private and is never read after a crash.
+unsafe extern "C" fn no_op(_file: *mut ffi::sqlite3_file, _how: c_int) -> c_int {
     ffi::SQLITE_OK
 }
 
 unsafe extern "C" fn check_reserved_lock(_file: *mut ffi::sqlite3_file, out: *mut c_int) -> c_int {
-    // SAFETY: a number of SQLite's.
+    // SAFETY: `out` is a valid pointer from SQLite.
     unsafe { *out = 0 };
     ffi::SQLITE_OK
 }

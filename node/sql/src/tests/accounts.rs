@@ -1,9 +1,9 @@
 use node_sql_catalog::accounts::Credential;
 
-use super::Server;
+use super::TestServer;
 
-fn server() -> Server {
-    let server = Server::new();
+fn server() -> TestServer {
+    let server = TestServer::new();
     let mut root = server.client();
     root.run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT)");
     root.run("CREATE TABLE other (id INT PRIMARY KEY)");
@@ -13,7 +13,7 @@ fn server() -> Server {
 }
 
 #[test]
-fn a_password_is_what_a_statement_says() {
+fn statements_set_and_change_passwords() {
     let server = server();
     let mut root = server.client();
     let known =
@@ -26,7 +26,7 @@ fn a_password_is_what_a_statement_says() {
     assert_eq!(known("bob"), Credential::new("third").sha2);
     assert_eq!(bob.error("ALTER USER bob IDENTIFIED BY 'x' REPLACE 'wrong'").0, 3892);
     assert_eq!(bob.error("ALTER USER root IDENTIFIED BY 'mine'").0, 1227);
-    // Also the administrator's, whom no statement made.
+    // This includes the administrator, whose account no statement created.
     root.run("ALTER USER CURRENT_USER() IDENTIFIED BY 'changed'");
     assert_eq!(known("root"), Credential::new("changed").sha2);
     assert_eq!(known("eve"), None);
@@ -39,7 +39,7 @@ fn a_password_is_what_a_statement_says() {
 }
 
 #[test]
-fn nothing_is_allowed_that_was_not_granted() {
+fn only_granted_privileges_are_allowed() {
     let server = server();
     let mut root = server.client();
     let mut bob = server.login("bob", "localhost").expect("an account");
@@ -82,12 +82,12 @@ fn nothing_is_allowed_that_was_not_granted() {
     bob.run("CREATE TABLE n AS SELECT * FROM t");
     bob.run("GRANT SELECT ON other TO bob");
     root.run("REVOKE ALL, GRANT OPTION FROM bob");
-    // Plans that were made before hold no longer.
+    // Cached plans are invalidated.
     assert_eq!(bob.error("INSERT INTO t VALUES (2, 2, 2)").0, 1142);
 }
 
 #[test]
-fn columns_have_rights_of_their_own() {
+fn column_privileges_are_enforced() {
     let server = server();
     let mut root = server.client();
     root.run("GRANT SELECT (id, a), UPDATE (b) ON test.t TO bob");
@@ -106,7 +106,7 @@ fn columns_have_rights_of_their_own() {
 }
 
 #[test]
-fn a_role_counts_once_it_is_active() {
+fn role_applies_only_when_active() {
     let server = server();
     let mut root = server.client();
     root.run("CREATE ROLE reader, writer");
@@ -128,7 +128,7 @@ fn a_role_counts_once_it_is_active() {
 }
 
 #[test]
-fn views_and_programs_have_the_rights_of_whoever_defined_them() {
+fn views_and_programs_use_their_definers_privileges() {
     let server = server();
     let mut root = server.client();
     root.run("CREATE VIEW v AS SELECT a FROM t");
@@ -150,7 +150,7 @@ fn views_and_programs_have_the_rights_of_whoever_defined_them() {
     assert_eq!(bob.error("CALL own()").0, 1142);
     root.run("CALL own()");
     assert_eq!(bob.error("CALL own()").0, 1142, "what others may do is not kept for bob");
-    // Without its definer nobody has the rights.
+    // Without its definer, the object cannot be used.
     root.run("CREATE USER eve");
     root.run("CREATE DEFINER = eve VIEW hers AS SELECT 1 AS a");
     root.run("CREATE DEFINER = eve PROCEDURE q() DELETE FROM t");
@@ -163,7 +163,7 @@ fn views_and_programs_have_the_rights_of_whoever_defined_them() {
 }
 
 #[test]
-fn what_is_shown_makes_the_account_again() {
+fn show_output_recreates_the_account() {
     let server = server();
     let mut root = server.client();
     root.run("ALTER USER bob REQUIRE SSL ACCOUNT LOCK COMMENT 'the builder'");
@@ -201,7 +201,7 @@ fn what_is_shown_makes_the_account_again() {
         "SELECT CREATE TEMPORARY TABLES"
     );
     assert_eq!(root.error("GRANT PROCESS ON test.* TO bob").0, 1221);
-    assert_eq!(root.error("GRANT SELECT ON test.t TO nobody").0, 1410);
+    assert_eq!(root.error("GRANT SELECT ON test.t TO ghost").0, 1410);
     assert_eq!(root.error("REVOKE INSERT ON test.t FROM bob").0, 1147);
     assert_eq!(root.error("GRANT NONSENSE ON *.* TO bob").0, 1064);
 }

@@ -1,10 +1,10 @@
-//! What applications would not notice at once, if it were answered otherwise than by MySQL.
+//! Behaviour whose difference from MySQL an application would not notice immediately.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn decimals_in_documents_keep_their_digits() {
-    let server = Server::new();
+fn decimals_in_json_keep_their_digits() {
+    let server = TestServer::new();
     let mut client = server.client();
     client
         .run("CREATE TABLE t (id INT PRIMARY KEY, p DECIMAL(8,2), j JSON, n JSON AS (JSON_ARRAY(p)) STORED)");
@@ -39,12 +39,12 @@ fn decimals_in_documents_keep_their_digits() {
 }
 
 #[test]
-fn moments_with_an_offset_are_shown_in_the_time_zone() {
-    let server = Server::new();
+fn datetimes_with_an_offset_are_converted_to_the_session_time_zone() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("SET time_zone = '+03:00'; CREATE TABLE t (d DATETIME(3), s TIMESTAMP, a DATE, c TIME)");
-    let moment = "'2024-09-13T22:00:00.123+01:00'";
-    client.run(&format!("INSERT INTO t VALUES ({moment}, {moment}, {moment}, {moment})"));
+    let datetime = "'2024-09-13T22:00:00.123+01:00'";
+    client.run(&format!("INSERT INTO t VALUES ({datetime}, {datetime}, {datetime}, {datetime})"));
     let shown = "2024-09-14 00:00:00.123,2024-09-14 00:00:00,2024-09-14,00:00:00";
     assert_eq!(client.rows("SELECT * FROM t"), shown);
     for (sql, rows) in [
@@ -67,8 +67,8 @@ fn moments_with_an_offset_are_shown_in_the_time_zone() {
 }
 
 #[test]
-fn clients_get_the_types_that_mysql_gives() {
-    let server = Server::new();
+fn result_types_match_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (d DATE, n INT, s TINYINT)");
     for (sql, types) in [
@@ -86,7 +86,7 @@ fn clients_get_the_types_that_mysql_gives() {
 
 #[test]
 fn numbers_are_compared_with_all_their_digits() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(30), b BIGINT)");
     client.run("INSERT INTO t VALUES (1, '12345678901234567', 12345678901234567), (2, '7', 12345678901234568), (3, '100.0', 100)");

@@ -1,9 +1,9 @@
-//! INSERT, UPDATE, DELETE, REPLACE.
+//! Tests of INSERT, UPDATE, DELETE and REPLACE.
 
 use node_sql_catalog::encoding::table_range;
 use node_sql_types::types::Value;
 
-use super::{Server, text_of};
+use super::{TestServer, text_of};
 
 const SBTEST: &str = "CREATE TABLE sbtest1(
   id INTEGER NOT NULL AUTO_INCREMENT,
@@ -15,7 +15,7 @@ const SBTEST: &str = "CREATE TABLE sbtest1(
 
 #[test]
 fn sysbench_prepares_runs_and_cleans_up() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(SBTEST);
     let rows: Vec<String> =
@@ -60,15 +60,15 @@ fn sysbench_prepares_runs_and_cleans_up() {
 }
 
 #[test]
-fn auto_increment_counts_on_from_what_is_there() {
-    let server = Server::new();
+fn auto_increment_continues_from_existing_rows() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT)");
     assert_eq!(client.run("INSERT INTO t (v) VALUES (1), (2)").done[0].last_insert_id, 1);
     client.run("INSERT INTO t VALUES (10, 3), (NULL, 4), (0, 5)");
     assert_eq!(client.rows("SELECT LAST_INSERT_ID()"), "11");
     assert_eq!(client.rows("SELECT id, v FROM t"), "1,1 2,2 10,3 11,4 12,5");
-    let other = Server::over(&server.store);
+    let other = TestServer::with_store(&server.store);
     let mut other = other.client();
     other.run("INSERT INTO t (v) SELECT v FROM t WHERE v < 3");
     assert_eq!(other.rows("SELECT COUNT(*), MAX(v) FROM t"), "7,5");
@@ -83,11 +83,11 @@ fn auto_increment_counts_on_from_what_is_there() {
 
 #[test]
 fn updates_see_the_rows_as_they_were_before_the_statement() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, x INT, KEY kx (x))");
     client.run("INSERT INTO t VALUES (1, 1), (2, 2), (3, 3)");
-    // An index that the statement itself changes: no row is met twice.
+    // The statement changes the index that it scans, and must not visit a row twice.
     let answer = client.run("UPDATE t SET x = x + 1 WHERE x >= 1");
     assert_eq!(
         (answer.done[0].affected_rows, answer.done[0].info.as_str()),
@@ -108,8 +108,8 @@ fn updates_see_the_rows_as_they_were_before_the_statement() {
 }
 
 #[test]
-fn load_data_takes_the_rows_of_a_clients_file() {
-    let server = Server::new();
+fn load_data_inserts_the_rows_of_a_client_file() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(5) DEFAULT 'none', size INT NOT NULL, day DATE)",
@@ -131,7 +131,7 @@ fn load_data_takes_the_rows_of_a_clients_file() {
         client.rows("SELECT * FROM t WHERE id IN (1, 7)"),
         "1,new,10,2021-01-01 7,seven,12,2021-01-01"
     );
-    // With REPLACE what does not fit is an error, and nothing stays of the rows before it.
+    // With REPLACE, an invalid value is an error and the earlier rows are rolled back.
     assert_eq!(client.load(load, "head\n8\t1\tfine\n9\t1\ttoo long").expect_err("too long").code, 1406);
     assert_eq!(client.rows("SELECT COUNT(*) FROM t WHERE id > 7"), "0");
 
@@ -145,8 +145,8 @@ fn load_data_takes_the_rows_of_a_clients_file() {
 }
 
 #[test]
-fn load_data_warns_of_each_column_that_a_row_has_nothing_for() {
-    let server = Server::new();
+fn load_data_warns_about_each_missing_field() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE l (a INT, b VARCHAR(3), c TINYINT NOT NULL, d DATE)");
     let load = "LOAD DATA LOCAL INFILE 'x' INTO TABLE l FIELDS TERMINATED BY ','";
@@ -168,14 +168,14 @@ fn load_data_warns_of_each_column_that_a_row_has_nothing_for() {
     ];
     assert_eq!(client.rows("SHOW WARNINGS"), expected.join(" "));
     assert_eq!(client.rows("SELECT * FROM l LIMIT 3"), "1,NULL,0,NULL 4,x,0,NULL 5,x,0,2020-01-01");
-    // A field that is only put into a variable is no column.
+    // A field that only sets a variable does not count as a column.
     let load = format!("{load} (a, @b, @c) SET b = @b");
     assert_eq!(client.load(&load, "7\n").expect("loaded"), "Records: 1  Deleted: 0  Skipped: 0  Warnings: 0");
 }
 
 #[test]
-fn what_is_no_number_changes_no_rows_in_strict_mode() {
-    let server = Server::new();
+fn non_numeric_string_changes_no_rows_in_strict_mode() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(10), g INT AS (id + 1))");
     client.run("INSERT INTO t (id, s) VALUES (1, 'a'), (2, '2x')");
@@ -191,8 +191,8 @@ fn what_is_no_number_changes_no_rows_in_strict_mode() {
 }
 
 #[test]
-fn values_that_do_not_fit_are_refused_or_cut_with_mysqls_words() {
-    let server = Server::new();
+fn invalid_values_are_rejected_or_truncated_with_mysqls_messages() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (n INT, s VARCHAR(3), d DOUBLE, m DECIMAL(4,1), b BIT(3), w DATE, h TIME, e ENUM('a', 'b'), y YEAR, j JSON)");
     for (column, value, strict, lenient) in [

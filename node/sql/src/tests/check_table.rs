@@ -1,25 +1,26 @@
-//! CHECK TABLE finds what a schema change of an earlier release left wrong, and ALTER TABLE … FORCE repairs it.
+//! CHECK TABLE finds corruption left by an earlier release's schema changes, and ALTER TABLE ... FORCE
+//! repairs it.
 
 use node_sql_catalog::catalog::TableDef;
 use node_sql_catalog::catalog_rows::{decode, table_key};
 use node_sql_catalog::encoding::{encode_row, hidden_row_key, index_entry, row_key};
-use node_sql_catalog::store::{Key, ReadMode, Store, StoreTxn, TxnOptions};
+use node_sql_catalog::row_store::{Key, ReadMode, RowStore, StoreTxn, TxnOptions};
 use node_sql_types::types::Value;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
 const INTACT: &str = "test.t,check,status,OK";
 
-/// A table `t` with the rows that SQL has inserted, and then changed behind SQL's back.
-fn damaged(definition: &str, damage: impl FnOnce(&mut dyn StoreTxn, &TableDef)) -> Client {
-    let server = Server::new();
+/// Creates a table `t` with one row, then lets `damage` modify its keys directly.
+fn corrupted_table(definition: &str, damage: impl FnOnce(&mut dyn StoreTxn, &TableDef)) -> TestClient {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(&format!(
         "CREATE TABLE t (id INT PRIMARY KEY, {definition}); INSERT INTO t (id, a) VALUES (1, 1)"
     ));
     assert_eq!(client.rows("CHECK TABLE t"), INTACT);
     let mut txn = server.store.begin(TxnOptions::default());
-    let row = txn.get(&table_key("test", "t"), ReadMode::Present).unwrap().unwrap();
+    let row = txn.get(&table_key("test", "t"), ReadMode::Latest).unwrap().unwrap();
     damage(&mut *txn, &decode(&row).unwrap());
     txn.commit().unwrap();
     client
@@ -29,20 +30,20 @@ fn key_of(table: &TableDef, row: &[Value]) -> Key {
     row_key(table, table.primary().unwrap(), row)
 }
 
-/// The row with id 5 as a writer leaves it that knows neither the secondary indexes nor the constraints.
-fn with_row(definition: &str, values: &[Value]) -> Client {
+/// Adds a row with id 5 without updating secondary indexes or checking constraints.
+fn with_row(definition: &str, values: &[Value]) -> TestClient {
     let row = [&[Value::Int(5)], values].concat();
-    damaged(definition, |txn, table| txn.put(key_of(table, &row), encode_row(table, &row)).unwrap())
+    corrupted_table(definition, |txn, table| txn.put(key_of(table, &row), encode_row(table, &row)).unwrap())
 }
 
-fn assert_corrupt(client: &mut Client, fault: &str) {
+fn assert_corrupt(client: &mut TestClient, fault: &str) {
     assert_eq!(
         client.rows("CHECK TABLE t"),
         format!("test.t,check,Warning,{fault} test.t,check,error,Corrupt")
     );
 }
 
-fn assert_repaired(client: &mut Client) {
+fn assert_repaired(client: &mut TestClient) {
     client.run("ALTER TABLE t FORCE");
     assert_eq!(client.rows("CHECK TABLE t"), INTACT);
 }
@@ -59,7 +60,7 @@ fn a_missing_index_entry_is_found_and_rebuilt() {
 #[test]
 fn an_index_entry_without_a_row_is_found_and_removed() {
     let row = [Value::Int(1), Value::Int(9)];
-    let mut client = damaged("a INT, KEY by_a (a)", |txn, table| {
+    let mut client = corrupted_table("a INT, KEY by_a (a)", |txn, table| {
         let key = key_of(table, &row);
         txn.put(index_entry(table, &table.indexes[1], &row, &key).key, key).unwrap();
     });
@@ -68,10 +69,11 @@ fn an_index_entry_without_a_row_is_found_and_removed() {
 }
 
 #[test]
-fn a_row_under_another_key_and_values_of_another_type_are_converted() {
+fn misplaced_row_and_mistyped_values_are_repaired() {
     let row = [Value::Int(5), Value::Int(7)];
-    let mut client =
-        damaged("a INT", |txn, table| txn.put(hidden_row_key(table.id, 1), encode_row(table, &row)).unwrap());
+    let mut client = corrupted_table("a INT", |txn, table| {
+        txn.put(hidden_row_key(table.id, 1), encode_row(table, &row)).unwrap()
+    });
     assert_corrupt(&mut client, "Not stored under its primary key: row (id = 5)");
     assert_repaired(&mut client);
     assert_eq!(client.rows("SELECT a FROM t WHERE id = 5"), "7");
@@ -87,7 +89,7 @@ fn a_row_under_another_key_and_values_of_another_type_are_converted() {
 }
 
 #[test]
-fn a_row_that_violates_a_constraint_is_named_and_never_dropped() {
+fn row_that_violates_a_constraint_is_reported_and_kept() {
     for (definition, value, fault, code) in [
         (
             "a INT, UNIQUE KEY u (a)",
@@ -110,7 +112,7 @@ fn a_row_that_violates_a_constraint_is_named_and_never_dropped() {
 
 #[test]
 fn a_row_without_its_parent_is_a_warning() {
-    let mut client = Server::new().client();
+    let mut client = TestServer::new().client();
     client.run(
         "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1);
          CREATE TABLE t (id INT PRIMARY KEY, a INT, CONSTRAINT f FOREIGN KEY (a) REFERENCES p (id));

@@ -1,11 +1,11 @@
-//! Values of one type where another is wanted.
+//! Implicit type conversions.
 
 use node_sql_types::types::{ColumnType, Value};
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// A session in which these tables are: `t` with a row of each kind, and one of NULLs.
-fn client(server: &Server) -> Client {
+/// Opens a session with a table `t` that has columns of several types, including NULLs.
+fn client(server: &TestServer) -> TestClient {
     let mut client = server.client();
     client.run("SET sql_mode = 'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO'");
     client.run("CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(8,2), c VARCHAR(9), d DATE, h TIME, e ENUM('z', 'a'), y YEAR)");
@@ -14,8 +14,8 @@ fn client(server: &Server) -> Client {
 }
 
 #[test]
-fn numbers_are_rounded_and_shifted_as_their_types_are() {
-    let server = Server::new();
+fn numbers_are_rounded_and_shifted_according_to_their_type() {
+    let server = TestServer::new();
     let mut client = client(&server);
     for (sql, value) in [
         ("ROUND(2.5), ROUND(2.5e0), CAST(2.5e0 AS SIGNED)", "3,2,2"),
@@ -36,8 +36,8 @@ fn numbers_are_rounded_and_shifted_as_their_types_are() {
 }
 
 #[test]
-fn a_quotient_has_more_digits_than_it_shows() {
-    let server = Server::new();
+fn quotient_keeps_more_precision_than_it_displays() {
+    let server = TestServer::new();
     let mut client = client(&server);
     for (sql, value) in [
         ("1 / 3 * 100, 2 / 3 * 3, -(1 / 3) * 3, 5 / 9 * 1.80", "33.3333,2.0000,-1.0000,1.000000"),
@@ -60,8 +60,8 @@ fn a_quotient_has_more_digits_than_it_shows() {
 }
 
 #[test]
-fn a_parameter_has_the_type_of_its_value_where_nothing_else_says_one() {
-    let server = Server::new();
+fn parameter_takes_the_type_of_its_value_without_context() {
+    let server = TestServer::new();
     let mut client = server.client();
     let given = [Value::Double(9.0), Value::Int(10)];
     let mut gives = |sql: &str, parameters: &[Value]| {
@@ -77,8 +77,8 @@ fn a_parameter_has_the_type_of_its_value_where_nothing_else_says_one() {
 }
 
 #[test]
-fn a_number_below_zero_that_counts_is_told_as_the_protocol_has_it() {
-    let server = Server::new();
+fn negative_auto_increment_is_reported_as_unsigned() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT)");
     let told = client.run("INSERT INTO t VALUES (-999)").done[0].last_insert_id;

@@ -1,9 +1,9 @@
-//! Changes of definitions whose writer dies: whole or not at all, and the next change works.
+//! Schema changes are atomic if the writer crashes, and the next change succeeds.
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// Tables with rows, a child among them, and one that is to take another's place.
-const BEFORE: &str = "
+/// The initial schema: tables with rows, including a child table and one to swap in by RENAME.
+const SETUP: &str = "
     CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR(20), UNIQUE KEY (name));
     CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT, v VARCHAR(20) NOT NULL, KEY (a), KEY (v, a));
     CREATE TABLE c (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES t (id));
@@ -37,8 +37,8 @@ const CHANGES: [&str; 22] = [
     "DROP DATABASE test",
 ];
 
-/// Everything that can be seen, each table read by its rows and by each of its indexes.
-fn seen(client: &mut Client) -> String {
+/// Dumps all visible state, reading each table directly and through each index.
+fn dump_database(client: &mut TestClient) -> String {
     let mut all = client.rows("SELECT trigger_name FROM information_schema.triggers");
     let tables = client.rows("SELECT table_name FROM information_schema.tables WHERE table_schema = 'test'");
     for table in tables.split_whitespace() {
@@ -57,27 +57,29 @@ fn seen(client: &mut Client) -> String {
 }
 
 #[test]
-fn a_change_of_definitions_is_whole_or_not_at_all_wherever_its_writer_dies() {
+fn schema_change_is_atomic_at_every_crash_point() {
     for change in CHANGES {
-        let server = Server::new();
-        server.client().run(BEFORE);
-        let before = seen(&mut server.client());
+        let server = TestServer::new();
+        server.client().run(SETUP);
+        let before = dump_database(&mut server.client());
         server.client().run(change);
-        let after =
-            seen(&mut Client(server.sessions().open(1, "root", "localhost", None).expect("a session")));
+        let after = dump_database(&mut TestClient(
+            server.sessions().open(1, "root", "localhost", None).expect("a session"),
+        ));
         assert_ne!(before, after, "{change} changes something");
         let mut commits = 0;
         loop {
-            let server = Server::new();
+            let server = TestServer::new();
             let mut client = server.client();
-            client.run(BEFORE);
-            server.store.die_after(Some(commits));
+            client.run(SETUP);
+            server.store.crash_after(Some(commits));
             let died = client.try_run(change).is_err();
-            server.store.die_after(None);
-            let next = Server::over(&server.store);
-            next.sessions().take_over().expect("a thread").join().expect("no panic");
-            let mut other = Client(next.sessions().open(1, "root", "localhost", None).expect("a session"));
-            let now = seen(&mut other);
+            server.store.crash_after(None);
+            let next = TestServer::with_store(&server.store);
+            next.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
+            let mut other =
+                TestClient(next.sessions().open(1, "root", "localhost", None).expect("a session"));
+            let now = dump_database(&mut other);
             assert!(
                 now == after || died && now == before,
                 "{change} after {commits} commits:\n{now}\n{before}\n{after}"
@@ -97,15 +99,15 @@ fn a_change_of_definitions_is_whole_or_not_at_all_wherever_its_writer_dies() {
 }
 
 #[test]
-fn a_number_is_not_given_twice_whoever_writes_next() {
-    let server = Server::new();
+fn auto_increment_value_is_not_reused_by_a_new_writer() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT); INSERT INTO t (a) VALUES (1), (2), (3)",
     );
     let next = |expected: &str| {
-        server.store.forget_numbers();
-        let mut client = Server::over(&server.store).client();
+        server.store.reset_auto_increment();
+        let mut client = TestServer::with_store(&server.store).client();
         assert!(client.rows("SHOW CREATE TABLE t").contains(&format!("AUTO_INCREMENT={expected} ")));
         client.run("INSERT INTO t (a) VALUES (9)");
         assert_eq!(client.rows("SELECT LAST_INSERT_ID()"), expected);
@@ -125,7 +127,7 @@ fn a_number_is_not_given_twice_whoever_writes_next() {
     client.run("DELETE FROM t; ALTER TABLE t AUTO_INCREMENT = 10");
     next("10");
     client.run("TRUNCATE TABLE t");
-    server.store.forget_numbers();
+    server.store.reset_auto_increment();
     client.run("INSERT INTO t (a) VALUES (1)");
     assert_eq!(client.rows("SELECT id FROM t"), "1");
 }

@@ -1,16 +1,18 @@
-//! CREATE, DROP, TRUNCATE, ALTER: definitions, and what becomes of rows and plans.
+//! CREATE, DROP, TRUNCATE and ALTER, and their effect on rows and plans.
 
 use node_sql_catalog::catalog::{TableDef, TableState};
-use node_sql_catalog::catalog_rows::{Garbage, Pending, decode, encode, pending_key, stamp_of, table_key};
+use node_sql_catalog::catalog_rows::{
+    GarbageKeys, PendingDdl, decode, encode, pending_ddl_key, table_key, table_stamp,
+};
 use node_sql_catalog::encoding::{index_range, table_range};
-use node_sql_catalog::store::{LockWait, Store};
+use node_sql_catalog::row_store::{LockWait, RowStore};
 use node_sql_types::types::Value;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
 #[test]
-fn databases_and_tables_come_and_go_with_mysqls_errors() {
-    let server = Server::new();
+fn create_and_drop_report_mysqls_errors() {
+    let server = TestServer::new();
     let mut client = server.client();
     assert_eq!(client.error("CREATE DATABASE test").0, 1007);
     assert_eq!(client.error("DROP DATABASE nothing").0, 1008);
@@ -33,8 +35,8 @@ fn databases_and_tables_come_and_go_with_mysqls_errors() {
 }
 
 #[test]
-fn an_index_on_a_full_table_finds_every_row() {
-    let server = Server::new();
+fn index_built_on_existing_rows_finds_every_row() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20))");
     let rows: Vec<String> = (0..1300).map(|i| format!("({i}, {}, 's{}')", i % 7, i / 2)).collect();
@@ -45,7 +47,7 @@ fn an_index_on_a_full_table_finds_every_row() {
     assert_eq!(client.rows("SELECT COUNT(*) FROM t WHERE k = 3"), "186");
     let (code, message) = client.error("CREATE UNIQUE INDEX us ON t (s)");
     assert_eq!((code, message.as_str()), (1062, "Duplicate entry 's0' for key 't.us'"));
-    // What was built of it is gone, and the table can be written again.
+    // The partial index is gone, and the table is writable again.
     server.store.wait_for(&table_range(16), 2600);
     client.run("UPDATE t SET s = CONCAT('x', id)");
     client.run("ALTER TABLE t ADD UNIQUE INDEX us (s), DROP INDEX k_1");
@@ -53,45 +55,45 @@ fn an_index_on_a_full_table_finds_every_row() {
     server.store.wait_for(&table_range(16), 2600);
 }
 
-/// Leaves the table `test.t` (number 16) as a process leaves it that builds an index and is not done.
-fn begin_to_build(server: &Server, client: &Client, run: u64) {
-    let mut txn = server.store.begin(client.0.options());
+/// Puts `test.t` (table id 16) into the state of an unfinished index build.
+fn simulate_unfinished_index_build(server: &TestServer, client: &TestClient, incarnation: u64) {
+    let mut txn = server.store.begin(client.0.txn_options());
     txn.begin_statement().expect("a store in memory");
     let key = table_key("test", "t");
-    let row = txn.lock(&key, LockWait::No).expect("free").expect("it exists");
+    let row = txn.lock(&key, LockWait::NoWait).expect("free").expect("it exists");
     let mut table: TableDef = decode(&row).expect("a table");
     table.state = TableState::ReadOnly;
     table.version += 1;
-    txn.put(key, encode(stamp_of(&table), &table).expect("it can be written")).expect("a put");
-    let pending = Pending {
+    txn.put(key, encode(table_stamp(&table), &table).expect("it can be written")).expect("a put");
+    let pending = PendingDdl {
         database: "test".to_owned(),
         table: "t".to_owned(),
         owner: "shop-0".to_owned(),
-        run,
-        unfinished: Garbage { table: table.id, index: Some(7) },
-        more: Vec::new(),
-        made: false,
+        writer_term: incarnation,
+        unfinished: GarbageKeys { table: table.id, index: Some(7) },
+        more_unfinished: Vec::new(),
+        created_table: false,
     };
-    txn.put(pending_key(table.id), encode(1, &pending).expect("it can be written")).expect("a put");
-    txn.commit().expect("nobody else writes");
+    txn.put(pending_ddl_key(table.id), encode(1, &pending).expect("it can be written")).expect("a put");
+    txn.commit().expect("there is no concurrent writer");
 }
 
 #[test]
-fn a_change_waits_while_an_index_is_built_and_goes_on_when_it_is_done() {
-    let server = Server::new();
+fn write_waits_for_an_index_build_to_finish() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES (1, 1)");
-    // A session of this instance could not put it back.
-    begin_to_build(&server, &client, server.reign);
+    // A session of this instance failed to roll the build back.
+    simulate_unfinished_index_build(&server, &client, server.reign);
     client.run("INSERT INTO t VALUES (3, 3); DELETE FROM t WHERE id = 3");
-    begin_to_build(&server, &client, server.reign);
-    server.sessions().pretend_change(16);
+    simulate_unfinished_index_build(&server, &client, server.reign);
+    server.sessions().simulate_schema_change(16);
     client.run("SET lock_wait_timeout = 1");
     assert_eq!(client.error("INSERT INTO t VALUES (2, 2)").0, 1205);
     assert_eq!(client.error("CREATE INDEX k ON t (k)").0, 1205);
     client.run("SET lock_wait_timeout = 50");
-    // Another process takes the builder for dead.
-    let other = Server::over(&server.store);
+    // Another process considers the builder dead.
+    let other = TestServer::with_store(&server.store);
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| client.run("INSERT INTO t (id, k) VALUES (2, 2)"));
         other.client().run("ALTER TABLE t ADD COLUMN c INT");
@@ -101,8 +103,8 @@ fn a_change_waits_while_an_index_is_built_and_goes_on_when_it_is_done() {
 }
 
 #[test]
-fn truncate_empties_a_table_and_starts_its_numbers_again() {
-    let server = Server::new();
+fn truncate_empties_a_table_and_resets_auto_increment() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v INT, KEY (v))");
     client.run("INSERT INTO t (v) VALUES (1), (2), (3)");
@@ -114,17 +116,17 @@ fn truncate_empties_a_table_and_starts_its_numbers_again() {
 }
 
 #[test]
-fn plans_and_prepared_statements_follow_the_definitions() {
-    let server = Server::new();
+fn plans_and_prepared_statements_follow_schema_changes() {
+    let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT PRIMARY KEY, v INT)");
     a.run("INSERT INTO t VALUES (1, 1)");
-    let mut answer = super::Answer::default();
+    let mut answer = super::CollectedResults::default();
     let prepared = a.0.prepare("SELECT * FROM t WHERE id = ?").expect("a statement");
     assert_eq!((prepared.parameters, prepared.columns.len()), (1, 2));
     a.0.execute(prepared.handle, &[Value::Int(1)], &mut answer).expect("a row");
     b.run("ALTER TABLE t ADD COLUMN w INT DEFAULT 7");
-    let mut answer = super::Answer::default();
+    let mut answer = super::CollectedResults::default();
     a.0.execute(prepared.handle, &[Value::Int(1)], &mut answer).expect("a row");
     assert_eq!(super::text_of(&answer.rows), "1,1,7");
     assert_eq!(a.rows("SELECT * FROM t"), "1,1,7");
@@ -134,8 +136,8 @@ fn plans_and_prepared_statements_follow_the_definitions() {
 }
 
 #[test]
-fn a_snapshot_older_than_a_definition_is_an_error_and_no_wrong_result() {
-    let server = Server::new();
+fn snapshot_older_than_a_definition_gives_an_error() {
+    let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE TABLE u (id INT PRIMARY KEY)");
     a.run("INSERT INTO t VALUES (1, 1)");
@@ -153,8 +155,8 @@ fn a_snapshot_older_than_a_definition_is_an_error_and_no_wrong_result() {
 }
 
 #[test]
-fn an_index_may_be_on_an_expression() {
-    let server = Server::new();
+fn functional_indexes_are_supported() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE f (id INT PRIMARY KEY, name VARCHAR(20), UNIQUE KEY low ((LOWER(name))))");
     client.run("INSERT INTO f VALUES (1, 'Ann'), (2, 'Bob')");
@@ -174,7 +176,7 @@ fn an_index_may_be_on_an_expression() {
 
 #[test]
 fn definitions_have_a_line_for_each_column() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT COMMENT 'two\\nlines \\\\ it''s')");
     let shown = client.rows("SHOW CREATE TABLE t");
@@ -188,7 +190,7 @@ fn definitions_have_a_line_for_each_column() {
 
 #[test]
 fn columns_of_a_query_keep_their_defaults_in_tables_and_views() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE a (i INT AUTO_INCREMENT PRIMARY KEY, v INT NOT NULL, d INT NOT NULL DEFAULT 5 COMMENT 'five', e INT DEFAULT 3)",
@@ -207,8 +209,8 @@ fn columns_of_a_query_keep_their_defaults_in_tables_and_views() {
 }
 
 #[test]
-fn names_and_comments_have_a_question_mark_for_what_utf8mb3_has_not() {
-    let server = Server::new();
+fn names_and_comments_replace_non_utf8mb3_characters() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE `t🐍` (`a🐍` INT COMMENT '☁️🐍') COMMENT 'x🐍'");
     assert_eq!(client.rows("SHOW TABLES"), "t?");
@@ -221,8 +223,8 @@ fn names_and_comments_have_a_question_mark_for_what_utf8mb3_has_not() {
 }
 
 #[test]
-fn indexes_that_are_there_twice_are_warned_of() {
-    let server = Server::new();
+fn duplicate_indexes_raise_a_warning() {
+    let server = TestServer::new();
     let mut client = server.client();
     for (sql, named) in [
         ("CREATE TABLE t (a INT UNIQUE, b VARCHAR(9), INDEX (a), INDEX x (a), INDEX (b), INDEX (b(3)))", "x"),
@@ -242,7 +244,7 @@ fn indexes_that_are_there_twice_are_warned_of() {
 
 #[test]
 fn engines_without_foreign_keys_keep_their_indexes() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE p (a INT) ENGINE=MyISAM PASSWORD='x'");
     client.run("CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (a)) ENGINE=MyISAM");
@@ -252,8 +254,8 @@ fn engines_without_foreign_keys_keep_their_indexes() {
 }
 
 #[test]
-fn an_index_that_came_with_a_foreign_key_goes_when_another_does_its_work() {
-    let server = Server::new();
+fn implicit_foreign_key_index_is_dropped_when_redundant() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE p (a INT PRIMARY KEY); CREATE TABLE c (a INT, b INT, FOREIGN KEY (a) REFERENCES p (a))",
@@ -266,7 +268,7 @@ fn an_index_that_came_with_a_foreign_key_goes_when_another_does_its_work() {
     assert_eq!(client.error("DROP INDEX ab ON c").0, 1553);
     client.run("CREATE INDEX a ON c (a)");
     assert_eq!(client.rows(indexes), "ab,a");
-    // One with DESC does its work, but does not stand in for it.
+    // A descending index supports the foreign key, but does not replace its implicit index.
     client.run(
         "CREATE TABLE d (a INT, b VARCHAR(9), KEY k (a DESC), CONSTRAINT f FOREIGN KEY (a) REFERENCES p (a))",
     );
@@ -279,8 +281,8 @@ fn an_index_that_came_with_a_foreign_key_goes_when_another_does_its_work() {
 }
 
 #[test]
-fn the_information_schema_has_expressions_as_within_a_string() {
-    let server = Server::new();
+fn information_schema_escapes_expressions() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a VARCHAR(9), b VARCHAR(9) AS (CONCAT(a, 'x')), CHECK (a <> 'x'), UNIQUE KEY ((CONCAT(a, 'x')), a))");
     for (column, table, answer) in [
@@ -294,8 +296,8 @@ fn the_information_schema_has_expressions_as_within_a_string() {
 }
 
 #[test]
-fn columns_say_how_long_they_are_in_digits_characters_and_bytes() {
-    let server = Server::new();
+fn columns_report_precision_and_character_and_byte_length() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a FLOAT(10,2), b DOUBLE, c TEXT, d TINYTEXT CHARACTER SET latin1, e CHAR(3) CHARACTER SET latin1, f VARCHAR(10))");
     let sizes = |unit: &str| {
@@ -312,8 +314,8 @@ fn columns_say_how_long_they_are_in_digits_characters_and_bytes() {
 }
 
 #[test]
-fn a_cast_text_is_as_long_as_what_it_is_made_of() {
-    let server = Server::new();
+fn cast_to_string_derives_its_length_from_the_operand() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT, b VARCHAR(9), c TEXT)");
     client.run("CREATE TABLE made AS SELECT CAST(a AS CHAR) a, CAST(b AS CHAR) b, CAST(c AS CHAR) c, CAST(b AS BINARY) d, CAST(a AS BINARY) e FROM t");

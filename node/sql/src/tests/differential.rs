@@ -1,16 +1,17 @@
-//! Random statements on our virtual tables and on SQLite's own tables: both must give the same rows.
+//! Differential tests: random queries must return the same rows on our virtual tables and on native SQLite
+//! tables.
 //!
-//! The queries go to SQLite as they are, past the translator, so that access paths are tested alone: equality,
-//! ranges, IN, order, limits, joins, with changes that are not committed yet.
+//! The queries bypass the translator, so only access paths are tested: equality, ranges, IN, ordering, limits
+//! and joins, including uncommitted changes.
 
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
-use node_sql_catalog::plan::{Access, Query, TableUse, module_name};
+use node_sql_catalog::plan::{Query, TableAccess, TableReference, module_name};
 use rusqlite::Connection;
 
 use super::random::Random;
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 use crate::connection::{BindValues, register_collations};
 
 impl Random {
@@ -120,23 +121,23 @@ fn native_rows(connection: &Connection, sql: &str) -> String {
     all.join(" ")
 }
 
-/// Sends SQLite's SQL to the session's tables.
-fn our_rows(client: &mut Client, table: &Arc<TableDef>, sql: &str) -> String {
-    let module = module_name("test", "s", Access::Snapshot);
+/// Runs a query in SQLite's dialect against the session's virtual tables.
+fn our_rows(client: &mut TestClient, table: &Arc<TableDef>, sql: &str) -> String {
+    let module = module_name("test", "s", TableAccess::Snapshot);
     let sql = sql
         .replace("FROM s", &format!("FROM \"{module}\""))
         .replace("JOIN s ", &format!("JOIN \"{module}\" "));
     let query = Query {
         page: None,
-        calls: false,
+        calls_stored_functions: false,
         time_limit: None,
-        keyed: Vec::new(),
-        examined_max: None,
-        beside: Vec::new(),
+        require_index_tables: Vec::new(),
+        max_examined_rows: None,
+        overflow_queries: Vec::new(),
         sql,
         binds: Vec::new(),
         columns: Vec::new(),
-        tables: vec![TableUse { table: table.clone(), access: Access::Snapshot }],
+        tables: vec![TableReference { table: table.clone(), access: TableAccess::Snapshot }],
         locking: false,
     };
     let mut rows = Vec::new();
@@ -151,7 +152,7 @@ fn our_rows(client: &mut Client, table: &Arc<TableDef>, sql: &str) -> String {
 
 #[test]
 fn random_queries_give_the_same_rows_as_sqlites_own_tables() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     let native = native();
     client.run("CREATE TABLE s (id BIGINT PRIMARY KEY, k BIGINT, c VARCHAR(10), KEY a (k, c), KEY b (c))");
@@ -160,7 +161,7 @@ fn random_queries_give_the_same_rows_as_sqlites_own_tables() {
     for i in 0..150_u64 {
         let (k, c) = (random.number().replace(".5", ""), random.text());
         let sql = format!("INSERT INTO s VALUES ({}, {k}, {c})", i / 4 * 3 + i % 4 * 50);
-        let ours = client.0.query(&sql, false, &mut super::Answer::default()).is_ok();
+        let ours = client.0.query(&sql, false, &mut super::CollectedResults::default()).is_ok();
         assert_eq!(ours, native.execute(&sql, []).is_ok(), "{sql}");
     }
     for round in 0..3000_u64 {

@@ -1,15 +1,15 @@
-//! CREATE EVENT and its like.
+//! Tests of scheduled events.
 
 use std::time::{Duration, Instant};
 
 use node_sql_types::types::Value;
 
-use super::{Client, Server};
-use crate::events::Scheduler;
+use super::{TestClient, TestServer};
+use crate::events::EventScheduler;
 
 #[test]
-fn an_event_is_what_its_statements_say() {
-    let server = Server::new();
+fn create_and_alter_event_set_its_definition() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE EVENT e ON SCHEDULE EVERY 2 HOUR STARTS '2030-01-01 00:00:00' ENDS '2031-01-01' DISABLE DO SELECT 1");
     for (statement, shown) in [
@@ -87,26 +87,26 @@ fn an_event_is_what_its_statements_say() {
     assert_eq!(client.rows("SELECT * FROM information_schema.events"), "");
 }
 
-/// Waits until a query gives this.
-fn wait_for(client: &mut Client, query: &str, wanted: &str) {
+/// Waits until a query returns the expected rows.
+fn wait_for(client: &mut TestClient, query: &str, expected: &str) {
     let end = Instant::now() + Duration::from_secs(60);
-    while client.rows(query) != wanted {
-        assert!(Instant::now() < end, "{query}: {} instead of {wanted}", client.rows(query));
+    while client.rows(query) != expected {
+        assert!(Instant::now() < end, "{query}: {} instead of {expected}", client.rows(query));
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn an_event_runs_once_whoever_looks() {
-    let one = Server::new();
-    let other = Server::over(&one.store);
+fn event_runs_once_with_several_schedulers() {
+    let one = TestServer::new();
+    let other = TestServer::with_store(&one.store);
     let mut client = one.client();
     client.run("CREATE TABLE t (who VARCHAR(99), at DATETIME); CREATE USER bob; GRANT EVENT, INSERT ON test.* TO bob");
     client.run("CREATE DEFINER = bob EVENT once ON SCHEDULE AT NOW() + INTERVAL 1 SECOND DO INSERT INTO t VALUES (CURRENT_USER(), NOW())");
     client.run("CREATE DEFINER = bob EVENT refused ON SCHEDULE EVERY 1 SECOND DO DELETE FROM t");
     client.run("CREATE EVENT kept ON SCHEDULE AT NOW() + INTERVAL 1 SECOND ON COMPLETION PRESERVE DO BEGIN INSERT INTO t VALUES (DATABASE(), NOW()); INSERT INTO nosuch VALUES (1); END");
     let _schedulers =
-        [&one, &other].map(|server| Scheduler::start(server.sessions().clone()).expect("a thread"));
+        [&one, &other].map(|server| EventScheduler::start(server.sessions().clone()).expect("a thread"));
     wait_for(&mut client, "SELECT who FROM t ORDER BY who", "bob@% test");
     client.run("CREATE EVENT often ON SCHEDULE EVERY 1 SECOND DO INSERT INTO t VALUES ('often', NOW())");
     wait_for(&mut client, "SELECT COUNT(*) > 1 FROM t WHERE who = 'often'", "1");

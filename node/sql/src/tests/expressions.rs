@@ -1,25 +1,25 @@
-//! Expressions and their errors, with what MySQL 8.0 says.
+//! Expressions and their errors, with the results of MySQL 8.0.
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-fn answers(client: &mut Client, all: &[(&str, &str)]) {
+fn assert_results(client: &mut TestClient, all: &[(&str, &str)]) {
     for (expression, answer) in all {
         assert_eq!(client.rows(&format!("SELECT {expression}")), *answer, "{expression}");
     }
 }
 
-fn errors(client: &mut Client, all: &[(&str, u16)]) {
+fn assert_errors(client: &mut TestClient, all: &[(&str, u16)]) {
     for (sql, code) in all {
         assert_eq!(client.error(sql).0, *code, "{sql}");
     }
 }
 
 #[test]
-fn no_client_drives_a_recursion_as_far_as_the_stack() {
-    let server = Server::new();
+fn deep_nesting_does_not_overflow_the_stack() {
+    let server = TestServer::new();
     let mut client = server.client();
     let many = |part: &str| part.repeat(3000);
-    answers(
+    assert_results(
         &mut client,
         &[
             (&format!("{}1", many("1 AND ")), "1"),
@@ -33,7 +33,7 @@ fn no_client_drives_a_recursion_as_far_as_the_stack() {
         assert_eq!(client.error(&format!("SELECT {begin}{}", part.repeat(5000))).0, 1436, "{part}");
     }
     assert_eq!(client.error(&format!("SELECT {}1{}", "ABS(".repeat(5000), ")".repeat(5000))).0, 1436);
-    errors(
+    assert_errors(
         &mut client,
         &[
             ("CREATE TABLE t (a INT DEFAULT (DEFAULT(a)))", 3773),
@@ -44,12 +44,12 @@ fn no_client_drives_a_recursion_as_far_as_the_stack() {
 }
 
 #[test]
-fn operators_stand_on_thousands_of_others() {
-    let server = Server::new();
+fn chains_of_thousands_of_operators_work() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT, b DECIMAL(5,2)); INSERT INTO t VALUES (1, 0.25), (2, 0.50)");
     let many = |part: &str| part.repeat(3000);
-    answers(
+    assert_results(
         &mut client,
         &[
             (&format!("1{}", many("+1")), "3001"),
@@ -75,10 +75,10 @@ fn operators_stand_on_thousands_of_others() {
 }
 
 #[test]
-fn numbers_have_the_digits_that_mysql_gives_them() {
-    let server = Server::new();
+fn numeric_precision_matches_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
-    answers(
+    assert_results(
         &mut client,
         &[
             ("(SELECT 1/3) * 100", "33.3333"),
@@ -114,20 +114,20 @@ fn numbers_have_the_digits_that_mysql_gives_them() {
         "12345678901234567893.500000000000000000000000000000,3"
     );
     client.run("SET @a = 0.1, div_precision_increment = 6");
-    answers(
+    assert_results(
         &mut client,
         &[("@a, @a + 0.2", "0.1,0.300000000000000000000000000000"), ("1/3, AVG(1)", "0.333333,1.000000")],
     );
     client.run("SET sql_mode = 'NO_UNSIGNED_SUBTRACTION'");
-    answers(&mut client, &[("CAST(1 AS UNSIGNED) - 2", "-1")]);
+    assert_results(&mut client, &[("CAST(1 AS UNSIGNED) - 2", "-1")]);
 }
 
 #[test]
-fn what_stands_in_the_wrong_clause_is_refused_as_mysql_does() {
-    let server = Server::new();
+fn expression_in_the_wrong_clause_is_rejected_like_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT, b INT); INSERT INTO t VALUES (1, 2), (2, 3)");
-    errors(
+    assert_errors(
         &mut client,
         &[
             ("SELECT 1 FROM t ORDER BY COUNT(*)", 3029),

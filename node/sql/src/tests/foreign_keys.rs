@@ -1,10 +1,10 @@
-//! Foreign keys: what they refuse, and what they carry on.
+//! Foreign key enforcement and cascading actions.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn foreign_keys_are_kept_and_followed() {
-    let server = Server::new();
+fn foreign_keys_are_enforced_and_cascade() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE p (id INT PRIMARY KEY, u INT UNIQUE); INSERT INTO p VALUES (1, 10), (2, 20), (3, 30)",
@@ -29,7 +29,7 @@ fn foreign_keys_are_kept_and_followed() {
     client.run("DELETE FROM p WHERE id = 100");
     assert_eq!(client.rows("SELECT * FROM c"), "3,2 4,NULL");
     assert_eq!(client.rows("SELECT * FROM n"), "1,NULL");
-    // The row that must stay keeps those above it.
+    // A row that cannot be deleted also protects its ancestors.
     assert_eq!(client.error("DELETE FROM p").0, 1451);
     assert_eq!(client.rows("SELECT COUNT(*) FROM p"), "2");
     assert_eq!(client.error("DROP TABLE c").0, 3730);
@@ -48,8 +48,8 @@ fn foreign_keys_are_kept_and_followed() {
 }
 
 #[test]
-fn foreign_keys_follow_new_names_and_keep_what_they_need() {
-    let server = Server::new();
+fn foreign_keys_follow_renames_and_protect_their_dependencies() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE p (id INT PRIMARY KEY, u INT, UNIQUE KEY u (u)); INSERT INTO p VALUES (1, 10), (2, 20); \
@@ -64,7 +64,7 @@ fn foreign_keys_follow_new_names_and_keep_what_they_need() {
     client.run("INSERT INTO p VALUES (2, 2, 20)");
     assert_eq!(client.error("INSERT INTO p VALUES (3, 1, 30)").0, 1452);
     assert_eq!(client.error("DELETE FROM parents").0, 1451);
-    // What is needed stays.
+    // Objects that a foreign key needs cannot be dropped.
     assert_eq!(client.error("ALTER TABLE parents DROP COLUMN other").0, 1829);
     assert_eq!(client.error("ALTER TABLE parents DROP INDEX u").0, 1553);
     assert_eq!(client.error("ALTER TABLE p DROP COLUMN parent").0, 1828);
@@ -75,7 +75,7 @@ fn foreign_keys_follow_new_names_and_keep_what_they_need() {
     assert_eq!(client.error("ALTER TABLE g RENAME COLUMN a TO x").0, 3108);
     assert_eq!(client.error("ALTER TABLE g DROP COLUMN b").0, 3959);
     client.run("ALTER TABLE g DROP CHECK small, DROP COLUMN b");
-    // Rows that are there need their parents as well.
+    // Existing rows need parents too.
     client.run("CREATE TABLE late (a INT); INSERT INTO late VALUES (1), (NULL), (9)");
     let add = "ALTER TABLE late ADD CONSTRAINT k FOREIGN KEY (a) REFERENCES parents (number)";
     assert_eq!(client.error(add).0, 1452);

@@ -1,10 +1,10 @@
-//! FULLTEXT: indexes on words, and searches in them.
+//! Tests of FULLTEXT indexes and searches.
 
 use node_sql_catalog::encoding::index_range;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-fn posts(server: &Server) -> Client {
+fn posts(server: &TestServer) -> TestClient {
     let mut client = server.client();
     client.run("CREATE TABLE posts (id INT PRIMARY KEY, title VARCHAR(200), body TEXT, FULLTEXT KEY words (title, body))");
     client.run(
@@ -19,8 +19,8 @@ fn posts(server: &Server) -> Client {
 }
 
 #[test]
-fn a_search_reads_the_rows_that_it_finds_and_no_others() {
-    let server = Server::new();
+fn search_reads_only_matching_rows() {
+    let server = TestServer::new();
     let mut client = posts(&server);
     let plan = client.rows("EXPLAIN SELECT * FROM posts WHERE MATCH (title, body) AGAINST ('apple')");
     assert!(plan.contains("posts,NULL,eq_ref"), "{plan}");
@@ -48,8 +48,8 @@ fn a_search_reads_the_rows_that_it_finds_and_no_others() {
 }
 
 #[test]
-fn words_are_kept_with_every_change_of_their_rows() {
-    let server = Server::new();
+fn fulltext_index_is_updated_with_every_row_change() {
+    let server = TestServer::new();
     let mut client = posts(&server);
     let entries = server.store.count(&index_range(16, 2));
     client.run("BEGIN; UPDATE posts SET title = 'apple pie' WHERE id = 1; DELETE FROM posts WHERE id = 7");
@@ -67,8 +67,8 @@ fn words_are_kept_with_every_change_of_their_rows() {
 }
 
 #[test]
-fn definitions_and_errors_are_mysqls() {
-    let server = Server::new();
+fn definitions_and_errors_match_mysql() {
+    let server = TestServer::new();
     let mut client = posts(&server);
     let shown = client.rows("SHOW CREATE TABLE posts");
     assert!(shown.contains("PRIMARY KEY (`id`),\n  FULLTEXT KEY `words` (`title`,`body`)\n)"), "{shown}");

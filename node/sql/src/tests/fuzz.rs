@@ -1,7 +1,7 @@
-//! Statements made at random of the pieces of our own tests' statements: none may panic, go on when it is killed, take
-//! memory without end, or become what SQLite does not understand.
+//! Fuzzes the SQL layer with mutations of the statements in our tests. No statement may panic, ignore a kill,
+//! use unbounded memory or translate to SQL that SQLite rejects.
 //!
-//! An ordinary run makes a few thousand; `make fuzz SECONDS=600` goes on for so long.
+//! A normal run tries a few thousand statements; `make fuzz SECONDS=600` runs for the given time.
 
 use std::collections::BTreeMap;
 use std::fs::{File, read_to_string};
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 use node_locks::Mutex;
 
 use super::random::Random;
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 use crate::session::SessionInterrupt;
 
 const TESTS: [&str; 9] = [
-    include_str!("answers.rs"),
+    include_str!("regressions.rs"),
     include_str!("changes.rs"),
     include_str!("definitions.rs"),
     include_str!("limits.rs"),
@@ -28,7 +28,7 @@ const TESTS: [&str; 9] = [
     include_str!("views.rs"),
     include_str!("translation.rs"),
 ];
-/// Values at the ends of what there is.
+/// Boundary values to insert into statements.
 const EXTREMES: [&str; 24] = [
     "0",
     "-1",
@@ -55,17 +55,17 @@ const EXTREMES: [&str; 24] = [
     "FALSE",
     "(SELECT 1)",
 ];
-const BEGINNINGS: [&str; 14] = [
+const STATEMENT_KEYWORDS: [&str; 14] = [
     "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "CREATE", "ALTER", "WITH", "SET", "SHOW", "CALL",
     "DROP", "VALUES", "EXPLAIN",
 ];
-/// As `node-mysql` gives a session's thread.
+/// The same stack size that `node-mysql` gives a session's thread.
 const STACK_BYTES: usize = 8 << 20;
-/// After this a statement is killed, and after ten times this it hangs.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// A statement is killed after this time, and counts as hung after ten times as long.
+const TIMEOUT: Duration = Duration::from_secs(1);
 const MEMORY_BYTES: u64 = 2 << 30;
 
-/// The literals of a Rust file that are statements.
+/// Extracts the string literals of a Rust file that are SQL statements.
 fn statements(source: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut parts = source.chars();
@@ -75,7 +75,7 @@ fn statements(source: &str) -> Vec<String> {
             match c {
                 '\\' => match parts.next() {
                     Some('n') => text.push('\n'),
-                    // The literal goes on in the next line.
+                    // The literal continues on the next line.
                     Some('\n') => text.push(' '),
                     Some(other) => text.push(other),
                     None => {}
@@ -83,15 +83,15 @@ fn statements(source: &str) -> Vec<String> {
                 _ => text.push(c),
             }
         }
-        if BEGINNINGS.iter().any(|word| text.starts_with(word)) {
+        if STATEMENT_KEYWORDS.iter().any(|word| text.starts_with(word)) {
             found.push(text);
         }
     }
     found
 }
 
-/// Words, numbers, strings and signs.
-fn pieces(text: &str) -> Vec<String> {
+/// Splits a statement into tokens.
+fn tokenize(text: &str) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next() {
@@ -108,7 +108,7 @@ fn pieces(text: &str) -> Vec<String> {
 }
 
 impl Random {
-    /// A piece, with all that is in its parentheses and perhaps the name before them.
+    /// Picks a random token, together with the parenthesized group that it opens or precedes.
     fn span(&mut self, all: &[String]) -> std::ops::Range<usize> {
         let start = self.below(all.len());
         let opens = |at: usize| all.get(at).is_some_and(|piece| piece == "(");
@@ -125,7 +125,7 @@ impl Random {
         }
         start..all.len()
     }
-    /// A statement with a few of its pieces changed.
+    /// Returns a known statement with a few random mutations.
     fn statement(&mut self, known: &[Vec<String>]) -> String {
         let mut all = self.pick(known).clone();
         for _ in 0..=self.below(4) {
@@ -142,7 +142,7 @@ impl Random {
                 }
                 2 | 3 => drop(all.splice(span, [(*self.pick(&EXTREMES)).to_owned()])),
                 4 => {
-                    // Very deep, now and then.
+                    // Occasionally nest very deeply.
                     let times = if self.below(20) == 0 { 5000 } else { 1 + self.below(3) };
                     let before = *self.pick(&[
                         "(",
@@ -168,8 +168,8 @@ impl Random {
     }
 }
 
-fn begin() -> (Server, Client) {
-    let server = Server::new();
+fn begin() -> (TestServer, TestClient) {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(20), c DECIMAL(10,2), d DATE, e DOUBLE, j JSON, KEY (a), KEY (b))");
     client.run("INSERT INTO t VALUES (1, 1, 'a', 1.5, '2024-02-29', 0.5, '{}'), (2, NULL, 'B', -2, NULL, 1e10, '[1]'), (3, 3, '', 0, '2024-01-01', 0, NULL)");
@@ -178,12 +178,12 @@ fn begin() -> (Server, Client) {
     (server, client)
 }
 
-/// What is under way, and since when; nothing at the end.
+/// The running statement and its start time, if any.
 #[derive(Default)]
-struct Now(Mutex<Option<(Instant, String, Arc<SessionInterrupt>)>>);
+struct RunningStatement(Mutex<Option<(Instant, String, Arc<SessionInterrupt>)>>);
 
-impl Now {
-    /// Ends statements that take long, and the process if one does not end or takes too much.
+impl RunningStatement {
+    /// Kills slow statements, and aborts the process if one hangs or uses too much memory.
     fn watch(&self, ended: &Receiver<()>) {
         while ended.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout) {
             let now = self.0.lock();
@@ -192,30 +192,34 @@ impl Now {
                 eprintln!("{what}: {text}");
                 std::process::abort();
             };
-            if since.elapsed() > PATIENCE {
+            if since.elapsed() > TIMEOUT {
                 session.interrupt();
             }
-            if since.elapsed() > PATIENCE * 10 {
-                fail("it does not end");
+            if since.elapsed() > TIMEOUT * 10 {
+                fail("the statement hangs");
             }
             let pages = read_to_string("/proc/self/statm").unwrap_or_default();
             let resident = pages.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok()).unwrap_or(0);
             if resident * 4096 > MEMORY_BYTES {
-                fail("it takes too much memory");
+                fail("the statement uses too much memory");
             }
         }
     }
 }
 
-/// Makes so many statements; gives those that went wrong, each with what happened.
-fn play(mut random: Random, goes_on: impl Fn(usize) -> bool, now: &Now) -> BTreeMap<String, String> {
+/// Runs random statements while `should_continue` allows, and returns the failing ones by error.
+fn run_random_statements(
+    mut random: Random,
+    should_continue: impl Fn(usize) -> bool,
+    now: &RunningStatement,
+) -> BTreeMap<String, String> {
     let known: Vec<Vec<String>> =
-        TESTS.iter().flat_map(|source| statements(source)).map(|text| pieces(&text)).collect();
-    // What is written here is what ended the process, if something does.
+        TESTS.iter().flat_map(|source| statements(source)).map(|text| tokenize(&text)).collect();
+    // If the process crashes, this file holds the statement that caused it.
     let mut last = std::env::var_os("FUZZ_LAST").map(|path| File::create(path).expect("a file"));
     let (mut wrong, mut count) = (BTreeMap::new(), 0);
     let (mut server, mut client) = begin();
-    while goes_on(count) {
+    while should_continue(count) {
         count += 1;
         if count % 500 == 0 {
             (server, client) = begin();
@@ -239,7 +243,7 @@ fn play(mut random: Random, goes_on: impl Fn(usize) -> bool, now: &Now) -> BTree
                 "a panic".to_owned()
             }
         };
-        // The shortest of each kind.
+        // Keep the shortest statement for each error.
         let shortest = wrong.entry(error).or_insert_with(|| sql.clone());
         if sql.len() < shortest.len() {
             *shortest = sql;
@@ -253,13 +257,14 @@ fn play(mut random: Random, goes_on: impl Fn(usize) -> bool, now: &Now) -> BTree
 fn no_statement_panics_hangs_takes_all_memory_or_confuses_sqlite() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let (seconds, seed) = (number("FUZZ_SECONDS"), number("SEED").unwrap_or(1));
-    let (now, (playing, ended)) = (Now::default(), channel());
+    let (now, (playing, ended)) = (RunningStatement::default(), channel());
     let start = Instant::now();
-    let goes_on = |count| seconds.map_or(count < 3000, |seconds| start.elapsed().as_secs() < seconds);
+    let should_continue = |count| seconds.map_or(count < 3000, |seconds| start.elapsed().as_secs() < seconds);
     let wrong = std::thread::scope(|scope| {
         let shown = &now;
         scope.spawn(move || shown.watch(&ended));
-        let play = || play(Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)), goes_on, &now);
+        let play =
+            || run_random_statements(Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)), should_continue, &now);
         let player = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, play);
         let wrong = player.expect("a thread").join();
         drop(playing);

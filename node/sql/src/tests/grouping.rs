@@ -1,10 +1,10 @@
-//! Grouped queries: what they may show, and aggregates that belong to a query around them.
+//! Grouped queries: which columns they may select, and aggregates of an outer query.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn a_grouped_query_shows_what_has_one_value_in_a_group() {
-    let server = Server::new();
+fn grouped_query_may_select_functionally_dependent_columns() {
+    let server = TestServer::new();
     let mut client = server.client();
     client
         .run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT NOT NULL, c INT NOT NULL, UNIQUE KEY (b, c))");

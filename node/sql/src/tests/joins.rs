@@ -1,10 +1,9 @@
-//! Joins whose inner tables are asked for again and again, and so have their rows gathered: the same answers as when each
-//! row is read, and locked, where it is.
+//! Adaptive hash joins must return the same rows as nested-loop joins with locking reads.
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// Two tables of 300 rows without an index for what is joined, and a client in another time zone.
-fn client(server: &Server) -> Client {
+/// Creates two tables of 300 rows with unindexed join columns, and a client in a non-UTC time zone.
+fn client(server: &TestServer) -> TestClient {
     let mut client = server.client();
     client.run("SET time_zone = '+05:00'");
     client.run(
@@ -22,8 +21,8 @@ fn client(server: &Server) -> Client {
     client
 }
 
-/// The rows of a query, and how often the store was asked for them; without gathering if each row is locked.
-fn rows(server: &Server, client: &mut Client, query: &str, locked: bool) -> (String, u64) {
+/// Returns a query's rows and its number of store reads. With `locked`, no hash join is used.
+fn rows(server: &TestServer, client: &mut TestClient, query: &str, locked: bool) -> (String, u64) {
     client.run(&format!(
         "SET TRANSACTION ISOLATION LEVEL {}",
         if locked { "SERIALIZABLE" } else { "REPEATABLE READ" }
@@ -37,8 +36,8 @@ fn rows(server: &Server, client: &mut Client, query: &str, locked: bool) -> (Str
 }
 
 #[test]
-fn gathered_rows_are_those_that_are_there() {
-    let server = Server::new();
+fn hash_join_returns_the_same_rows_as_nested_loops() {
+    let server = TestServer::new();
     let mut client = client(&server);
     for (from, ordered) in [
         ("a JOIN b ON a.s = b.s", false),
@@ -63,8 +62,8 @@ fn gathered_rows_are_those_that_are_there() {
 }
 
 #[test]
-fn subqueries_ask_gathered_rows_too() {
-    let server = Server::new();
+fn subqueries_use_hash_joins_too() {
+    let server = TestServer::new();
     let mut client = client(&server);
     for condition in [
         "EXISTS (SELECT 1 FROM b WHERE b.s = a.s AND b.y <> a.id)",
@@ -80,12 +79,12 @@ fn subqueries_ask_gathered_rows_too() {
 }
 
 #[test]
-fn indexes_say_how_many_values_they_have() {
-    let server = Server::new();
+fn indexes_report_their_cardinality() {
+    let server = TestServer::new();
     let mut client = client(&server);
     let shown = "SELECT INDEX_NAME, SEQ_IN_INDEX, CARDINALITY FROM information_schema.STATISTICS \
                  WHERE TABLE_NAME = 'b' ORDER BY 1, 2";
     client.run("ANALYZE TABLE b");
-    // 59 numbers and NULL, each with its own texts.
+    // 59 numbers and NULL, each with its own strings.
     assert_eq!(client.rows(shown), "n,1,60 n,2,300 PRIMARY,1,3 PRIMARY,2,300 wide,1,60 wide,2,300");
 }

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// Each of these statements would run for minutes at least.
-const PROMPTLY: Duration = Duration::from_secs(20);
+/// How soon a killed statement must end. Each would otherwise run for minutes.
+const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Kills a statement once it holds the named lock `begun`, and returns its error.
-fn killed(server: &Server, mut client: Client, sql: &str) -> u16 {
+fn kill_and_get_error(server: &TestServer, mut client: TestClient, sql: &str) -> u16 {
     let (interrupt, sql) = (client.0.interrupt(), sql.to_owned());
     let statement = std::thread::spawn(move || client.error(&sql).0);
     let mut watcher = server.client();
@@ -16,7 +16,7 @@ fn killed(server: &Server, mut client: Client, sql: &str) -> u16 {
         std::thread::yield_now();
     }
     interrupt.interrupt();
-    let deadline = Instant::now() + PROMPTLY;
+    let deadline = Instant::now() + KILL_TIMEOUT;
     while !statement.is_finished() {
         assert!(Instant::now() < deadline, "the statement is still running");
         std::thread::yield_now();
@@ -26,7 +26,7 @@ fn killed(server: &Server, mut client: Client, sql: &str) -> u16 {
 
 #[test]
 fn kill_ends_every_loop_of_a_procedure_whatever_its_handlers_do() {
-    let server = Server::new();
+    let server = TestServer::new();
     server.client().run("CREATE PROCEDURE endless() l: LOOP ITERATE l; END LOOP");
     for (handler, body) in [
         ("", "WHILE i < 10 DO SET i = i * 2; END WHILE"),
@@ -41,13 +41,13 @@ fn kill_ends_every_loop_of_a_procedure_whatever_its_handlers_do() {
         client.run(&format!(
             "CREATE PROCEDURE p() BEGIN DECLARE i INT DEFAULT 0; {handler} DO GET_LOCK('begun', 0); {body}; END"
         ));
-        assert_eq!(killed(&server, client, "CALL p()"), 1317, "{handler} {body}");
+        assert_eq!(kill_and_get_error(&server, client, "CALL p()"), 1317, "{handler} {body}");
     }
 }
 
 #[test]
 fn the_time_limit_ends_functions_that_take_long_on_one_row() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE FUNCTION endless() RETURNS INT DETERMINISTIC BEGIN l: LOOP ITERATE l; END LOOP; RETURN 1; END");
     client.run(
@@ -69,13 +69,13 @@ fn the_time_limit_ends_functions_that_take_long_on_one_row() {
     ] {
         let begin = Instant::now();
         assert_eq!(client.error(&format!("SELECT /*+ MAX_EXECUTION_TIME(200) */ {call}")).0, 3024, "{call}");
-        assert!(begin.elapsed() < PROMPTLY, "{call}: {:?}", begin.elapsed());
+        assert!(begin.elapsed() < KILL_TIMEOUT, "{call}: {:?}", begin.elapsed());
     }
 }
 
 #[test]
 fn deep_documents_and_long_paths_take_linear_time() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("SET @xml = CONCAT(REPEAT('<a>', 100000), 'x', REPEAT('</a>', 100000))");
     assert_eq!(

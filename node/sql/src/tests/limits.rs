@@ -1,11 +1,11 @@
-//! Statements that would need memory, or time, without an end.
+//! Statements that could use unbounded memory or time.
 
 use node_sql_types::types::Value;
 
-use super::Server;
+use super::TestServer;
 
-/// More rows than a statement keeps in memory.
-fn filled(server: &Server) -> super::Client {
+/// Creates a table with more data than a statement buffers in memory.
+fn filled(server: &TestServer) -> super::TestClient {
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(4000), KEY (v(20)))");
     client.run("INSERT INTO t (v) VALUES (REPEAT('a', 4000)), (REPEAT('b', 4000)), (REPEAT('c', 4000))");
@@ -18,8 +18,8 @@ fn filled(server: &Server) -> super::Client {
 }
 
 #[test]
-fn a_copy_into_another_table_gets_values_and_numbers_of_its_own() {
-    let server = Server::new();
+fn insert_select_copies_values_and_generates_new_ids() {
+    let server = TestServer::new();
     let mut client = filled(&server);
     client.run("CREATE TABLE copy (id INT AUTO_INCREMENT PRIMARY KEY, old INT, made INT DEFAULT (1 + 1), UNIQUE (old))");
     let answer = client.run("INSERT INTO copy (old) SELECT id FROM t ORDER BY id DESC");
@@ -28,7 +28,7 @@ fn a_copy_into_another_table_gets_values_and_numbers_of_its_own() {
     let again = "INSERT INTO copy (old) SELECT id FROM t ON DUPLICATE KEY UPDATE made = made + 1";
     assert_eq!(client.affected(again), 1536);
     assert_eq!(client.rows("SELECT COUNT(*), SUM(made) FROM copy"), "768,2304");
-    // An error in the middle leaves nothing.
+    // An error in the middle rolls everything back.
     client.run("DELETE FROM copy WHERE old > 10");
     assert_eq!(client.error("INSERT INTO copy (old) SELECT id FROM t ORDER BY id DESC").0, 1062);
     assert_eq!(
@@ -38,8 +38,8 @@ fn a_copy_into_another_table_gets_values_and_numbers_of_its_own() {
 }
 
 #[test]
-fn sorting_and_grouping_give_all_rows_when_they_go_through_files() {
-    let server = Server::new();
+fn sorting_and_grouping_return_all_rows_when_spilling() {
+    let server = TestServer::new();
     let mut client = filled(&server);
     let sorted = client.run("SELECT a.v FROM t a JOIN t b ON b.id <= 4 ORDER BY a.v, a.id").rows;
     assert_eq!(sorted.len(), 768 * 4);
@@ -50,8 +50,8 @@ fn sorting_and_grouping_give_all_rows_when_they_go_through_files() {
 }
 
 #[test]
-fn an_aggregate_gathers_no_more_than_a_packet() {
-    let server = Server::new();
+fn aggregate_result_is_limited_to_max_allowed_packet() {
+    let server = TestServer::new();
     let mut client = filled(&server);
     assert_eq!(
         client.rows("SELECT JSON_LENGTH(JSON_ARRAYAGG(v)), JSON_LENGTH(JSON_OBJECTAGG(id, v)) FROM t"),
@@ -67,8 +67,8 @@ fn an_aggregate_gathers_no_more_than_a_packet() {
 }
 
 #[test]
-fn functions_make_larger_results_once_packets_are_larger() {
-    let server = Server::new();
+fn function_result_limit_follows_max_allowed_packet() {
+    let server = TestServer::new();
     server.client().run("SET GLOBAL max_allowed_packet = 70000000");
     let lengths = "SELECT LENGTH(SPACE(70000000)), LENGTH(SPACE(70000001)), \
         LENGTH(UNCOMPRESS(COMPRESS(SPACE(68000000)))), JSON_LENGTH(JSON_ARRAYAGG(SPACE(68000000)))";
@@ -78,7 +78,7 @@ fn functions_make_larger_results_once_packets_are_larger() {
 
 #[test]
 fn a_view_of_a_long_sum_is_read_and_names_its_table() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY)");
     client.run("INSERT INTO t VALUES (1)");
@@ -89,8 +89,8 @@ fn a_view_of_a_long_sum_is_read_and_names_its_table() {
 }
 
 #[test]
-fn the_limit_of_transactions_is_a_global_variable_with_bounds() {
-    let server = Server::new();
+fn transaction_size_limit_is_a_bounded_global_variable() {
+    let server = TestServer::new();
     let mut client = server.client();
     let shown = "SHOW GLOBAL VARIABLES LIKE 'borealis_max_transaction_bytes'";
     let name = "borealis_max_transaction_bytes";
@@ -111,8 +111,8 @@ fn the_limit_of_transactions_is_a_global_variable_with_bounds() {
 }
 
 #[test]
-fn a_row_has_as_many_expressions_as_a_statement_has_parameters() {
-    let server = Server::new();
+fn row_supports_as_many_expressions_as_parameters() {
+    let server = TestServer::new();
     let mut client = server.client();
     let parameters: Vec<Value> = (0..65_535).map(Value::Int).collect();
     let list = vec!["?"; parameters.len()].join(",");
@@ -122,8 +122,8 @@ fn a_row_has_as_many_expressions_as_a_statement_has_parameters() {
 }
 
 #[test]
-fn functions_have_as_many_arguments_as_a_statement_names() {
-    let server = Server::new();
+fn functions_accept_very_long_argument_lists() {
+    let server = TestServer::new();
     let mut client = server.client();
     let list = |count: usize, one: &str| vec![one; count].join(",");
     for (call, value) in [
@@ -145,8 +145,8 @@ fn functions_have_as_many_arguments_as_a_statement_names() {
 }
 
 #[test]
-fn what_sqlite_has_no_room_for_is_found_all_the_same() {
-    let server = Server::new();
+fn queries_beyond_sqlites_limits_still_work() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT PRIMARY KEY, b VARCHAR(9)); INSERT INTO t VALUES (7, 'x'), (40000, 'y'), (50000, 'z')");
     client.run("CREATE FUNCTION f(n INT) RETURNS INT RETURN (SELECT COUNT(*) FROM t WHERE a <= n)");
@@ -163,8 +163,8 @@ fn what_sqlite_has_no_room_for_is_found_all_the_same() {
 }
 
 #[test]
-fn a_list_has_as_many_values_as_a_packet_has_room_for() {
-    let server = Server::new();
+fn list_length_is_limited_only_by_packet_size() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT PRIMARY KEY); INSERT INTO t VALUES (7), (99999), (100000)");
     let list: Vec<String> = (0..100_000).map(|n| n.to_string()).collect();

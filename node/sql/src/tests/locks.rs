@@ -1,11 +1,11 @@
-//! LOCK TABLES and its like.
+//! Tests of LOCK TABLES and other explicit locks.
 
 use std::thread::JoinHandle;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-fn server() -> Server {
-    let server = Server::new();
+fn server() -> TestServer {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT PRIMARY KEY, b INT); CREATE TABLE u (a INT PRIMARY KEY)");
     client.run("CREATE TABLE log (a INT); INSERT INTO t VALUES (1, 1)");
@@ -14,14 +14,14 @@ fn server() -> Server {
     server
 }
 
-/// Begins a statement that has to wait.
-fn waits(server: &Server, mut client: Client, statement: &str) -> JoinHandle<Client> {
+/// Starts a statement that must block.
+fn start_blocked(server: &TestServer, mut client: TestClient, statement: &str) -> JoinHandle<TestClient> {
     let statement = statement.to_owned();
     let waiting = std::thread::spawn(move || {
         client.run(&statement);
         client
     });
-    while server.sessions().waiting() == 0 {
+    while server.sessions().metadata_lock_waiters() == 0 {
         assert!(!waiting.is_finished(), "it does not wait");
         std::thread::yield_now();
     }
@@ -29,10 +29,10 @@ fn waits(server: &Server, mut client: Client, statement: &str) -> JoinHandle<Cli
 }
 
 #[test]
-fn a_session_uses_what_it_has_locked_by_the_name_that_it_has_said() {
+fn locked_tables_must_be_used_by_their_locked_name() {
     let server = server();
     let mut client = server.client();
-    // After a lock, what a statement gives: an error's code, or nothing.
+    // Each case is a lock, a statement, and its expected error code, if any.
     for (lock, statement, code) in [
         ("t READ", "SELECT * FROM t", 0),
         ("t READ", "SELECT * FROM t FOR SHARE", 0),
@@ -107,7 +107,7 @@ fn some_statements_cannot_be_prepared() {
 }
 
 #[test]
-fn others_wait_until_the_locks_are_given_up() {
+fn other_sessions_wait_until_the_locks_are_released() {
     let server = server();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE p (a INT PRIMARY KEY); CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (a))");
@@ -123,13 +123,13 @@ fn others_wait_until_the_locks_are_given_up() {
     ] {
         a.run(lock);
         b.run(free);
-        let waiting = waits(&server, b, waiting);
+        let waiting = start_blocked(&server, b, waiting);
         a.run(if lock.starts_with("LOCK INSTANCE") { "UNLOCK INSTANCE" } else { "UNLOCK TABLES" });
         b = waiting.join().expect("it goes on");
     }
-    // So do the end of the session, BEGIN, and other locks.
+    // Ending the session, BEGIN and a new LOCK TABLES also release the locks.
     b.run("LOCK TABLES u WRITE");
-    let waiting = waits(&server, a, "SELECT * FROM u");
+    let waiting = start_blocked(&server, a, "SELECT * FROM u");
     drop(b);
     a = waiting.join().expect("it goes on");
     b = server.client();
@@ -149,8 +149,8 @@ fn a_lock_waits_for_transactions_that_use_the_table() {
     a.run("SET lock_wait_timeout = 1; LOCK TABLES t READ; UNLOCK TABLES");
     assert_eq!(a.error("LOCK TABLES t WRITE, u WRITE").0, 1205);
     b.run("INSERT INTO u VALUES (1)");
-    let waiting = waits(&server, a, "SET lock_wait_timeout = 50; LOCK TABLES t WRITE");
-    // It would wait for the lock that waits for it.
+    let waiting = start_blocked(&server, a, "SET lock_wait_timeout = 50; LOCK TABLES t WRITE");
+    // It would deadlock with the lock request that waits for it.
     assert_eq!(b.error("INSERT INTO t VALUES (2, 2)").0, 1213);
     assert!(!b.0.in_transaction());
     a = waiting.join().expect("it has the lock");
@@ -158,8 +158,8 @@ fn a_lock_waits_for_transactions_that_use_the_table() {
     assert_eq!(b.rows("SELECT a FROM t"), "1 3");
 }
 
-/// Begins statements, one after the other, each of which has to wait for a table.
-fn all_wait(server: &Server, statements: &[&str]) -> Vec<JoinHandle<Client>> {
+/// Starts the statements in order; each must block on a table.
+fn start_all_blocked(server: &TestServer, statements: &[&str]) -> Vec<JoinHandle<TestClient>> {
     let begin = |(place, statement): (usize, &&str)| {
         let (mut client, statement) = (server.client(), (*statement).to_owned());
         let connection = client.rows("SELECT CONNECTION_ID()").parse().expect("a number");
@@ -167,25 +167,25 @@ fn all_wait(server: &Server, statements: &[&str]) -> Vec<JoinHandle<Client>> {
             client.run(&statement);
             client
         });
-        while server.sessions().waits_for(connection).is_none() {
+        while server.sessions().wait_state(connection).is_none() {
             assert!(!waiting.is_finished(), "{place} does not wait");
             std::thread::yield_now();
         }
-        assert_eq!(server.sessions().waits_for(connection), Some("Waiting for table metadata lock"));
+        assert_eq!(server.sessions().wait_state(connection), Some("Waiting for table metadata lock"));
         waiting
     };
     statements.iter().enumerate().map(begin).collect()
 }
 
 #[test]
-fn a_changed_definition_goes_before_statements_that_have_waited_longer() {
+fn ddl_has_priority_over_earlier_waiting_statements() {
     let server = server();
     let mut a = server.client();
-    // As gh-ost does it: the name that the old table gets is taken, so that it can be seen that RENAME waits.
+    // As in gh-ost: the old table's new name is taken, so that the waiting RENAME can be observed.
     for round in 0..20 {
         a.run("CREATE TABLE s (a INT); CREATE TABLE _s_gho (a INT); CREATE TABLE _s_del (a INT)");
         a.run("LOCK TABLES s WRITE, _s_del WRITE");
-        let waiting = all_wait(
+        let waiting = start_all_blocked(
             &server,
             &[
                 "INSERT INTO s VALUES (1)",
@@ -202,13 +202,14 @@ fn a_changed_definition_goes_before_statements_that_have_waited_longer() {
         a.run("DROP TABLE s, _s_del");
     }
     a.run("LOCK TABLES t WRITE");
-    let waiting = all_wait(&server, &["INSERT INTO t (a) VALUES (5)", "ALTER TABLE t ADD c INT DEFAULT 3"]);
+    let waiting =
+        start_all_blocked(&server, &["INSERT INTO t (a) VALUES (5)", "ALTER TABLE t ADD c INT DEFAULT 3"]);
     a.run("UNLOCK TABLES");
     waiting.into_iter().for_each(|waiting| drop(waiting.join().expect("it goes on")));
     assert_eq!(a.rows("SELECT a, c FROM t"), "1,3 5,3");
-    // LOCK TABLES goes before statements as well, and a changed definition before that.
+    // LOCK TABLES also has priority over statements, and DDL over LOCK TABLES.
     a.run("LOCK TABLES t WRITE");
-    let waiting = all_wait(
+    let waiting = start_all_blocked(
         &server,
         &[
             "UPDATE t SET b = c",
@@ -222,7 +223,7 @@ fn a_changed_definition_goes_before_statements_that_have_waited_longer() {
 }
 
 #[test]
-fn locking_ends_a_transaction_and_giving_up_locks_as_well() {
+fn lock_and_unlock_tables_commit_the_transaction() {
     let server = server();
     let mut client = server.client();
     for (statements, there) in [
@@ -243,7 +244,7 @@ fn locking_ends_a_transaction_and_giving_up_locks_as_well() {
 }
 
 #[test]
-fn who_locks_tables_of_a_replica_reads_one_snapshot_and_keeps_nobody_from_anything() {
+fn lock_tables_on_a_replica_reads_a_snapshot_and_blocks_nothing() {
     let server = server();
     let (mut a, mut b) = (server.client(), server.client());
     b.run("SET lock_wait_timeout = 1");
@@ -252,10 +253,10 @@ fn who_locks_tables_of_a_replica_reads_one_snapshot_and_keeps_nobody_from_anythi
         assert_eq!(a.error("LOCK TABLES t WRITE").0, 1290);
         a.run(&format!("{lock}; SELECT * FROM t"));
         assert!(!a.0.in_transaction());
-        // It becomes the writer.
+        // The replica becomes the writer.
         server.store.set_writable(true);
         b.run("INSERT INTO t SELECT MAX(a) + 1, 1 FROM t");
-        let seen = |client: &mut Client| client.rows("SELECT COUNT(*) FROM t");
+        let seen = |client: &mut TestClient| client.rows("SELECT COUNT(*) FROM t");
         assert_eq!(seen(&mut a), (count + 1).to_string());
         a.run("UNLOCK TABLES");
         assert_eq!(seen(&mut a), (count + 2).to_string());
@@ -264,7 +265,7 @@ fn who_locks_tables_of_a_replica_reads_one_snapshot_and_keeps_nobody_from_anythi
 
 #[test]
 fn deleting_the_newest_row_does_not_wait_for_an_unrelated_deletion() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO t VALUES (3)");
     a.run("BEGIN; DELETE FROM t WHERE id = 3");

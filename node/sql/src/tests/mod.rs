@@ -1,29 +1,28 @@
-//! Tests of the crate as a whole: MySQL's statements through a session, over a store in memory.
+//! End-to-end tests of this crate: MySQL statements run through a session on an in-memory store.
 
 mod accounts;
-mod again;
-mod answers;
 mod applications;
 mod changes;
+mod charsets;
 mod check_table;
 mod conversions;
 mod crashes;
 mod definitions;
-mod details;
 mod differential;
+mod edge_cases;
 mod events;
 mod expressions;
-mod files;
 mod foreign_keys;
-mod forms;
+mod format_versions;
 mod fulltext;
 mod fuzz;
 mod grouping;
+mod introspection;
 mod joins;
 mod kill;
 mod limits;
 mod locks;
-mod mixtures;
+mod mixed_types;
 mod packet;
 mod partitions;
 mod privilege_matrix;
@@ -31,10 +30,11 @@ mod privileges;
 mod programs;
 mod queries;
 mod random;
-mod refused;
-mod surface;
+mod regressions;
+mod rejected_statements;
+mod retries;
+mod sqllogictest;
 mod tables;
-mod texts;
 mod tools;
 mod transactions;
 mod translation;
@@ -46,34 +46,35 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use node_sql_catalog::accounts::Account;
-use node_sql_catalog::context::{Host, Instance, ProcessInfo, ReplicaHostStatus};
-use node_sql_catalog::door::{Door, Forwarder};
-use node_sql_catalog::faults::Fault;
-use node_sql_catalog::forms::NEWEST;
+use node_sql_catalog::context::{Host, InstanceState, ProcessInfo, ReplicaHostStatus};
+use node_sql_catalog::faults::InjectedFault;
+use node_sql_catalog::format_versions::MAX_SUPPORTED;
+use node_sql_catalog::forwarding::{Forwarder, ForwardingEndpoint};
 use node_sql_catalog::variables::{GlobalVariables, InstanceInfo};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnMeta, Value};
 
-use crate::session::{Completion, ResultSink, Session, Sessions};
+use crate::session::{ResultSink, Session, SessionManager, StatementCompletion};
 use crate::testing::MemoryStore;
 
-/// The writer, in its reign of this number, and up to which form all other instances read.
-struct Alone(u64, u8);
+/// A host whose instance is the only writer, with its writer term and the newest format version that all
+/// other instances read.
+struct SingleWriterHost(u64, u8);
 
-impl Host for Alone {
+impl Host for SingleWriterHost {
     fn server_id(&self) -> String {
         "shop-0".to_owned()
     }
     fn multi_master(&self) -> bool {
         false
     }
-    fn reign(&self) -> u64 {
+    fn writer_term(&self) -> u64 {
         self.0
     }
-    fn reigns(&self, _server_id: &str, reign: u64) -> bool {
+    fn is_current_writer(&self, _server_id: &str, reign: u64) -> bool {
         reign == self.0
     }
-    fn all_read(&self, form: u8) -> bool {
+    fn all_support_format(&self, form: u8) -> bool {
         form <= self.1
     }
     fn processes(&self) -> Vec<ProcessInfo> {
@@ -85,7 +86,7 @@ impl Host for Alone {
     fn kill(&self, _id: u64, _connection: bool) -> bool {
         false
     }
-    fn fail(&self, fault: &Fault) -> SqlResult<()> {
+    fn inject_fault(&self, fault: &InjectedFault) -> SqlResult<()> {
         Err(SqlError::new(1105, format!("{fault:?}")))
     }
     fn storage_nodes(&self) -> u64 {
@@ -94,76 +95,76 @@ impl Host for Alone {
     fn status(&self) -> Vec<(String, String)> {
         Vec::new()
     }
-    fn forwarder(&self, door: &Door) -> SqlResult<Box<dyn Forwarder>> {
-        Err(SqlError::new(1429, format!("nobody is at {}", door.address)))
+    fn connect_to_writer(&self, writer: &ForwardingEndpoint) -> SqlResult<Box<dyn Forwarder>> {
+        Err(SqlError::new(1429, format!("no instance is listening at {}", writer.address)))
     }
 }
 
-/// An instance over a store in memory, with the database `test`.
-pub(crate) struct Server {
+/// An instance on an in-memory store, with the database `test`.
+pub(crate) struct TestServer {
     pub(crate) store: MemoryStore,
-    /// Its number as the writer.
+    /// The instance's writer term.
     pub(crate) reign: u64,
-    sessions: Arc<Sessions>,
+    sessions: Arc<SessionManager>,
     connections: AtomicU64,
 }
 
-impl Server {
+impl TestServer {
     pub(crate) fn new() -> Self {
-        Self::beside(NEWEST)
+        Self::with_peer_format(MAX_SUPPORTED)
     }
-    /// With others that read up to this form.
-    pub(crate) fn beside(form: u8) -> Self {
+    /// Creates a server whose peers read format versions up to `form`.
+    pub(crate) fn with_peer_format(form: u8) -> Self {
         let server = Self::start(&MemoryStore::default(), form);
         let mut session = server.sessions.open(1, "root", "localhost", None).expect("a session");
         run(&mut session, "CREATE DATABASE test").expect("a new database");
         server
     }
-    /// Another instance over the same rows.
-    pub(crate) fn over(store: &MemoryStore) -> Self {
-        Self::start(store, NEWEST)
+    /// Starts another instance on the same store.
+    pub(crate) fn with_store(store: &MemoryStore) -> Self {
+        Self::start(store, MAX_SUPPORTED)
     }
     fn start(store: &MemoryStore, form: u8) -> Self {
         static REIGNS: AtomicU64 = AtomicU64::new(1);
         let reign = REIGNS.fetch_add(1, Ordering::SeqCst);
         let info = InstanceInfo { server_id: "shop-0".to_owned(), ..InstanceInfo::default() };
         let variables = GlobalVariables::new(&info).expect("defaults");
-        let instance = Arc::new(Instance::new(
-            Arc::new(Alone(reign, form)),
+        let instance = Arc::new(InstanceState::new(
+            Arc::new(SingleWriterHost(reign, form)),
             variables,
             Account::administrator("root", "secret"),
         ));
-        let sessions = Arc::new(Sessions::new(Arc::new(store.clone()), instance));
+        let sessions = Arc::new(SessionManager::new(Arc::new(store.clone()), instance));
         Self { store: store.clone(), reign, sessions, connections: AtomicU64::new(7) }
     }
-    /// A session of another user than the administrator.
-    pub(crate) fn login(&self, user: &str, host: &str) -> SqlResult<Client> {
+    /// Opens a session as the given user.
+    pub(crate) fn login(&self, user: &str, host: &str) -> SqlResult<TestClient> {
         let number = self.connections.fetch_add(1, Ordering::SeqCst);
-        self.sessions.open(number, user, host, None).map(Client)
+        self.sessions.open(number, user, host, None).map(TestClient)
     }
-    pub(crate) fn sessions(&self) -> &Arc<Sessions> {
+    pub(crate) fn sessions(&self) -> &Arc<SessionManager> {
         &self.sessions
     }
-    pub(crate) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> TestClient {
         let number = self.connections.fetch_add(1, Ordering::SeqCst);
-        Client(self.sessions.open(number, "root", "localhost", Some("test")).expect("a session"))
+        TestClient(self.sessions.open(number, "root", "localhost", Some("test")).expect("a session"))
     }
 }
 
-/// A session whose answers are text.
-pub(crate) struct Client(pub(crate) Session);
+/// A test session that returns its results as text.
+pub(crate) struct TestClient(pub(crate) Session);
 
-/// What a statement gave.
+/// The collected results of a statement.
 #[derive(Debug, Default)]
-pub(crate) struct Answer {
+pub(crate) struct CollectedResults {
     pub(crate) columns: Vec<ColumnMeta>,
     pub(crate) rows: Vec<Vec<Value>>,
-    pub(crate) done: Vec<Completion>,
-    /// Parts of a file that the client has.
+    pub(crate) done: Vec<StatementCompletion>,
+    /// The remaining chunks of the client's file, last one first.
     pub(crate) file: Vec<Vec<u8>>,
 }
 
-impl ResultSink for Answer {
+impl ResultSink for CollectedResults {
     fn columns(&mut self, columns: &[ColumnMeta]) -> SqlResult<()> {
         self.columns = columns.to_vec();
         Ok(())
@@ -172,17 +173,17 @@ impl ResultSink for Answer {
         self.rows.push(values.to_vec());
         Ok(())
     }
-    fn done(&mut self, completion: &Completion) -> SqlResult<()> {
+    fn done(&mut self, completion: &StatementCompletion) -> SqlResult<()> {
         self.done.push(completion.clone());
         Ok(())
     }
-    fn part_of_file(&mut self, _name: &str) -> SqlResult<Option<Vec<u8>>> {
+    fn read_local_file_chunk(&mut self, _name: &str) -> SqlResult<Option<Vec<u8>>> {
         Ok(self.file.pop())
     }
 }
 
-fn run(session: &mut Session, sql: &str) -> SqlResult<Answer> {
-    let mut answer = Answer::default();
+fn run(session: &mut Session, sql: &str) -> SqlResult<CollectedResults> {
+    let mut answer = CollectedResults::default();
     session.query(sql, true, &mut answer)?;
     Ok(answer)
 }
@@ -199,44 +200,44 @@ fn text_of(rows: &[Vec<Value>]) -> String {
     rows.join(" ")
 }
 
-impl Client {
-    /// Carries a statement out that must succeed.
-    pub(crate) fn run(&mut self, sql: &str) -> Answer {
+impl TestClient {
+    /// Runs a statement that must succeed.
+    pub(crate) fn run(&mut self, sql: &str) -> CollectedResults {
         match run(&mut self.0, sql) {
             Ok(answer) => answer,
             Err(error) => panic!("{sql}: {error}"),
         }
     }
-    /// Carries a statement out that takes the rows of a file; what it says then.
+    /// Runs LOAD DATA with the given file contents, and returns its info message.
     pub(crate) fn load(&mut self, sql: &str, file: &str) -> SqlResult<String> {
         let parts = file.as_bytes().chunks(7).rev().map(<[u8]>::to_vec);
-        let mut answer = Answer { file: parts.collect(), ..Answer::default() };
+        let mut answer = CollectedResults { file: parts.collect(), ..CollectedResults::default() };
         self.0.query(sql, false, &mut answer)?;
         Ok(answer.done.remove(0).info)
     }
-    /// Carries a statement out.
-    pub(crate) fn try_run(&mut self, sql: &str) -> SqlResult<Answer> {
+    /// Runs a statement and returns its result or error.
+    pub(crate) fn try_run(&mut self, sql: &str) -> SqlResult<CollectedResults> {
         run(&mut self.0, sql)
     }
-    /// The rows of a query: cells by commas, rows by blanks.
+    /// Returns a query's rows, with cells separated by commas and rows by spaces.
     pub(crate) fn rows(&mut self, sql: &str) -> String {
         text_of(&self.run(sql).rows)
     }
-    /// Affected rows of a change.
+    /// Returns a statement's affected row count.
     pub(crate) fn affected(&mut self, sql: &str) -> u64 {
         self.run(sql).done.last().map_or(0, |done| done.affected_rows)
     }
-    /// The error of a statement that must fail.
+    /// Returns the error of a statement that must fail.
     pub(crate) fn error(&mut self, sql: &str) -> (u16, String) {
         match run(&mut self.0, sql) {
             Ok(_) => panic!("{sql}: no error"),
             Err(error) => (error.code, error.message),
         }
     }
-    /// Prepares and executes.
-    pub(crate) fn execute(&mut self, sql: &str, parameters: &[Value]) -> SqlResult<Answer> {
+    /// Prepares and executes a statement.
+    pub(crate) fn execute(&mut self, sql: &str, parameters: &[Value]) -> SqlResult<CollectedResults> {
         let prepared = self.0.prepare(sql)?;
-        let mut answer = Answer::default();
+        let mut answer = CollectedResults::default();
         let result = self.0.execute(prepared.handle, parameters, &mut answer);
         self.0.close(prepared.handle);
         result.map(|()| answer)

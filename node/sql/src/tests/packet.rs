@@ -1,27 +1,34 @@
 //! `max_allowed_packet` limits the strings that functions build.
 
-use node_sql_functions::{Gives, Takes, signatures};
+use node_sql_functions::{ArgType, ReturnType, signatures};
 
-use super::Server;
+use super::TestServer;
 
 const PACKET: usize = 2048;
 
-/// MySQL lets these return more than a packet. Here twice the default packet limits them.
+/// MySQL lets these functions return more than a packet. Borealis limits them to twice the default packet
+/// size.
 const UNLIMITED_IN_MYSQL: &[&str] = &["date_format", "hex", "make_set", "time_format", "updatexml"];
 
 #[test]
 fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("SET @text = REPEAT(CONCAT('a', CHAR(39 USING utf8mb4)), 900), @format = REPEAT('%M%f', 450), @json = JSON_ARRAY(@text)");
     client.run(&format!("SET max_allowed_packet = {PACKET}"));
     let mut too_long = Vec::new();
     for (name, signature) in signatures() {
-        if !matches!(signature.gives, Gives::Text | Gives::Letters | Gives::Like | Gives::Blob | Gives::Json)
-        {
+        if !matches!(
+            signature.return_type,
+            ReturnType::Text
+                | ReturnType::DerivedText
+                | ReturnType::SameAsInput
+                | ReturnType::Blob
+                | ReturnType::JsonDocument
+        ) {
             continue;
         }
-        // Its first, its second and its other arguments, as far as they are strings.
+        // Try the first, the second and the remaining arguments, where they are strings.
         for strings in [
             ["@text", "@text", "@text"],
             ["@text", "'a'", "@text"],
@@ -32,11 +39,13 @@ fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
             ["CONCAT('<a><b/>', @text, '</a>')", "'/a/b'", "CONCAT('<c>', @text, '</c>')"],
         ] {
             for (count, number) in [(2, "3"), (3, "3000"), (4, "3")] {
-                let (least, most) = signature.arguments;
-                let argument = |place: usize| match signature.takes(place) {
-                    Takes::Whole | Takes::Real => number,
-                    Takes::Date | Takes::Time => "'2026-09-01 01:02:03'",
-                    Takes::Text | Takes::Bytes | Takes::Document | Takes::Json => strings[place.min(2)],
+                let (least, most) = signature.arg_count;
+                let argument = |place: usize| match signature.arg_types(place) {
+                    ArgType::Integer | ArgType::Real => number,
+                    ArgType::Date | ArgType::Time => "'2026-09-01 01:02:03'",
+                    ArgType::Text | ArgType::Bytes | ArgType::Document | ArgType::JsonValue => {
+                        strings[place.min(2)]
+                    }
                 };
                 let arguments: Vec<&str> = (0..count.clamp(least, most)).map(argument).collect();
                 let answer = client.try_run(&format!("SELECT LENGTH({name}({}))", arguments.join(", ")));
@@ -52,7 +61,7 @@ fn no_function_of_the_table_grows_a_string_beyond_the_packet() {
 
 #[test]
 fn a_result_beyond_a_small_packet_is_null_with_a_warning_and_fails_a_strict_change() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (v LONGTEXT); SET @a = REPEAT('a', 1024), sql_mode = 'STRICT_ALL_TABLES,PIPES_AS_CONCAT'");
     client.run(&format!("SET max_allowed_packet = {PACKET}"));
@@ -78,7 +87,7 @@ fn a_result_beyond_a_small_packet_is_null_with_a_warning_and_fails_a_strict_chan
 
 #[test]
 fn a_small_packet_does_not_limit_stored_values_or_the_functions_behind_other_syntax() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client
         .run("CREATE TABLE t (v TEXT, j JSON); INSERT INTO t VALUES (SPACE(5000), JSON_ARRAY(SPACE(5000)))");
@@ -95,7 +104,7 @@ fn a_small_packet_does_not_limit_stored_values_or_the_functions_behind_other_syn
 
 #[test]
 fn many_large_arguments_are_refused_before_their_memory_is_taken() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (v LONGTEXT); SET @b = SPACE(3000000); INSERT INTO t VALUES (@b)");
     // Copies would take 1.2 GB, which is more than a statement may hold.

@@ -1,12 +1,12 @@
-//! PARTITION BY: which rows are in which partition, and what becomes of them.
+//! Tests of partitioned tables.
 
 use node_sql_catalog::encoding::table_range;
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn what_mysql_refuses_is_refused() {
-    let server = Server::new();
+fn invalid_partitioning_is_rejected_like_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     for (by, code) in [
         ("HASH (s)", 1659),
@@ -35,7 +35,7 @@ fn what_mysql_refuses_is_refused() {
 
 #[test]
 fn partitions_are_read_and_changed_by_their_names() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE t (id INT, s VARCHAR(9), PRIMARY KEY (id)) PARTITION BY RANGE (id)
@@ -73,8 +73,8 @@ fn partitions_are_read_and_changed_by_their_names() {
 }
 
 #[test]
-fn alter_table_changes_the_rule_and_deletes_rows_only_with_their_partition() {
-    let server = Server::new();
+fn alter_table_deletes_rows_only_with_their_partition() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE t (id INT, k INT, KEY (k)) PARTITION BY RANGE (id)
@@ -100,7 +100,7 @@ fn alter_table_changes_the_rule_and_deletes_rows_only_with_their_partition() {
         ("ADD UNIQUE (k)", 1503),
         ("DROP COLUMN id", 3855),
         ("EXCHANGE PARTITION c WITH TABLE u", 1235),
-        // Rows that are there have to have a partition: the rule stays as it was.
+        // Existing rows must have a partition, so the partitioning stays unchanged.
         ("PARTITION BY LIST (id) (PARTITION x VALUES IN (1, 10))", 1526),
     ] {
         assert_eq!(client.error(&format!("ALTER TABLE t {change}")).0, code, "{change}");

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
 const RECORDED: &str = include_str!("privileges.tsv");
 
-/// The accounts are divided among so many tests, which run side by side.
+/// Number of parallel tests among which the accounts are divided.
 const PARTS: usize = 2;
 
-/// How many accounts, at most, play a statement for each of its successful results.
+/// Maximum number of accounts that run a statement for each of its successful results.
 const SAMPLE: usize = 8;
 
 /// Statements that Borealis refuses to some accounts that MySQL allows. `docs/privileges.md` explains them.
@@ -68,7 +68,7 @@ fn cases() -> Vec<Case> {
 }
 
 /// The result in the form of `result` in `compat/privileges/__init__.py`.
-fn result(client: &mut Client, case: &Case) -> String {
+fn result(client: &mut TestClient, case: &Case) -> String {
     let rows = match client.try_run(case.sql) {
         Ok(answer) => answer.rows,
         Err(error) => return error.code.to_string(),
@@ -82,7 +82,7 @@ fn result(client: &mut Client, case: &Case) -> String {
 }
 
 fn replay(part: usize) {
-    let (server, cases) = (Server::new(), cases());
+    let (server, cases) = (TestServer::new(), cases());
     let mut administrator = server.client();
     // A statement that leaves a lock behind fails the test instead of blocking it.
     administrator.run("SET lock_wait_timeout = 10");
@@ -105,7 +105,7 @@ fn replay(part: usize) {
                 wrong.push(format!("{}\t{name}\tcannot be undone\t{error}", case.sql));
             }
             played += 1;
-            // Two errors are alike, whatever their numbers.
+            // Any two errors count as equal, whatever their codes.
             let refusal_is_right = !expected.starts_with("ok") || STRICTER.contains(&case.sql);
             if if allowed { found != expected } else { !refusal_is_right } {
                 wrong.push(format!("{}\t{name}\tMySQL: {expected}\tBorealis: {found}", case.sql));

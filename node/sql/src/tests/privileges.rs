@@ -1,9 +1,9 @@
 //! What the privilege matrix cannot show: sequences of statements, effects on rows, and passwords in logs.
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// The administrator, and `bob` with these grants.
-fn accounts(server: &Server, grants: &str) -> (Client, Client) {
+/// Returns sessions of the administrator and of `bob`, who has the given grants.
+fn accounts(server: &TestServer, grants: &str) -> (TestClient, TestClient) {
     let mut root = server.client();
     root.run("CREATE TABLE t (id INT PRIMARY KEY, a INT) PARTITION BY HASH (id) PARTITIONS 1");
     root.run("INSERT INTO t VALUES (1, 1); CREATE DATABASE own");
@@ -14,7 +14,7 @@ fn accounts(server: &Server, grants: &str) -> (Client, Client) {
 
 #[test]
 fn views_and_partitions_do_not_let_an_account_overwrite_rows() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut root, mut bob) = accounts(&server, "GRANT SELECT, INSERT ON test.* TO bob");
     root.run("CREATE VIEW shown AS SELECT * FROM t");
     bob.run("CREATE SQL SECURITY INVOKER VIEW own.i AS SELECT * FROM test.t");
@@ -37,7 +37,7 @@ fn views_and_partitions_do_not_let_an_account_overwrite_rows() {
 
 #[test]
 fn prepared_statements_and_programs_lose_revoked_privileges() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut root, mut bob) = accounts(&server, "CREATE ROLE r; GRANT SELECT ON t TO r; GRANT r TO bob");
     bob.run(
         "SET DEFAULT ROLE r TO bob; SET ROLE r; PREPARE s FROM 'SELECT a FROM test.t'; HANDLER test.t OPEN",
@@ -52,7 +52,7 @@ fn prepared_statements_and_programs_lose_revoked_privileges() {
 
 #[test]
 fn a_definers_privileges_end_with_its_program() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut root, mut bob) = accounts(&server, "GRANT EXECUTE ON test.* TO bob");
     root.run("CREATE PROCEDURE p() BEGIN PREPARE s FROM 'SELECT a FROM test.t'; EXECUTE s; SIGNAL SQLSTATE '45000'; END");
     assert_eq!(bob.error("CALL test.p()").0, 1644);
@@ -62,14 +62,14 @@ fn a_definers_privileges_end_with_its_program() {
     root.run("CREATE PROCEDURE change_mine() ALTER USER USER() IDENTIFIED BY 'second'");
     bob.run("CALL test.change_mine()");
     let fits = |user, password| {
-        server.sessions().account(user, "localhost").expect("there").credential.fits(password)
+        server.sessions().account(user, "localhost").expect("there").credential.verify_password(password)
     };
     assert!(fits("bob", "second") && fits("root", "secret"));
 }
 
 #[test]
 fn a_view_or_trigger_does_not_borrow_the_privileges_of_its_user() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut root, mut bob) = accounts(&server, "DO 1");
     bob.run("CREATE FUNCTION own.f() RETURNS INT SQL SECURITY INVOKER RETURN (SELECT MAX(a) FROM test.t)");
     bob.run("CREATE VIEW own.v AS SELECT own.f() AS a; CREATE TABLE own.o (a INT)");
@@ -81,7 +81,7 @@ fn a_view_or_trigger_does_not_borrow_the_privileges_of_its_user() {
 
 #[test]
 fn revoking_and_dropping_leave_no_grant_behind() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut root, mut bob) = accounts(&server, "GRANT SELECT, SELECT (a) ON t TO bob");
     root.run("REVOKE SELECT ON t FROM bob");
     assert_eq!(bob.error("SELECT a FROM test.t").0, 1142);
@@ -93,7 +93,7 @@ fn revoking_and_dropping_leave_no_grant_behind() {
 
 #[test]
 fn errors_do_not_reveal_hidden_objects() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (_, mut bob) = accounts(&server, "DO 1");
     for (sql, code) in [
         ("SELECT missing FROM test.t", 1142),
@@ -111,7 +111,7 @@ fn errors_do_not_reveal_hidden_objects() {
 
 #[test]
 fn passwords_appear_in_no_log_or_statement_table() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut root = server.client();
     root.run("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON, GLOBAL slow_query_log = ON");
     root.run("SET long_query_time = 0, profiling = 1");

@@ -1,10 +1,10 @@
 //! Stored procedures, functions and triggers.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn a_procedure_has_variables_loops_and_parameters_that_come_back() {
-    let server = Server::new();
+fn procedure_supports_variables_loops_and_out_parameters() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, v INT)");
     client.run(
@@ -34,8 +34,8 @@ fn a_procedure_has_variables_loops_and_parameters_that_come_back() {
 }
 
 #[test]
-fn another_condition_comes_after_the_handled_one() {
-    let server = Server::new();
+fn resignal_adds_its_condition_after_the_handled_one() {
+    let server = TestServer::new();
     let mut client = server.client();
     let handler = "DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SELECT 1; RESIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'x'; END";
     client.run(&format!("CREATE PROCEDURE p() BEGIN {handler}; DROP TABLE t; END"));

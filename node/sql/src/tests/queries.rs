@@ -1,12 +1,12 @@
-//! SELECT through the virtual tables: access paths, collations, types, computed tables.
+//! SELECT through the virtual tables: access paths, collations, types and system tables.
 
 use node_sql_types::types::Value;
 
-use super::Server;
+use super::TestServer;
 
 #[test]
 fn results_have_types_and_origins() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, u BIGINT UNSIGNED, d DECIMAL(5,2), b BLOB)");
     client.run("INSERT INTO t VALUES (1, 5, 2, x'00ff')");
@@ -25,7 +25,7 @@ fn results_have_types_and_origins() {
 
 #[test]
 fn the_statements_of_issue_are_answered() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE a (id INT PRIMARY KEY, g INT, KEY (g)); CREATE TABLE b (id INT PRIMARY KEY, a INT, KEY (a))");
     client.run(
@@ -63,8 +63,8 @@ fn the_statements_of_issue_are_answered() {
 }
 
 #[test]
-fn aurora_says_how_many_disks_the_volume_has_and_whom_it_writes_for() {
-    let server = Server::new();
+fn aurora_reports_volume_status_and_forwarded_sessions() {
+    let server = TestServer::new();
     let mut client = server.client();
     assert_eq!(client.rows("SHOW VOLUME STATUS"), "Disks,6 Nodes,6");
     let forwarded = "SELECT * FROM information_schema.aurora_forwarding_processlist";

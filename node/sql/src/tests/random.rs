@@ -1,10 +1,10 @@
-//! Chance for tests: a seed gives the same numbers in every run.
+//! A deterministic random number generator for tests.
 
-/// Marsaglia's xorshift; the seed must not be 0. What tests make of it stands beside them.
+/// Marsaglia's xorshift generator. The seed must not be 0. Test modules add their own methods.
 pub(super) struct Random(pub(super) u64);
 
 impl Random {
-    /// A number below the limit.
+    /// Returns a random number below `limit`.
     pub(super) fn below(&mut self, limit: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;

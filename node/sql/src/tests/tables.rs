@@ -1,16 +1,16 @@
-//! What a table's definition may say, and how it is shown.
+//! Table definitions and their upgrade and caching.
 
 use std::sync::Arc;
 
 use node_sql_catalog::catalog::{Catalog, TableDef};
 use node_sql_catalog::catalog_rows::{decode, encode, table_key};
-use node_sql_catalog::store::{ReadMode, Store, TxnOptions};
+use node_sql_catalog::row_store::{ReadMode, RowStore, TxnOptions};
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn texts_that_an_earlier_build_has_sorted_are_sorted_again() {
-    let server = Server::new();
+fn strings_sorted_by_an_earlier_release_are_sorted_again() {
+    let server = TestServer::new();
     let store = server.store.clone();
     let mut client = server.client();
     client
@@ -18,24 +18,25 @@ fn texts_that_an_earlier_build_has_sorted_are_sorted_again() {
     let key = table_key("test", "t");
     let definition = || {
         let mut txn = store.begin(TxnOptions::default());
-        decode::<TableDef>(&txn.get(&key, ReadMode::Present).expect("readable").expect("there"))
+        decode::<TableDef>(&txn.get(&key, ReadMode::Latest).expect("readable").expect("there"))
             .expect("whole")
     };
     let new = definition();
-    assert!(!new.is_outdated());
+    assert!(!new.needs_index_rebuild());
     let mut txn = store.begin(TxnOptions::default());
-    txn.put(key.clone(), encode(2, &TableDef { weights: 0, ..new.clone() }).expect("whole")).expect("free");
+    txn.put(key.clone(), encode(2, &TableDef { collation_version: 0, ..new.clone() }).expect("whole"))
+        .expect("free");
     txn.commit().expect("committed");
-    assert!(definition().is_outdated());
-    server.sessions().take_over().expect("a thread").join().expect("no panic");
-    assert!(!definition().is_outdated());
+    assert!(definition().needs_index_rebuild());
+    server.sessions().start_takeover_cleanup().expect("a thread").join().expect("no panic");
+    assert!(!definition().needs_index_rebuild());
     assert_ne!(definition().id, new.id);
     assert_eq!(server.client().rows("SELECT * FROM t WHERE name = 'е'"), "1,ё");
 }
 
 #[test]
-fn what_has_changed_alone_is_read_anew() {
-    let server = Server::new();
+fn only_changed_definitions_are_reloaded() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE a (x INT); CREATE TABLE b (x INT); CREATE TABLE c (x INT)");
     let before = client.0.view().tables("test").expect("tables");

@@ -1,10 +1,11 @@
-//! What monitors, dumps and administrators ask beyond rows: measurements, histograms, and the programs that Aurora has.
+//! Features for monitoring, dumps and administration: instrumentation, histograms and Aurora's stored
+//! procedures.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn statements_are_counted_by_what_they_are() {
-    let server = Server::new();
+fn statements_are_counted_by_type() {
+    let server = TestServer::new();
     let mut client = server.client();
     client
         .run("CREATE TABLE t (id INT PRIMARY KEY, a INT, KEY by_a (a)); INSERT INTO t VALUES (1, 1), (2, 2)");
@@ -33,8 +34,8 @@ fn statements_are_counted_by_what_they_are() {
 }
 
 #[test]
-fn views_of_sys_have_the_columns_that_they_are_said_to_have() {
-    let server = Server::new();
+fn sys_views_have_their_declared_columns() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY one (a), KEY two (a, b)); SELECT * FROM t",
@@ -64,7 +65,7 @@ fn views_of_sys_have_the_columns_that_they_are_said_to_have() {
 
 #[test]
 fn queries_are_logged_into_tables() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("SET GLOBAL log_output = 'table'; SET GLOBAL general_log = 1");
     client.run("SELECT 'logged'; SET GLOBAL general_log = 0; SELECT 'not logged'");
@@ -85,8 +86,8 @@ fn queries_are_logged_into_tables() {
 }
 
 #[test]
-fn histograms_are_made_shown_and_dropped() {
-    let server = Server::new();
+fn histograms_are_created_shown_and_dropped() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9)); INSERT INTO t VALUES (1, 5, 'x'), (2, 5, NULL), (3, 7, 'y'), (4, 9, 'y')");
     let made = client.rows("ANALYZE TABLE t UPDATE HISTOGRAM ON b, a, id WITH 2 BUCKETS");
@@ -105,8 +106,8 @@ fn histograms_are_made_shown_and_dropped() {
 }
 
 #[test]
-fn what_an_account_may_use_is_shown_and_counted() {
-    let server = Server::new();
+fn account_resource_limits_are_shown_and_enforced() {
+    let server = TestServer::new();
     let mut root = server.client();
     root.run("CREATE USER watcher IDENTIFIED BY 'x' WITH MAX_USER_CONNECTIONS 1 MAX_QUERIES_PER_HOUR 2 PASSWORD EXPIRE INTERVAL 90 DAY FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 2");
     let shown = root.rows("SHOW CREATE USER watcher");
@@ -122,7 +123,7 @@ fn what_an_account_may_use_is_shown_and_counted() {
     assert_eq!(watcher.error("SELECT 3").0, 1226);
     drop(watcher);
     assert!(server.login("watcher", "localhost").is_ok());
-    // Who logs in with tokens of IAM: an account as any other.
+    // An account with IAM authentication behaves like any other.
     root.run(
         "CREATE USER app IDENTIFIED WITH AWSAuthenticationPlugin AS 'RDS'; GRANT SELECT ON test.* TO app",
     );
@@ -131,12 +132,12 @@ fn what_an_account_may_use_is_shown_and_counted() {
         "AWSAuthenticationPlugin,RDS"
     );
     assert!(root.rows("SHOW CREATE USER app").contains("IDENTIFIED WITH 'AWSAuthenticationPlugin' AS 'RDS'"));
-    assert_eq!(root.error("SHOW CREATE USER nobody").0, 1396);
+    assert_eq!(root.error("SHOW CREATE USER ghost").0, 1396);
 }
 
 #[test]
-fn programs_of_accounts_that_are_gone_do_nothing() {
-    let server = Server::new();
+fn programs_with_a_dropped_definer_do_not_run() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT); INSERT INTO t VALUES (1)");
     client
@@ -151,7 +152,7 @@ fn programs_of_accounts_that_are_gone_do_nothing() {
 
 #[test]
 fn aurora_has_procedures_to_end_sessions() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     assert_eq!(client.error("CALL mysql.rds_kill(999)"), (1094, "Unknown thread id: 999".to_owned()));
     assert_eq!(client.error("KILL QUERY 998 + 1").0, 1094);

@@ -2,12 +2,12 @@
 
 use std::thread::JoinHandle;
 
-use node_sql_catalog::store::StoreError;
+use node_sql_catalog::row_store::StoreError;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-fn bank() -> Server {
-    let server = Server::new();
+fn bank() -> TestServer {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, n INT)");
     client.run("INSERT INTO t VALUES (1, 10), (2, 20)");
@@ -23,7 +23,7 @@ fn a_transaction_sees_its_snapshot_and_its_own_changes() {
     assert_eq!(a.rows("SELECT n FROM t WHERE id = 1"), "10");
     b.run("UPDATE t SET n = 11 WHERE id = 1");
     assert_eq!(a.rows("SELECT n FROM t WHERE id = 1"), "10");
-    // A locking read sees the present, as InnoDB's does.
+    // A locking read sees the latest committed rows, as in InnoDB.
     assert_eq!(a.rows("SELECT n FROM t WHERE id = 1 FOR UPDATE"), "11");
     a.run("UPDATE t SET n = n + 1 WHERE id = 1");
     assert_eq!(a.rows("SELECT n FROM t WHERE id = 1"), "12");
@@ -38,7 +38,7 @@ fn a_transaction_sees_its_snapshot_and_its_own_changes() {
 }
 
 #[test]
-fn a_failed_statement_undoes_itself_and_a_savepoint_undoes_what_came_after() {
+fn failed_statement_and_savepoint_roll_back_their_changes() {
     let server = bank();
     let mut client = server.client();
     client.run("START TRANSACTION");
@@ -56,7 +56,7 @@ fn a_failed_statement_undoes_itself_and_a_savepoint_undoes_what_came_after() {
 }
 
 #[test]
-fn autocommit_off_begins_transactions_by_itself() {
+fn autocommit_off_starts_transactions_implicitly() {
     let server = bank();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("SET autocommit = 0");
@@ -70,7 +70,7 @@ fn autocommit_off_begins_transactions_by_itself() {
 }
 
 #[test]
-fn a_lock_that_is_not_granted_ends_the_statement_and_not_the_transaction() {
+fn lock_timeout_aborts_the_statement_but_not_the_transaction() {
     let server = bank();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("BEGIN; UPDATE t SET n = 11 WHERE id = 1");
@@ -92,7 +92,7 @@ fn a_deadlock_rolls_one_transaction_back() {
         a.run("UPDATE t SET n = 12 WHERE id = 2");
         a.run("COMMIT");
     });
-    while !server.store.somebody_waits() {
+    while !server.store.has_lock_waiters() {
         std::thread::yield_now();
     }
     let (code, message) = b.error("UPDATE t SET n = 13 WHERE id = 1");
@@ -105,14 +105,14 @@ fn a_deadlock_rolls_one_transaction_back() {
     assert_eq!(b.rows("SELECT n FROM t"), "11 12");
 }
 
-/// Begins a statement that has to wait for a lock.
-fn waits(server: &Server, mut client: Client, statement: &str) -> JoinHandle<Client> {
+/// Starts a statement that must block on a lock.
+fn start_blocked(server: &TestServer, mut client: TestClient, statement: &str) -> JoinHandle<TestClient> {
     let statement = statement.to_owned();
     let waiting = std::thread::spawn(move || {
         client.run(&statement);
         client
     });
-    while !server.store.somebody_waits() {
+    while !server.store.has_lock_waiters() {
         assert!(!waiting.is_finished(), "it does not wait");
         std::thread::yield_now();
     }
@@ -120,12 +120,12 @@ fn waits(server: &Server, mut client: Client, statement: &str) -> JoinHandle<Cli
 }
 
 #[test]
-fn who_looks_for_rows_to_change_keeps_others_from_inserting_there() {
+fn locking_search_blocks_inserts_into_its_gaps() {
     let server = bank();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE k (id INT PRIMARY KEY, n INT, u INT UNIQUE, KEY (n))");
     a.run("INSERT INTO k VALUES (1, 10, 1), (9, 90, 9)");
-    // What is looked for, what may not be inserted then, and what may.
+    // Each case is a search, an insert that it blocks, and one that it allows.
     for (looks, refused, free) in [
         ("SELECT * FROM k WHERE id > 5 FOR UPDATE", "(6, 6, 6)", "(5, 5, 5)"),
         ("SELECT * FROM k WHERE id = 5 FOR UPDATE", "(5, 5, 5)", "(6, 6, 6)"),
@@ -136,7 +136,7 @@ fn who_looks_for_rows_to_change_keeps_others_from_inserting_there() {
     ] {
         a.run(&format!("BEGIN; {looks}"));
         b.run(&format!("BEGIN; INSERT INTO k VALUES {free}"));
-        let waiting = waits(&server, b, &format!("INSERT INTO k VALUES {refused}; ROLLBACK"));
+        let waiting = start_blocked(&server, b, &format!("INSERT INTO k VALUES {refused}; ROLLBACK"));
         a.run("ROLLBACK; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN");
         b = waiting.join().expect("it goes on");
         a.run(looks);
@@ -146,28 +146,28 @@ fn who_looks_for_rows_to_change_keeps_others_from_inserting_there() {
 }
 
 #[test]
-fn who_looks_for_rows_to_change_waits_for_those_that_are_not_committed() {
+fn locking_search_waits_for_uncommitted_rows() {
     let server = bank();
     let (mut a, mut b) = (server.client(), server.client());
     b.run("BEGIN; INSERT INTO t VALUES (5, 50)");
     assert_eq!(a.error("SELECT * FROM t WHERE id > 1 FOR UPDATE NOWAIT").0, 3572);
     assert_eq!(a.rows("SELECT id FROM t WHERE id > 1 FOR UPDATE SKIP LOCKED"), "2");
     assert_eq!(a.rows("SELECT id FROM t WHERE id < 5 FOR UPDATE"), "1 2");
-    let waiting = waits(&server, a, "UPDATE t SET n = 0 WHERE id > 1");
+    let waiting = start_blocked(&server, a, "UPDATE t SET n = 0 WHERE id > 1");
     b.run("COMMIT");
     waiting.join().expect("it goes on");
     assert_eq!(b.rows("SELECT n FROM t"), "10 0 0");
 }
 
 #[test]
-fn two_that_look_for_the_same_row_and_insert_it_meet_in_a_deadlock() {
+fn concurrent_search_then_insert_of_one_row_deadlocks() {
     let server = bank();
     let (mut a, mut b) = (server.client(), server.client());
     for client in [&mut a, &mut b] {
         client.run("BEGIN");
         assert_eq!(client.rows("SELECT * FROM t WHERE id = 5 FOR UPDATE"), "");
     }
-    let waiting = waits(&server, a, "INSERT INTO t VALUES (5, 50); COMMIT");
+    let waiting = start_blocked(&server, a, "INSERT INTO t VALUES (5, 50); COMMIT");
     assert_eq!(b.error("INSERT INTO t VALUES (5, 51)").0, 1213);
     waiting.join().expect("it goes on");
     assert_eq!(b.rows("SELECT n FROM t WHERE id = 5"), "50");
@@ -183,7 +183,7 @@ fn a_plain_read_locks_in_a_serializable_transaction_and_nowhere_else() {
         a.run("BEGIN; SELECT n FROM t WHERE id < 2");
         assert_eq!(b.rows("SELECT n FROM t WHERE id = 1 FOR SHARE"), "11");
         b.run("UPDATE t SET n = n + 1 WHERE id = 2; BEGIN");
-        let waiting = waits(&server, b, change);
+        let waiting = start_blocked(&server, b, change);
         a.run("COMMIT");
         b = waiting.join().expect("it goes on");
         b.run("ROLLBACK");
@@ -191,24 +191,24 @@ fn a_plain_read_locks_in_a_serializable_transaction_and_nowhere_else() {
 }
 
 #[test]
-fn a_lost_vote_is_retried_for_single_statements_only() {
+fn commit_conflict_is_retried_only_for_autocommit_statements() {
     let server = bank();
     let mut client = server.client();
-    server.store.lose_votes(2);
+    server.store.inject_conflicts(2);
     assert_eq!(client.affected("UPDATE t SET n = n + 1 WHERE id = 1"), 1);
     assert_eq!(client.rows("SELECT n FROM t WHERE id = 1"), "11");
     client.run("BEGIN; UPDATE t SET n = n + 1 WHERE id = 1");
-    server.store.lose_votes(1);
+    server.store.inject_conflicts(1);
     assert_eq!(client.error("COMMIT").0, 1213);
     assert!(!client.0.in_transaction());
     assert_eq!(client.rows("SELECT n FROM t WHERE id = 1"), "11");
     client.run("SET borealis_autocommit_retries = 0");
-    server.store.lose_votes(1);
+    server.store.inject_conflicts(1);
     assert_eq!(client.error("UPDATE t SET n = 5").0, 1213);
 }
 
 #[test]
-fn a_statement_that_may_be_done_or_that_the_volume_did_not_take_is_not_made_again() {
+fn unknown_outcome_and_storage_errors_are_not_retried() {
     let server = bank();
     let mut client = server.client();
     client.run("CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY, n INT)");
@@ -224,7 +224,7 @@ fn a_statement_that_may_be_done_or_that_the_volume_did_not_take_is_not_made_agai
 }
 
 #[test]
-fn an_instance_that_may_not_write_says_so_as_mysql_does() {
+fn read_only_instance_rejects_writes_like_mysql() {
     let server = bank();
     let mut client = server.client();
     server.store.set_writable(false);
@@ -248,7 +248,7 @@ fn a_kill_ends_a_wait_and_a_long_query() {
     a.run("BEGIN; UPDATE t SET n = 11 WHERE id = 1");
     let interrupt = b.0.interrupt();
     let waiting = std::thread::spawn(move || b.error("UPDATE t SET n = 12 WHERE id = 1").0);
-    while !server.store.somebody_waits() {
+    while !server.store.has_lock_waiters() {
         std::thread::yield_now();
     }
     interrupt.interrupt();
@@ -259,7 +259,7 @@ fn a_kill_ends_a_wait_and_a_long_query() {
     let interrupt = a.0.interrupt();
     let (begun, has_begun) = std::sync::mpsc::channel();
     let long = std::thread::spawn(move || {
-        begun.send(()).expect("somebody listens");
+        begun.send(()).expect("the receiver is alive");
         a.error("SELECT COUNT(*) FROM t a, t b, t c, t d, t e WHERE a.n + b.n + c.n + d.n + e.n = 1").0
     });
     has_begun.recv().expect("it begins");
@@ -308,8 +308,8 @@ fn an_update_under_read_committed_waits_only_for_rows_that_it_changes() {
     b.run("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED");
     a.run("BEGIN; UPDATE t SET n = 20 WHERE id = 1");
     assert_eq!(b.affected("UPDATE t SET n = 10 WHERE n = 20"), 1);
-    // What it has found is another row when it gets the lock.
-    let waiting = waits(&server, b, "UPDATE t SET n = n + 1 WHERE n = 10");
+    // The matched row has changed by the time the UPDATE gets its lock.
+    let waiting = start_blocked(&server, b, "UPDATE t SET n = n + 1 WHERE n = 10");
     a.run("COMMIT");
     waiting.join().expect("it goes on");
     assert_eq!(a.rows("SELECT n FROM t"), "20 11");
@@ -322,7 +322,7 @@ fn a_child_waits_for_a_parent_that_is_not_committed() {
     a.run("CREATE TABLE child (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES t (id))");
     a.run("BEGIN; INSERT INTO t VALUES (5, 50)");
     b.run("BEGIN");
-    let waiting = waits(&server, b, "INSERT INTO child VALUES (1, 5); COMMIT");
+    let waiting = start_blocked(&server, b, "INSERT INTO child VALUES (1, 5); COMMIT");
     a.run("COMMIT");
     waiting.join().expect("it goes on");
     assert_eq!(a.error("DELETE FROM t WHERE id = 5").0, 1451);

@@ -1,12 +1,12 @@
-//! What statements mean, asked of the whole way through SQLite: the names that are emitted, and the rules of
-//! MySQL that SQLite does not share.
+//! End-to-end tests of translation through SQLite: the emitted function names, and the MySQL rules that
+//! SQLite lacks.
 
 use node_sql_functions::signatures;
 
-use super::{Client, Server};
+use super::{TestClient, TestServer};
 
-/// `(expression, its value)`.
-fn check(client: &mut Client, cases: &[(&str, &str)]) {
+/// Checks `(expression, expected value)` pairs.
+fn check(client: &mut TestClient, cases: &[(&str, &str)]) {
     let mut wrong = Vec::new();
     for (expression, expected) in cases {
         let found = client.rows(&format!("SELECT {expression}"));
@@ -17,8 +17,9 @@ fn check(client: &mut Client, cases: &[(&str, &str)]) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// An error of SQLite itself means that a name or a number of arguments is not registered.
-fn is_known(client: &mut Client, expression: &str) -> Result<(), String> {
+/// Fails if SQLite itself rejects the expression, which means that a function name or arity is not
+/// registered.
+fn is_known(client: &mut TestClient, expression: &str) -> Result<(), String> {
     let sql = format!("SELECT {expression}");
     match client.try_run(&sql) {
         Ok(_) => Ok(()),
@@ -36,10 +37,10 @@ fn is_known(client: &mut Client, expression: &str) -> Result<(), String> {
 
 #[test]
 fn every_function_of_the_table_is_registered_with_each_number_of_arguments() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     let mut wrong = Vec::new();
-    for (name, (least, most)) in signatures().iter().map(|(name, it)| (*name, it.arguments)) {
+    for (name, (least, most)) in signatures().iter().map(|(name, it)| (*name, it.arg_count)) {
         if name == "sleep" {
             continue;
         }
@@ -55,10 +56,10 @@ fn every_function_of_the_table_is_registered_with_each_number_of_arguments() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Those that no other test asks for a value.
+/// Covers the emitted functions whose values no other test checks.
 #[test]
 fn every_other_form_that_is_emitted_is_registered() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run(
         "CREATE TABLE f (i INT, u INT UNSIGNED, g BIGINT, n DECIMAL(10,2), r DOUBLE, s VARCHAR(20), b VARBINARY(20), \
@@ -157,7 +158,7 @@ fn every_other_form_that_is_emitted_is_registered() {
 
 #[test]
 fn numbers_and_strings_compare_and_compute_as_in_mysql() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     check(
         &mut client,
@@ -233,8 +234,8 @@ fn numbers_and_strings_compare_and_compute_as_in_mysql() {
 }
 
 #[test]
-fn strings_patterns_and_conditions_are_mysqls() {
-    let server = Server::new();
+fn strings_patterns_and_conditions_match_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     check(
         &mut client,
@@ -293,8 +294,8 @@ fn strings_patterns_and_conditions_are_mysqls() {
 }
 
 #[test]
-fn alter_system_brings_about_what_it_says() {
-    let server = Server::new();
+fn alter_system_injects_the_requested_fault() {
+    let server = TestServer::new();
     let mut client = server.client();
     let one_node = "SIMULATE 12.5 PERCENT DISK FAILURE IN DISK 2 FOR INTERVAL 3 MINUTE";
     let late = "SIMULATE 100 PERCENT DISK CONGESTION BETWEEN 5 AND 10 MILLISECONDS FOR INTERVAL 1 SECOND";
@@ -316,8 +317,8 @@ fn alter_system_brings_about_what_it_says() {
 }
 
 #[test]
-fn dates_are_read_shown_and_moved_as_in_mysql() {
-    let server = Server::new();
+fn dates_are_parsed_formatted_and_shifted_like_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     check(
         &mut client,
@@ -379,7 +380,7 @@ fn dates_are_read_shown_and_moved_as_in_mysql() {
 
 #[test]
 fn groups_are_summed_exactly_and_without_regard_to_case() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE g (id INT PRIMARY KEY, name VARCHAR(10), n DECIMAL(10,2), i INT, r DOUBLE)");
     client.run(

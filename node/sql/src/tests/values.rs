@@ -1,10 +1,10 @@
-//! What values are read as, computed to and shown as.
+//! Parsing, computing and formatting of values.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn generated_columns_look_back_and_at_one_row() {
-    let server = Server::new();
+fn generated_columns_use_only_earlier_columns_of_their_row() {
+    let server = TestServer::new();
     let mut client = server.client();
     for (columns, code) in [
         ("a INT AS (a)", 3107),
@@ -23,8 +23,8 @@ fn generated_columns_look_back_and_at_one_row() {
 }
 
 #[test]
-fn numbers_are_shown_with_the_zeros_and_digits_that_they_have() {
-    let server = Server::new();
+fn numbers_are_formatted_with_their_zerofill_and_scale() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (d DECIMAL(6,2) ZEROFILL, f FLOAT)");
     client.run("INSERT INTO t VALUES (1.5, 1234567.8)");
@@ -38,7 +38,7 @@ fn numbers_are_shown_with_the_zeros_and_digits_that_they_have() {
 
 #[test]
 fn binary_strings_keep_their_bytes_and_no_result_takes_all_memory() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     assert_eq!(client.rows("SELECT HEX(CONCAT(x'ff00', 'a'))"), "FF0061");
     assert_eq!(client.rows("SELECT REPLACE(REPEAT('a', 10000), 'a', REPEAT('b', 10000))"), "NULL");

@@ -1,10 +1,10 @@
-//! Views, above all those that rows are changed through, and documents as tables.
+//! Tests of views, especially updatable ones, and of JSON documents as tables.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn rows_are_changed_through_views_as_far_as_those_show_them() {
-    let server = Server::new();
+fn updates_through_a_view_affect_only_its_visible_rows() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT DEFAULT 7); INSERT INTO t VALUES (1, 1, 1), (2, 2, 2)");
     client.run("CREATE VIEW v AS SELECT id AS n, a AS x, a + b AS s FROM t WHERE a < 10");
@@ -13,7 +13,7 @@ fn rows_are_changed_through_views_as_far_as_those_show_them() {
     assert_eq!(client.error("UPDATE v SET s = 1").0, 1348);
     assert_eq!(client.error("INSERT INTO v VALUES (3, 3, 3)").0, 1348);
     assert_eq!(client.affected("DELETE FROM v WHERE n = 1"), 1);
-    // A view of a view, without what is computed.
+    // A view on a view, without the computed column.
     client.run("CREATE VIEW w AS SELECT n, x FROM v WHERE n > 0");
     client.run("INSERT INTO w VALUES (4, 4); INSERT INTO w (x, n) VALUES (50, 5)");
     assert_eq!(client.rows("SELECT * FROM t"), "2,3,2 4,4,7 5,50,7");
@@ -29,8 +29,8 @@ fn rows_are_changed_through_views_as_far_as_those_show_them() {
 }
 
 #[test]
-fn a_view_shows_the_columns_that_it_was_made_with() {
-    let server = Server::new();
+fn view_keeps_the_columns_it_was_created_with() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT, b VARCHAR(5)); CREATE TABLE u (a INT); INSERT INTO t VALUES (1, 'x')");
     client.run(
@@ -48,15 +48,15 @@ fn a_view_shows_the_columns_that_it_was_made_with() {
     let shown = client.rows("SHOW CREATE VIEW j");
     assert!(shown.contains(query), "{shown}");
     assert_eq!(client.rows("SELECT * FROM j"), "1,1");
-    // Of two with one name the one that nobody named gets another.
+    // If two columns have the same name, the one without an alias is renamed.
     client.run("CREATE VIEW twins AS SELECT a, 'a' FROM t");
     assert_eq!(client.rows("SELECT a, Name_exp_a FROM twins"), "1,a");
     assert_eq!(client.error("CREATE VIEW w AS SELECT a, b AS a FROM t").0, 1060);
 }
 
 #[test]
-fn rows_are_put_into_views_that_show_all_that_is_needed() {
-    let server = Server::new();
+fn insert_works_through_views_with_all_required_columns() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (a INT PRIMARY KEY, b INT NOT NULL); CREATE VIEW v AS SELECT a FROM t");
     client.run("CREATE VIEW w AS SELECT * FROM t WHERE a > (SELECT MIN(a) FROM t)");
@@ -71,7 +71,7 @@ fn rows_are_put_into_views_that_show_all_that_is_needed() {
 
 #[test]
 fn views_nest_as_deep_as_in_mysql() {
-    let server = Server::new();
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE VIEW v1 AS SELECT 1 AS a");
     for depth in 2..=64 {

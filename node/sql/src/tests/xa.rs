@@ -1,10 +1,10 @@
-//! XA: branches, their states, and who ends them.
+//! Tests of XA transaction branches and their states.
 
-use super::Server;
+use super::TestServer;
 
 #[test]
-fn a_prepared_branch_outlives_its_session_and_is_anybodys_to_end() {
-    let server = Server::new();
+fn prepared_branch_outlives_its_session_and_any_session_can_end_it() {
+    let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT PRIMARY KEY)");
     for (xid, end, count) in [("'x'", "XA COMMIT", "1"), ("'x', 'y', 7", "XA ROLLBACK", "1")] {
@@ -29,11 +29,11 @@ fn a_prepared_branch_outlives_its_session_and_is_anybodys_to_end() {
 }
 
 #[test]
-fn each_state_of_a_branch_admits_what_mysql_says() {
-    let server = Server::new();
+fn each_branch_state_allows_the_same_commands_as_mysql() {
+    let server = TestServer::new();
     let mut client = server.client();
     client.run("CREATE TABLE t (id INT PRIMARY KEY); CREATE TEMPORARY TABLE own (id INT)");
-    let refused = |client: &mut super::Client, code: u16, statements: &[&str]| {
+    let refused = |client: &mut super::TestClient, code: u16, statements: &[&str]| {
         for statement in statements {
             assert_eq!(client.error(statement).0, code, "{statement}");
         }
@@ -60,13 +60,13 @@ fn each_state_of_a_branch_admits_what_mysql_says() {
 
 #[test]
 fn a_branch_that_lost_a_deadlock_can_only_be_rolled_back() {
-    let server = Server::new();
+    let server = TestServer::new();
     let (mut a, mut b) = (server.client(), server.client());
     a.run("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 2)");
     a.run("XA START 'x'; UPDATE t SET n = 3 WHERE id = 1");
     b.run("BEGIN; UPDATE t SET n = 3 WHERE id = 2");
     let waiting = std::thread::spawn(move || b.run("UPDATE t SET n = 4 WHERE id = 1; COMMIT"));
-    while !server.store.somebody_waits() {
+    while !server.store.has_lock_waiters() {
         std::thread::yield_now();
     }
     assert_eq!(a.error("UPDATE t SET n = 5 WHERE id = 2").0, 1213);

@@ -1,26 +1,27 @@
-//! MySQL's coercibility: which of two texts says how both are compared. The lower one wins.
+//! MySQL's collation coercibility, which decides whose collation is used when two strings are compared. The
+//! lower value wins.
 
-/// What a text's collation rests on.
+/// The origin of a string's collation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Coercibility {
-    /// COLLATE.
+    /// An explicit COLLATE clause.
     Explicit,
-    /// Two operands with different collations that are as good.
+    /// The combination of two operands with different collations and equal coercibility.
     None,
     /// A column.
     Implicit,
-    /// A function of the session (USER(), a variable), or what it is not known of.
+    /// A system constant such as USER() or a variable, or a value of unknown origin.
     Sysconst,
     /// A literal.
     Coercible,
     /// A number or a date.
     Numeric,
-    /// What functions make of NULLs.
+    /// NULL, or an expression derived from NULL.
     Ignorable,
 }
 
 impl Coercibility {
-    /// As errors name it.
+    /// Returns the name used in error messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Explicit => "EXPLICIT",

@@ -1,7 +1,7 @@
-//! Character sets and collations: comparison of strings, and weights that compare as bytes.
+//! Collations: string comparison, and sort keys (weights) that compare bytewise.
 //!
-//! The SQLite names (`ci`, `ci_pad`, `bin_pad`, `dec`, `time`) are registered on every connection; `BINARY` is
-//! SQLite's own.
+//! The SQLite collations `ci`, `ci_pad`, `bin_pad`, `dec` and `time` are registered on every connection;
+//! `BINARY` is built into SQLite.
 
 use std::cmp::Ordering;
 use std::sync::LazyLock;
@@ -10,36 +10,39 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use unicode_normalization::char::{canonical_combining_class, decompose_canonical, decompose_compatible};
 
 use crate::error::{SqlError, SqlResult};
-use crate::letters::{
-    EARLY_LETTERS, GENERAL_LETTERS, LANGUAGE_NAMES, LANGUAGES, LATER_LETTERS, LATIN1, Letters,
+use crate::tailoring::{
+    FIRST_LATIN1_LANGUAGE, GENERAL_CI_TAILORING, LANGUAGES, SQLITE_COLLATION_NAMES, Tailoring,
+    UCA_400_TAILORING, UCA_520_TAILORING,
 };
 
-/// How a collation compares.
+/// The rule by which a collation compares strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Comparison {
-    /// Accents and case do not matter; trailing spaces do (`utf8mb4_0900_ai_ci`).
+pub enum ComparisonRule {
+    /// Ignores accents and case, but not trailing spaces (`utf8mb4_0900_ai_ci`).
     Insensitive,
-    /// Accents and case do not matter, nor do trailing spaces (`*_general_ci`).
+    /// Ignores accents, case and trailing spaces (`*_general_ci`).
     InsensitivePad,
-    /// The same in the order of an early Unicode (`*_unicode_ci`) or of a later one (`*_unicode_520_ci`).
-    UnicodePad { later: bool },
-    /// Code points (`utf8mb4_0900_bin`, `binary`).
+    /// Like `InsensitivePad`, in the Unicode order of `*_unicode_ci` or, with `uca_520`, of
+    /// `*_unicode_520_ci`.
+    UnicodePad { uca_520: bool },
+    /// Compares code points (`utf8mb4_0900_bin`, `binary`).
     Binary,
-    /// Code points, trailing spaces do not matter (`utf8mb4_bin`).
+    /// Compares code points, ignoring trailing spaces (`utf8mb4_bin`).
     BinaryPad,
-    /// As `Insensitive` or, with `pad`, `InsensitivePad`, with letters of a language: by its place in [`LANGUAGES`].
+    /// Like `Insensitive` or, with `pad`, `InsensitivePad`, tailored for a language. `language` is an index
+    /// into [`LANGUAGES`].
     Language { language: u8, pad: bool },
-    /// Accents matter, and perhaps case (`utf8mb4_0900_as_cs`).
+    /// Accent-sensitive and optionally case-sensitive (`utf8mb4_0900_as_cs`).
     Accents { case: bool },
-    /// Both do, but not trailing spaces (`cp1251_general_cs`).
+    /// Accent- and case-sensitive, ignoring trailing spaces (`cp1251_general_cs`).
     AccentsPad,
-    /// Both do, with letters of a language.
+    /// Accent- and case-sensitive, tailored for a language.
     LanguageAccents(u8),
 }
 
-impl Comparison {
-    /// Whether trailing spaces do not matter.
-    pub fn pads(self) -> bool {
+impl ComparisonRule {
+    /// Returns whether the collation is PAD SPACE.
+    pub fn ignores_trailing_spaces(self) -> bool {
         matches!(
             self,
             Self::InsensitivePad
@@ -51,33 +54,35 @@ impl Comparison {
     }
 }
 
-/// What is known of a collation.
+/// The properties of a collation.
 #[derive(Debug, PartialEq, Eq)]
 pub struct CollationInfo {
-    /// The number in the protocol.
+    /// The collation ID in the MySQL protocol.
     pub id: u16,
     pub name: &'static str,
     pub charset: &'static str,
-    /// True if it is the default of its character set.
+    /// Whether this is its character set's default collation.
     pub default: bool,
-    pub comparison: Comparison,
-    /// How long MySQL's weights of a letter may get.
+    pub comparison: ComparisonRule,
+    /// The maximum weight length per character that MySQL reports (SORTLEN).
     pub sort_length: u8,
-    /// Earlier releases do not know it, or compare texts by it otherwise.
-    pub new: bool,
+    /// Earlier releases lack this collation or compare strings differently with it.
+    pub needs_extended_format: bool,
 }
 
-/// All that are known. Everything but `binary` is stored and compared as UTF-8.
+/// All supported collations. Strings in every character set except `binary` are stored and compared as UTF-8.
 pub static COLLATIONS: LazyLock<Vec<CollationInfo>> = LazyLock::new(|| {
     let lines = include_str!("collations.txt").lines().filter(|line| !line.starts_with('#'));
-    lines.map(|line| read_info(line).expect("the table is well formed")).collect()
+    lines
+        .map(|line| parse_collation_line(line).expect("every line of collations.txt is well-formed"))
+        .collect()
 });
 
-/// A row of `collations.txt`.
-fn read_info(line: &'static str) -> Option<CollationInfo> {
+/// Parses a line of `collations.txt`.
+fn parse_collation_line(line: &'static str) -> Option<CollationInfo> {
     let mut words = line.split(' ');
     let (id, name) = (words.next()?.parse().ok()?, words.next()?);
-    let comparison = comparison_named(words.next()?)?;
+    let comparison = comparison_by_sqlite_name(words.next()?)?;
     let sort_length = words.next()?.parse().ok()?;
     let rest: Vec<&str> = words.collect();
     Some(CollationInfo {
@@ -87,11 +92,11 @@ fn read_info(line: &'static str) -> Option<CollationInfo> {
         default: rest.contains(&"default"),
         comparison,
         sort_length,
-        new: rest.contains(&"new"),
+        needs_extended_format: rest.contains(&"new"),
     })
 }
 
-/// A collation.
+/// A handle to one of the supported collations.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Collation(&'static CollationInfo);
 
@@ -121,7 +126,7 @@ impl<'de> Deserialize<'de> for Collation {
 }
 
 impl Collation {
-    /// By its name, `utf8_...` being MySQL's old spelling of `utf8mb3_...`.
+    /// Looks up a collation by name. `utf8_...` is accepted as MySQL's old spelling of `utf8mb3_...`.
     pub fn by_name(name: &str) -> Option<Self> {
         let name = name.to_ascii_lowercase();
         let name = match name.strip_prefix("utf8_") {
@@ -130,25 +135,25 @@ impl Collation {
         };
         COLLATIONS.iter().find(|c| c.name == name).map(Self)
     }
-    /// The default collation of a character set.
-    pub fn of_charset(charset: &str) -> Option<Self> {
+    /// Returns the default collation of a character set.
+    pub fn default_for_charset(charset: &str) -> Option<Self> {
         let charset = charset.to_ascii_lowercase();
         let charset = if charset == "utf8" { "utf8mb3" } else { &charset };
         COLLATIONS.iter().find(|c| c.charset == charset && c.default).map(Self)
     }
-    /// By its number in the protocol.
+    /// Looks up a collation by its protocol ID.
     pub fn by_id(id: u16) -> Option<Self> {
         COLLATIONS.iter().find(|c| c.id == id).map(Self)
     }
     pub fn binary() -> Self {
         Self(&COLLATIONS[COLLATIONS.len() - 1])
     }
-    /// Of what the server says of itself: names of databases and users, variables.
-    pub fn of_system() -> Self {
+    /// Returns the collation of server metadata, such as database names, user names and variables.
+    pub fn system() -> Self {
         Self::by_id(33).unwrap_or_default()
     }
-    /// The collation of the same character set that compares bytes.
-    pub fn binary_of_charset(self) -> Self {
+    /// Returns the `_bin` collation of the same character set.
+    pub fn binary_variant(self) -> Self {
         Self::by_name(&format!("{}_bin", self.0.charset)).unwrap_or(self)
     }
     pub fn info(self) -> &'static CollationInfo {
@@ -157,25 +162,26 @@ impl Collation {
     pub fn name(self) -> &'static str {
         self.0.name
     }
-    /// The name to use in SQLite's SQL (`COLLATE ...`).
+    /// Returns the name to use in a SQLite `COLLATE` clause.
     pub fn sqlite_name(self) -> &'static str {
         match self.0.comparison {
-            Comparison::Insensitive => "ci",
-            Comparison::InsensitivePad => "ci_pad",
-            Comparison::UnicodePad { later: false } => "ci_unicode",
-            Comparison::UnicodePad { later: true } => "ci_unicode_520",
-            Comparison::Binary => "BINARY",
-            Comparison::BinaryPad => "bin_pad",
-            // As those that begin with `bin`, case matters to them.
-            Comparison::Accents { case: true } => "bin_accents",
-            Comparison::Accents { case: false } => "ci_accents",
-            Comparison::AccentsPad => "bin_pad_accents",
-            Comparison::Language { language, pad } => LANGUAGE_NAMES[usize::from(language)][usize::from(pad)],
-            Comparison::LanguageAccents(language) => LANGUAGE_NAMES[usize::from(language)][2],
+            ComparisonRule::Insensitive => "ci",
+            ComparisonRule::InsensitivePad => "ci_pad",
+            ComparisonRule::UnicodePad { uca_520: false } => "ci_unicode",
+            ComparisonRule::UnicodePad { uca_520: true } => "ci_unicode_520",
+            ComparisonRule::Binary => "BINARY",
+            ComparisonRule::BinaryPad => "bin_pad",
+            // The `bin` prefix marks a collation as case-sensitive.
+            ComparisonRule::Accents { case: true } => "bin_accents",
+            ComparisonRule::Accents { case: false } => "ci_accents",
+            ComparisonRule::AccentsPad => "bin_pad_accents",
+            ComparisonRule::Language { language, pad } => {
+                SQLITE_COLLATION_NAMES[usize::from(language)][usize::from(pad)]
+            }
+            ComparisonRule::LanguageAccents(language) => SQLITE_COLLATION_NAMES[usize::from(language)][2],
         }
     }
-    /// The bytes that a character takes at most.
-    pub fn character_bytes(self) -> u32 {
+    pub fn max_char_bytes(self) -> u32 {
         match self.info().charset {
             "utf8mb4" | "utf16" | "utf16le" | "utf32" => 4,
             "utf8mb3" => 3,
@@ -188,40 +194,43 @@ impl Collation {
     }
 }
 
-/// What a collation of SQLite compares by, if it is one of strings.
-pub fn comparison_named(name: &str) -> Option<Comparison> {
+/// Returns the comparison rule of a SQLite collation, or `None` if it is not a string collation.
+pub fn comparison_by_sqlite_name(name: &str) -> Option<ComparisonRule> {
     match name {
-        "ci" => return Some(Comparison::Insensitive),
-        "ci_pad" => return Some(Comparison::InsensitivePad),
-        "ci_unicode" => return Some(Comparison::UnicodePad { later: false }),
-        "ci_unicode_520" => return Some(Comparison::UnicodePad { later: true }),
-        "bin_pad" => return Some(Comparison::BinaryPad),
-        "BINARY" => return Some(Comparison::Binary),
-        "bin_accents" => return Some(Comparison::Accents { case: true }),
-        "bin_pad_accents" => return Some(Comparison::AccentsPad),
-        "ci_accents" => return Some(Comparison::Accents { case: false }),
+        "ci" => return Some(ComparisonRule::Insensitive),
+        "ci_pad" => return Some(ComparisonRule::InsensitivePad),
+        "ci_unicode" => return Some(ComparisonRule::UnicodePad { uca_520: false }),
+        "ci_unicode_520" => return Some(ComparisonRule::UnicodePad { uca_520: true }),
+        "bin_pad" => return Some(ComparisonRule::BinaryPad),
+        "BINARY" => return Some(ComparisonRule::Binary),
+        "bin_accents" => return Some(ComparisonRule::Accents { case: true }),
+        "bin_pad_accents" => return Some(ComparisonRule::AccentsPad),
+        "ci_accents" => return Some(ComparisonRule::Accents { case: false }),
         _ => {}
     }
-    let place = |names: &[&str; 3]| names.iter().position(|known| *known == name);
-    let (language, kind) = LANGUAGE_NAMES.iter().zip(0..).find_map(|(names, n)| Some((n, place(names)?)))?;
+    let position = |names: &[&str; 3]| names.iter().position(|known| *known == name);
+    let (language, kind) =
+        SQLITE_COLLATION_NAMES.iter().zip(0..).find_map(|(names, n)| Some((n, position(names)?)))?;
     Some(match kind {
-        2 => Comparison::LanguageAccents(language),
-        kind => Comparison::Language { language, pad: kind == 1 },
+        2 => ComparisonRule::LanguageAccents(language),
+        kind => ComparisonRule::Language { language, pad: kind == 1 },
     })
 }
 
-/// Compares two strings (UTF-8, or damaged: then bytes decide).
-pub fn compare(comparison: Comparison, a: &[u8], b: &[u8]) -> Ordering {
+/// Compares two UTF-8 strings under a collation rule. Invalid UTF-8 is tolerated.
+pub fn compare(comparison: ComparisonRule, a: &[u8], b: &[u8]) -> Ordering {
     match comparison {
-        Comparison::Binary => a.cmp(b),
-        Comparison::BinaryPad => trim_spaces(a).cmp(trim_spaces(b)),
-        Comparison::Insensitive => compare_weights(&NEWEST, a, b),
-        Comparison::InsensitivePad => compare_weights(&GENERAL, trim_spaces(a), trim_spaces(b)),
-        Comparison::UnicodePad { later } => compare_weights(unicode(later), trim_spaces(a), trim_spaces(b)),
-        Comparison::Language { .. }
-        | Comparison::Accents { .. }
-        | Comparison::AccentsPad
-        | Comparison::LanguageAccents(_) => {
+        ComparisonRule::Binary => a.cmp(b),
+        ComparisonRule::BinaryPad => trim_spaces(a).cmp(trim_spaces(b)),
+        ComparisonRule::Insensitive => compare_weights(&UCA_900, a, b),
+        ComparisonRule::InsensitivePad => compare_weights(&GENERAL, trim_spaces(a), trim_spaces(b)),
+        ComparisonRule::UnicodePad { uca_520 } => {
+            compare_weights(unicode_table(uca_520), trim_spaces(a), trim_spaces(b))
+        }
+        ComparisonRule::Language { .. }
+        | ComparisonRule::Accents { .. }
+        | ComparisonRule::AccentsPad
+        | ComparisonRule::LanguageAccents(_) => {
             let (mut x, mut y) = (Vec::with_capacity(a.len()), Vec::with_capacity(b.len()));
             push_weights(comparison, a, &mut x);
             push_weights(comparison, b, &mut y);
@@ -230,41 +239,45 @@ pub fn compare(comparison: Comparison, a: &[u8], b: &[u8]) -> Ordering {
     }
 }
 
-/// Appends the weights of a string: bytes that compare as [`compare`] does.
-pub fn push_weights(comparison: Comparison, s: &[u8], out: &mut Vec<u8>) {
+/// Appends a string's weights, which sort bytewise in the order of [`compare`].
+pub fn push_weights(comparison: ComparisonRule, s: &[u8], out: &mut Vec<u8>) {
     match comparison {
-        Comparison::Binary => out.extend_from_slice(s),
-        Comparison::BinaryPad => out.extend_from_slice(trim_spaces(s)),
-        Comparison::Insensitive => weights(&NEWEST, s, out),
-        Comparison::InsensitivePad => weights(&GENERAL, trim_spaces(s), out),
-        Comparison::UnicodePad { later } => weights(unicode(later), trim_spaces(s), out),
-        Comparison::Language { language, pad } => {
-            let (alphabet, s) = match pad {
-                false => (&NEWEST, s),
-                true if language < LATIN1 => (&UNICODE, trim_spaces(s)),
+        ComparisonRule::Binary => out.extend_from_slice(s),
+        ComparisonRule::BinaryPad => out.extend_from_slice(trim_spaces(s)),
+        ComparisonRule::Insensitive => push_primary_weights(&UCA_900, s, out),
+        ComparisonRule::InsensitivePad => push_primary_weights(&GENERAL, trim_spaces(s), out),
+        ComparisonRule::UnicodePad { uca_520 } => {
+            push_primary_weights(unicode_table(uca_520), trim_spaces(s), out)
+        }
+        ComparisonRule::Language { language, pad } => {
+            let (weight_table, s) = match pad {
+                false => (&UCA_900, s),
+                true if language < FIRST_LATIN1_LANGUAGE => (&UNICODE, trim_spaces(s)),
                 true => (&GENERAL, trim_spaces(s)),
             };
             let letters = LANGUAGES[usize::from(language)].1;
             for c in String::from_utf8_lossy(s).chars() {
-                if !push_own(alphabet, letters, c, out) {
-                    weights(alphabet, c.encode_utf8(&mut [0; 4]).as_bytes(), out);
+                if !push_tailored_weight(weight_table, letters, c, out) {
+                    push_primary_weights(weight_table, c.encode_utf8(&mut [0; 4]).as_bytes(), out);
                 }
             }
         }
-        Comparison::Accents { case } => {
-            weights(&NEWEST, s, out);
-            push_accents(s, case, out);
+        ComparisonRule::Accents { case } => {
+            push_primary_weights(&UCA_900, s, out);
+            push_accent_and_case_weights(s, case, out);
         }
-        Comparison::AccentsPad => push_weights(Comparison::Accents { case: true }, trim_spaces(s), out),
-        Comparison::LanguageAccents(language) => {
-            push_weights(Comparison::Language { language, pad: false }, s, out);
-            push_accents(s, true, out);
+        ComparisonRule::AccentsPad => {
+            push_weights(ComparisonRule::Accents { case: true }, trim_spaces(s), out)
+        }
+        ComparisonRule::LanguageAccents(language) => {
+            push_weights(ComparisonRule::Language { language, pad: false }, s, out);
+            push_accent_and_case_weights(s, true, out);
         }
     }
 }
 
-/// What tells texts of the same letters apart.
-fn push_accents(s: &[u8], case: bool, out: &mut Vec<u8>) {
+/// Appends the accent and optional case weights that break ties between strings with the same base letters.
+fn push_accent_and_case_weights(s: &[u8], case: bool, out: &mut Vec<u8>) {
     let text = String::from_utf8_lossy(s);
     out.push(0);
     out.extend(text.to_lowercase().as_bytes());
@@ -281,57 +294,61 @@ fn trim_spaces(mut s: &[u8]) -> &[u8] {
     s
 }
 
-/// What characters weigh that do not count.
-const LEFT_OUT: u8 = 0;
+/// The weight of characters that comparison ignores.
+const IGNORABLE_WEIGHT: u8 = 0;
 
-/// What letters weigh.
-struct Alphabet {
-    /// ASCII.
+/// The primary character weights of a family of collations.
+struct WeightTable {
+    /// Weights of the ASCII characters.
     ascii: [u8; 128],
-    /// Letters that are not just another one with a mark.
-    own: Letters,
-    /// Only accents of some alphabets are left out.
-    simple: bool,
+    /// Letters that sort separately rather than as an accented base letter.
+    tailoring: Tailoring,
+    /// Accents are ignored only in some scripts.
+    legacy: bool,
 }
 
-/// `*_0900_*`.
-static NEWEST: Alphabet = Alphabet { ascii: uca_weights(false), own: LATER_LETTERS, simple: false };
-/// `*_unicode_520_ci`.
-static UNICODE_520: Alphabet = Alphabet { ascii: uca_weights(true), own: LATER_LETTERS, simple: false };
-/// `*_unicode_ci` and the older collations of languages.
-static UNICODE: Alphabet = Alphabet { ascii: uca_weights(true), own: EARLY_LETTERS, simple: false };
-/// `*_general_ci`: ASCII in the order of its upper-case letters.
-static GENERAL: Alphabet = Alphabet { ascii: general_weights(), own: GENERAL_LETTERS, simple: true };
+/// Weights for the `*_0900_*` collations.
+static UCA_900: WeightTable =
+    WeightTable { ascii: uca_weights(false), tailoring: UCA_520_TAILORING, legacy: false };
+/// Weights for `*_unicode_520_ci`.
+static UNICODE_520: WeightTable =
+    WeightTable { ascii: uca_weights(true), tailoring: UCA_520_TAILORING, legacy: false };
+/// Weights for `*_unicode_ci` and the older language collations.
+static UNICODE: WeightTable =
+    WeightTable { ascii: uca_weights(true), tailoring: UCA_400_TAILORING, legacy: false };
+/// Weights for `*_general_ci`, which sorts ASCII by uppercase code.
+static GENERAL: WeightTable =
+    WeightTable { ascii: general_weights(), tailoring: GENERAL_CI_TAILORING, legacy: true };
 
-fn unicode(later: bool) -> &'static Alphabet {
-    if later { &UNICODE_520 } else { &UNICODE }
+fn unicode_table(uca_520: bool) -> &'static WeightTable {
+    if uca_520 { &UNICODE_520 } else { &UNICODE }
 }
 
-/// Appends what one of these letters weighs, if the character is one.
-fn push_own(alphabet: &Alphabet, letters: Letters, c: char, out: &mut Vec<u8>) -> bool {
+/// Appends the weight of `c` if the tailoring covers it. Returns whether it does.
+fn push_tailored_weight(weight_table: &WeightTable, letters: Tailoring, c: char, out: &mut Vec<u8>) -> bool {
     let Some((_, base, after)) = letters.iter().find(|(those, ..)| those.contains(c)) else { return false };
-    out.extend(base.bytes().map(|b| alphabet.ascii[usize::from(b)]));
+    out.extend(base.bytes().map(|b| weight_table.ascii[usize::from(b)]));
     if *after > 0 {
-        // Above every weight, which no letter begins with.
+        // 0xFF is above every weight and never starts a character's weight.
         out.extend([u8::MAX, *after]);
     }
     true
 }
 
-/// The weights of ASCII in the order of the Unicode collation algorithm: blanks, punctuation, symbols, digits, letters.
-/// Two accents that stand alone came first in earlier versions. Control characters are left out.
+/// Returns ASCII weights in Unicode Collation Algorithm order: whitespace, punctuation, symbols, digits,
+/// letters. Earlier UCA versions sort the grave and circumflex accents first. Control characters are ignored.
 const fn uca_weights(accents_first: bool) -> [u8; 128] {
-    // Upper-case letters weigh as much as lower-case ones.
+    // Uppercase and lowercase letters have the same weight.
     let order = b"\t\n\x0b\x0c\r \0\0_-,;:!?.'\"()[]{}@*/\\&#%`^+<=>|~$0123456789abcdefghijklmnopqrstuvwxyz";
-    let mut table = [LEFT_OUT; 128];
-    let mut place = 0;
-    while place < order.len() {
-        let c = order[place];
-        place += 1;
-        table[c as usize] = place as u8;
-        table[c.to_ascii_uppercase() as usize] = place as u8;
+    let mut table = [IGNORABLE_WEIGHT; 128];
+    let mut position = 0;
+    while position < order.len() {
+        let c = order[position];
+        position += 1;
+        table[c as usize] = position as u8;
+        table[c.to_ascii_uppercase() as usize] = position as u8;
     }
-    table[0] = LEFT_OUT;
+    table[0] = IGNORABLE_WEIGHT;
     if accents_first {
         table[b'`' as usize] = table[b' ' as usize] + 1;
         table[b'^' as usize] = table[b' ' as usize] + 2;
@@ -349,72 +366,72 @@ const fn general_weights() -> [u8; 128] {
     table
 }
 
-fn compare_weights(alphabet: &Alphabet, a: &[u8], b: &[u8]) -> Ordering {
-    let table = &alphabet.ascii;
+fn compare_weights(weight_table: &WeightTable, a: &[u8], b: &[u8]) -> Ordering {
+    let table = &weight_table.ascii;
     let equal = |(x, y): &(&u8, &u8)| {
         x.is_ascii() && y.is_ascii() && table[usize::from(**x)] == table[usize::from(**y)]
     };
     let same = a.iter().zip(b).take_while(equal).count();
-    // All bytes before are ASCII, so a character begins here.
+    // The common prefix is ASCII, so this is a character boundary.
     let (a, b) = (&a[same..], &b[same..]);
-    let weight = |c: &u8| if c.is_ascii() { table[usize::from(*c)] } else { LEFT_OUT };
+    let weight = |c: &u8| if c.is_ascii() { table[usize::from(*c)] } else { IGNORABLE_WEIGHT };
     match (a.first().map(weight), b.first().map(weight)) {
         (Some(x @ 1..), Some(y @ 1..)) => x.cmp(&y),
         (Some(1..) | None, None) | (None, Some(1..)) => a.len().cmp(&b.len()),
-        // What is left may be ignorable (combining accents), so lengths alone do not decide.
+        // The remainder may be ignorable (combining accents), so comparing lengths is not enough.
         _ => {
             let (mut wa, mut wb) = (Vec::with_capacity(a.len()), Vec::with_capacity(b.len()));
-            weights(alphabet, a, &mut wa);
-            weights(alphabet, b, &mut wb);
+            push_primary_weights(weight_table, a, &mut wa);
+            push_primary_weights(weight_table, b, &mut wb);
             wa.cmp(&wb)
         }
     }
 }
 
-fn weights(alphabet: &Alphabet, s: &[u8], out: &mut Vec<u8>) {
-    let table = &alphabet.ascii;
+fn push_primary_weights(weight_table: &WeightTable, s: &[u8], out: &mut Vec<u8>) {
+    let table = &weight_table.ascii;
     if s.is_ascii() {
-        out.extend(s.iter().map(|&c| table[c as usize]).filter(|weight| *weight != LEFT_OUT));
+        out.extend(s.iter().map(|&c| table[c as usize]).filter(|weight| *weight != IGNORABLE_WEIGHT));
         return;
     }
     for c in String::from_utf8_lossy(s).chars() {
         if c.is_ascii() {
-            out.extend(Some(table[c as usize]).filter(|weight| *weight != LEFT_OUT));
+            out.extend(Some(table[c as usize]).filter(|weight| *weight != IGNORABLE_WEIGHT));
             continue;
         }
         if matches!(c, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}') {
             continue;
         }
-        if !alphabet.simple
+        if !weight_table.legacy
             && matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{fe00}'..='\u{fe0f}' | '\u{feff}')
         {
             continue;
         }
-        // None of them are beyond the Latin alphabet.
-        if c < '\u{180}' && push_own(alphabet, alphabet.own, c, out) {
+        // All tailored letters are Latin.
+        if c < '\u{180}' && push_tailored_weight(weight_table, weight_table.tailoring, c, out) {
             continue;
         }
-        let parts = |c: char| if alphabet.simple { letter_of(c) } else { parts_of(c) };
+        let parts = |c: char| if weight_table.legacy { strip_accent(c) } else { decompose_without_marks(c) };
         if base_letters(c).is_empty()
             && let Some(parts) = parts(c)
         {
-            parts.chars().for_each(|part| push_letter(alphabet, part, out));
+            parts.chars().for_each(|part| push_char_weight(weight_table, part, out));
         } else {
-            push_letter(alphabet, c, out);
+            push_char_weight(weight_table, c, out);
         }
     }
 }
 
-fn push_letter(alphabet: &Alphabet, c: char, out: &mut Vec<u8>) {
-    let table = &alphabet.ascii;
+fn push_char_weight(weight_table: &WeightTable, c: char, out: &mut Vec<u8>) {
+    let table = &weight_table.ascii;
     let mut buffer = [0; 4];
     let base = if c.is_ascii() { &*c.encode_utf8(&mut buffer) } else { base_letters(c) };
     if !base.is_empty() {
         out.extend(base.bytes().map(|b| table[b as usize]));
         return;
     }
-    if !alphabet.simple && is_symbol(c) {
-        // Behind all of ASCII's symbols, before the digits; no letter begins with the second byte.
+    if !weight_table.legacy && is_symbol(c) {
+        // Sort after all ASCII symbols and before the digits. No character's weight starts with 0xFE.
         out.extend([table[usize::from(b'$')], 0xfe]);
     }
     for lower in c.to_lowercase() {
@@ -428,27 +445,28 @@ fn is_symbol(c: char) -> bool {
     symbols && !c.is_alphanumeric()
 }
 
-/// Letters with a mark that are letters of their own.
-const WHOLE: &str = "ЙйĿŀآأؤإئ";
+/// Letters with a diacritic that sort as distinct letters.
+const NON_DECOMPOSING_LETTERS: &str = "ЙйĿŀآأؤإئ";
 
-/// What a character is made of where neither marks nor forms matter: `が` and `カ` are `か`, `ế` is `e`, `Ａ` is `A`.
-fn parts_of(c: char) -> Option<String> {
-    if WHOLE.contains(c) || ('가'..='힣').contains(&c) {
+/// Decomposes a character, ignoring marks and presentation forms: `が` and `カ` become `か`, `ế` becomes `e`,
+/// and `Ａ` becomes `A`.
+fn decompose_without_marks(c: char) -> Option<String> {
+    if NON_DECOMPOSING_LETTERS.contains(c) || ('가'..='힣').contains(&c) {
         return None;
     }
     let mut parts = String::new();
     decompose_compatible(c, |part| {
         if canonical_combining_class(part) == 0 {
-            parts.push(plain_kana(part));
+            parts.push(normalize_kana(part));
         }
     });
     (!parts.is_empty()).then_some(parts)
 }
 
-/// The same for older collations, which only leave out accents, and only those of some alphabets.
-fn letter_of(c: char) -> Option<String> {
+/// Returns a character's base letter for the legacy collations, which ignore accents only in some scripts.
+fn strip_accent(c: char) -> Option<String> {
     let alphabets = ['\u{c0}'..='\u{24f}', '\u{370}'..='\u{52f}', '\u{1e00}'..='\u{1eff}'];
-    if WHOLE.contains(c) || !alphabets.iter().any(|letters| letters.contains(&c)) {
+    if NON_DECOMPOSING_LETTERS.contains(c) || !alphabets.iter().any(|letters| letters.contains(&c)) {
         return None;
     }
     let mut letter = None;
@@ -456,11 +474,11 @@ fn letter_of(c: char) -> Option<String> {
     letter.map(String::from)
 }
 
-/// The large hiragana that a kana is.
-fn plain_kana(c: char) -> char {
+/// Maps a kana to its full-size hiragana, and final sigma to sigma.
+fn normalize_kana(c: char) -> char {
     let shifted = |by: i32| char::from_u32((c as i32 + by) as u32).unwrap_or(c);
     match c {
-        'ァ'..='ヶ' => plain_kana(shifted(-0x60)),
+        'ァ'..='ヶ' => normalize_kana(shifted(-0x60)),
         'ぁ' | 'ぃ' | 'ぅ' | 'ぇ' | 'ぉ' | 'っ' | 'ゃ' | 'ゅ' | 'ょ' | 'ゎ' => shifted(1),
         'ゕ' => 'か',
         'ゖ' => 'け',
@@ -469,7 +487,7 @@ fn plain_kana(c: char) -> char {
     }
 }
 
-/// The ASCII letters that an accented Latin letter is equal to when accents do not matter.
+/// Returns the ASCII letters that an accented Latin letter equals in an accent-insensitive comparison.
 fn base_letters(c: char) -> &'static str {
     match c {
         'À'..='Å' | 'à'..='å' | 'Ā'..='ą' => "a",
@@ -498,12 +516,13 @@ fn base_letters(c: char) -> &'static str {
     }
 }
 
-/// The default collation of a character set.
-pub fn charset_named(name: &str) -> SqlResult<Collation> {
-    Collation::of_charset(name).ok_or_else(|| SqlError::new(1115, format!("Unknown character set: '{name}'")))
+/// Returns the default collation of a character set, or error 1115 if it is unknown.
+pub fn charset_default_collation(name: &str) -> SqlResult<Collation> {
+    Collation::default_for_charset(name)
+        .ok_or_else(|| SqlError::new(1115, format!("Unknown character set: '{name}'")))
 }
 
-pub fn collation_named(name: &str) -> SqlResult<Collation> {
+pub fn collation_by_name(name: &str) -> SqlResult<Collation> {
     Collation::by_name(name).ok_or_else(|| SqlError::new(1273, format!("Unknown collation: '{name}'")))
 }
 
@@ -512,7 +531,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn languages_have_their_own_letters() {
+    fn language_collations_apply_tailoring() {
         let order = |collation: &str, words: &[&str]| {
             let collation = Collation::by_name(collation).expect("known");
             assert!(words.is_sorted_by(|a, b| collation.compare(a, b).is_lt()), "{words:?}");
@@ -538,14 +557,14 @@ mod tests {
         }
         let german = Collation::by_name("utf8mb4_de_pb_0900_ai_ci").expect("known");
         assert!(german.compare("Müller", "MUELLER").is_eq());
-        assert_eq!(LANGUAGES.len(), LANGUAGE_NAMES.len());
+        assert_eq!(LANGUAGES.len(), SQLITE_COLLATION_NAMES.len());
         for collation in COLLATIONS.iter().map(Collation) {
-            assert_eq!(comparison_named(collation.sqlite_name()), Some(collation.info().comparison));
+            assert_eq!(comparison_by_sqlite_name(collation.sqlite_name()), Some(collation.info().comparison));
         }
     }
 
     #[test]
-    fn case_and_accents_do_not_matter_where_they_should_not() {
+    fn insensitive_collations_ignore_case_and_accents() {
         let ci = Collation::default();
         assert_eq!(ci.compare("Résumé", "rESUME"), Ordering::Equal);
         assert_eq!(ci.compare("straße", "STRASSE"), Ordering::Equal);
@@ -572,11 +591,14 @@ mod tests {
     }
 
     #[test]
-    fn weights_compare_as_the_strings_do() {
+    fn weights_sort_like_the_strings() {
         let words = ["", "a", "A", "ab", "a b", "é", "Zoë", "zoe", "zzz", "日本", "0", "~", "a\u{301}b"];
-        for comparison in
-            [Comparison::Insensitive, Comparison::InsensitivePad, Comparison::Binary, Comparison::BinaryPad]
-        {
+        for comparison in [
+            ComparisonRule::Insensitive,
+            ComparisonRule::InsensitivePad,
+            ComparisonRule::Binary,
+            ComparisonRule::BinaryPad,
+        ] {
             for a in words {
                 for b in words {
                     let (mut x, mut y) = (Vec::new(), Vec::new());

@@ -1,59 +1,58 @@
-//! Errors as a MySQL client sees them: a code, an SQLSTATE and MySQL's own words.
+//! SQL errors as a MySQL client sees them: error number, SQLSTATE and message.
 
 mod messages;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// An error a client is told about.
+/// An error that is reported to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{code} ({sqlstate}): {message}")]
 pub struct SqlError {
-    /// MySQL's error number.
+    /// The MySQL error number.
     pub code: u16,
-    /// The five characters of SQLSTATE.
+    /// The five-character SQLSTATE.
     pub sqlstate: Cow<'static, str>,
-    /// MySQL's text.
     pub message: String,
-    /// What a SIGNAL has said of it, by the names that GET DIAGNOSTICS has.
-    pub given: Given,
-    /// What follows from it.
-    pub then: Then,
+    /// Items set by SIGNAL, under their GET DIAGNOSTICS names.
+    pub condition_items: ConditionItems,
+    /// The error's effect on the statement and transaction.
+    pub effect: ErrorEffect,
 }
 
-/// What follows from an error, beside what clients are told. A program may signal any code, and none of these.
+/// An error's effect on the statement and transaction. It is separate from the error number, because a stored
+/// program can SIGNAL any number without causing these effects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Then {
-    /// The statement is undone.
+pub enum ErrorEffect {
     #[default]
-    StatementUndone,
-    /// The transaction has been rolled back: it has lost a vote, or would have waited for ever.
-    TransactionLost,
-    /// The transaction has ended, nobody knows how.
+    StatementRolledBack,
+    /// The transaction was rolled back because it lost a vote or would have deadlocked.
+    TransactionRolledBack,
+    /// The transaction has ended, but whether it committed is unknown.
     OutcomeUnknown,
-    /// The statement begins again. The error is what a client is told if it cannot.
-    Again(Again),
+    /// The statement should be retried. The client sees the error only if that is impossible.
+    Retry(RetryReason),
 }
 
-/// Why a statement may begin again.
+/// The reason for retrying a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Again {
-    /// The plan was made for another version of a table.
-    Planned,
-    /// Somebody changes the table of this number. MySQL has the statement wait for its metadata lock.
-    Free(u32),
-    /// A row has changed since it was read: the rows are to be locked while they are looked for.
-    Locking,
+pub enum RetryReason {
+    /// The plan was built for another version of a table.
+    StalePlan,
+    /// A schema change is running on the table with this ID. MySQL would make the statement wait for the
+    /// metadata lock.
+    TableInDdl(u32),
+    /// A row changed after it was read, so the retry must lock rows while scanning.
+    RowChanged,
 }
 
-/// Items of a condition with their values.
-pub type Given = Option<Arc<Vec<(&'static str, String)>>>;
+/// Condition item names and their values.
+pub type ConditionItems = Option<Arc<Vec<(&'static str, String)>>>;
 
-/// What statements return.
 pub type SqlResult<T> = Result<T, SqlError>;
 
-/// The SQLSTATE that MySQL gives with an error number (`HY000` for those without one of their own).
-fn sqlstate_of(code: u16) -> &'static str {
+/// Returns MySQL's SQLSTATE for an error number, defaulting to `HY000`.
+fn sqlstate_for_code(code: u16) -> &'static str {
     match code {
         1249 | 1261 | 1262 | 1265 | 1642 => "01000",
         1329 | 1643 => "02000",
@@ -112,23 +111,23 @@ fn sqlstate_of(code: u16) -> &'static str {
     }
 }
 
-/// A value as errors show it.
-fn shortened(value: &str) -> &str {
+/// Truncates a value to 128 bytes for an error message.
+fn truncate_for_message(value: &str) -> &str {
     &value[..value.floor_char_boundary(128)]
 }
 
 impl SqlError {
-    /// Any error by its number.
+    /// Creates an error with the SQLSTATE that belongs to its number.
     pub fn new(code: u16, message: impl Into<String>) -> Self {
         Self {
             code,
-            sqlstate: sqlstate_of(code).into(),
+            sqlstate: sqlstate_for_code(code).into(),
             message: message.into(),
-            given: None,
-            then: Then::default(),
+            condition_items: None,
+            effect: ErrorEffect::default(),
         }
     }
-    /// 1064: `near` is the text from where the parser stopped.
+    /// Error 1064. `near` is the text from the position at which the parser stopped.
     pub fn syntax(near: &str, line: u64) -> Self {
         let near: String = near.chars().take(80).collect();
         Self::new(
@@ -138,80 +137,84 @@ impl SqlError {
             ),
         )
     }
-    /// 1366; `kind` is MySQL's word: `integer`, `decimal`, `double`, `string`.
+    /// Error 1366. `kind` is `integer`, `decimal`, `double` or `string`.
     pub fn incorrect_value(kind: &str, value: &str, column: &str, row: usize) -> Self {
-        let value = shortened(value);
+        let value = truncate_for_message(value);
         Self::new(1366, format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"))
     }
-    /// 1292: as 1366 for dates and times (`date`, `time`, `datetime`).
+    /// Error 1292, the counterpart of 1366 for a `date`, `time` or `datetime`.
     pub fn incorrect_temporal(kind: &str, value: &str, column: &str, row: usize) -> Self {
-        let value = shortened(value);
+        let value = truncate_for_message(value);
         Self::new(1292, format!("Incorrect {kind} value: '{value}' for column '{column}' at row {row}"))
     }
-    /// Whether it is that the instance may not write.
+    /// Returns whether this is the error for writing to a read-only instance.
     pub fn is_read_only_server(&self) -> bool {
         *self == Self::read_only_server()
     }
     pub fn deadlock() -> Self {
         let error = Self::new(1213, "Deadlock found when trying to get lock; try restarting transaction");
-        Self { then: Then::TransactionLost, ..error }
+        Self { effect: ErrorEffect::TransactionRolledBack, ..error }
     }
-    /// 1412: the plan was made for another version of the table.
+    /// Error 1412: the plan was built for another version of the table.
     pub fn stale_definition() -> Self {
         let error = Self::new(1412, "Table definition has changed, please retry transaction");
-        Self { then: Then::Again(Again::Planned), ..error }
+        Self { effect: ErrorEffect::Retry(RetryReason::StalePlan), ..error }
     }
-    /// 1205: the table of that number is being changed for longer than a statement waits.
-    pub fn being_changed(table: u32) -> Self {
-        Self { then: Then::Again(Again::Free(table)), ..Self::lock_timeout() }
+    /// Error 1205: a schema change on the table outlasted the statement's lock wait.
+    pub fn ddl_wait_timeout(table: u32) -> Self {
+        Self { effect: ErrorEffect::Retry(RetryReason::TableInDdl(table)), ..Self::lock_timeout() }
     }
-    /// Whether a range is empty is not voted on.
+    /// SERIALIZABLE is unavailable in multi-master mode, because votes do not validate that a range stayed
+    /// empty.
     pub fn not_serializable() -> Self {
         Self::unsupported("SERIALIZABLE in a multi-master cluster")
     }
-    /// 1318; `routine`: what kind it is, its database and name.
+    /// Error 1318. `routine` holds the routine's type, database and name.
     pub fn wrong_argument_count(routine: [&str; 3], expected: usize, got: usize) -> Self {
         let [kind, database, name] = routine;
         let text = format!("Incorrect number of arguments for {kind} {database}.{name}");
         Self::new(1318, format!("{text}; expected {expected}, got {got}"))
     }
-    /// 1114: what statements sort, group or gather is more than there is room for.
+    /// Error 1114: sorting, grouping or hashing ran out of space for temporary files.
     pub fn temporary_files_full() -> Self {
-        let advice = "temporary files have no more room; select less, or sort and group by an index";
+        let advice = "no space is left for temporary files; select fewer rows, or sort and group by an index";
         Self::new(1114, format!("The table '/tmp/#sql' is full: {advice}"))
     }
-    /// What went wrong with a temporary file.
-    pub fn temporary_file(error: std::io::Error) -> Self {
+    /// Converts an I/O error on a temporary file.
+    pub fn from_temporary_file_error(error: std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::StorageFull => Self::temporary_files_full(),
-            _ => Self::internal(format!("a temporary file failed: {error}")),
+            _ => Self::internal(format!("I/O error on a temporary file: {error}")),
         }
     }
-    /// Of a document that is none MySQL names the column with its table.
-    pub fn of_table(mut self, table: &str) -> Self {
+    /// Adds the table name to the column in an invalid-JSON error (3140), as MySQL does.
+    pub fn qualify_json_column(mut self, table: &str) -> Self {
         if self.code == 3140 {
             self.message = self.message.replacen(" for column '", &format!(" for column '{table}."), 1);
         }
         self
     }
-    /// True if the whole transaction was rolled back with this error.
+    /// Returns whether this error ended the whole transaction.
     pub fn rolls_back_transaction(&self) -> bool {
-        matches!(self.then, Then::TransactionLost | Then::OutcomeUnknown)
+        matches!(self.effect, ErrorEffect::TransactionRolledBack | ErrorEffect::OutcomeUnknown)
     }
-    /// Whether the transaction has lost a vote, or was in somebody's way.
-    pub fn is_lost(&self) -> bool {
-        self.then == Then::TransactionLost
+    /// Returns whether the transaction was rolled back because it lost a vote or deadlocked.
+    pub fn is_conflict(&self) -> bool {
+        self.effect == ErrorEffect::TransactionRolledBack
     }
-    /// Why the statement is to begin again, if it is.
-    pub fn again(&self) -> Option<Again> {
-        match self.then {
-            Then::Again(why) => Some(why),
-            Then::StatementUndone | Then::TransactionLost | Then::OutcomeUnknown => None,
+    /// Returns the reason if the statement should be retried.
+    pub fn retry_reason(&self) -> Option<RetryReason> {
+        match self.effect {
+            ErrorEffect::Retry(reason) => Some(reason),
+            ErrorEffect::StatementRolledBack
+            | ErrorEffect::TransactionRolledBack
+            | ErrorEffect::OutcomeUnknown => None,
         }
     }
-    /// The same where the statement cannot begin again: what it has done stays, or it has tried often enough.
-    pub fn for_good(self) -> Self {
-        let then = if self.again().is_some() { Then::default() } else { self.then };
-        Self { then, ..self }
+    /// Returns the same error marked as not retryable, for a statement that has lasting effects or has used
+    /// up its attempts.
+    pub fn without_retry(self) -> Self {
+        let effect = if self.retry_reason().is_some() { ErrorEffect::default() } else { self.effect };
+        Self { effect, ..self }
     }
 }

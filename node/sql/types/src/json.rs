@@ -1,36 +1,36 @@
-//! JSON documents as MySQL reads and writes them. Between two functions, and in rows, they are their text; a number in such
-//! a text that no double is written as is a DECIMAL, which keeps its digits.
+//! Parses and prints JSON as MySQL does. Rows and function calls hold documents as text. In that internal
+//! text, a number that is not the canonical form of a double is a DECIMAL and keeps its digits.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter, Write};
 
 use crate::types::format_double;
 
-/// A document.
+/// A JSON value.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Json {
     #[default]
     Null,
     Bool(bool),
-    Number(Number),
+    Numeric(JsonNumber),
     String(String),
     Array(Vec<Json>),
-    Object(Map),
+    Object(JsonObject),
 }
 
-pub type Map = BTreeMap<String, Json>;
+pub type JsonObject = BTreeMap<String, Json>;
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Number {
+pub enum JsonNumber {
     Int(i64),
-    /// Above `i64::MAX`.
+    /// An integer above `i64::MAX`.
     UInt(u64),
     Double(f64),
-    /// Its digits.
+    /// An exact decimal, as its digits.
     Decimal(String),
 }
 
-impl Number {
+impl JsonNumber {
     pub fn as_f64(&self) -> f64 {
         match self {
             Self::Int(value) => *value as f64,
@@ -39,7 +39,7 @@ impl Number {
             Self::Decimal(digits) => digits.parse().unwrap_or(0.0),
         }
     }
-    /// Nothing for what may have a fraction.
+    /// Returns the value of an integer, and `None` for a double or decimal.
     pub fn as_integer(&self) -> Option<i128> {
         match self {
             Self::Int(value) => Some((*value).into()),
@@ -49,40 +49,41 @@ impl Number {
     }
 }
 
-/// How deep MySQL lets arrays and objects stand in each other.
-const DEPTH_MAX: usize = 100;
+/// MySQL's limit on the nesting of arrays and objects.
+const MAX_NESTING_DEPTH: usize = 100;
 
-/// Why a text is no document, and at which byte that shows.
+/// A JSON syntax error and its byte offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wrong {
-    pub why: &'static str,
-    pub at: usize,
+pub struct JsonParseError {
+    pub reason: &'static str,
+    pub offset: usize,
 }
 
-/// [`Wrong::why`] of what stands too deep.
+/// The [`JsonParseError::reason`] for a document that is nested too deeply.
 pub const TOO_DEEP: &str = "too deep";
 
-/// Before the text of a document that goes into a column: blanks that no client writes so.
-pub const OWN: &str = "\r\t\r\t";
+/// Marks internally produced JSON on its way into a column. It is a whitespace sequence that clients do not
+/// write.
+pub const INTERNAL_JSON_PREFIX: &str = "\r\t\r\t";
 
 impl Json {
-    /// Reads a client's text, or our own: after [`OWN`].
-    pub fn parse(text: &str) -> Result<Self, Wrong> {
-        Reader { text, at: 0, own: text.starts_with(OWN) }.document()
+    /// Parses client JSON, or internal JSON if the text starts with [`INTERNAL_JSON_PREFIX`].
+    pub fn parse(text: &str) -> Result<Self, JsonParseError> {
+        JsonParser { text, at: 0, allow_decimals: text.starts_with(INTERNAL_JSON_PREFIX) }.document()
     }
-    /// Reads what [`Display`] has written.
-    pub fn parse_own(text: &str) -> Result<Self, Wrong> {
-        Reader { text, at: 0, own: true }.document()
+    /// Parses JSON written by [`Display`], preserving decimals.
+    pub fn parse_internal(text: &str) -> Result<Self, JsonParseError> {
+        JsonParser { text, at: 0, allow_decimals: true }.document()
     }
-    /// The string that a text begins with, and where it ends.
-    pub fn quoted_name(text: &str) -> Option<(String, usize)> {
-        let mut reader = Reader { text, at: 0, own: false };
+    /// Parses the JSON string at the start of `text`, and returns it with its end offset.
+    pub fn parse_string_prefix(text: &str) -> Option<(String, usize)> {
+        let mut reader = JsonParser { text, at: 0, allow_decimals: false };
         Some((reader.string().ok()?, reader.at))
     }
     pub fn is_null(&self) -> bool {
         *self == Self::Null
     }
-    /// The items of an array; anything else is one of itself.
+    /// Returns an array's elements, treating any other value as a one-element array.
     pub fn items(&self) -> &[Self] {
         match self {
             Self::Array(items) => items,
@@ -98,17 +99,17 @@ impl From<bool> for Json {
 }
 impl From<i64> for Json {
     fn from(value: i64) -> Self {
-        Self::Number(Number::Int(value))
+        Self::Numeric(JsonNumber::Int(value))
     }
 }
 impl From<u64> for Json {
     fn from(value: u64) -> Self {
-        Self::Number(i64::try_from(value).map_or(Number::UInt(value), Number::Int))
+        Self::Numeric(i64::try_from(value).map_or(JsonNumber::UInt(value), JsonNumber::Int))
     }
 }
 impl From<f64> for Json {
     fn from(value: f64) -> Self {
-        Self::Number(Number::Double(value))
+        Self::Numeric(JsonNumber::Double(value))
     }
 }
 impl From<&str> for Json {
@@ -117,28 +118,28 @@ impl From<&str> for Json {
     }
 }
 
-/// The members of an object as MySQL orders them: by the length of their names and then by bytes.
-pub fn sorted_members(map: &Map) -> Vec<(&String, &Json)> {
+/// Returns an object's members in MySQL's order: by key length, then by key bytes.
+pub fn sorted_members(map: &JsonObject) -> Vec<(&String, &Json)> {
     let mut members: Vec<_> = map.iter().collect();
     members.sort_by_key(|(name, _)| name.len());
     members
 }
 
 impl Display for Json {
-    /// A blank after `:` and `,`.
+    /// Writes a space after each `:` and `,`, as MySQL does.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
             Self::Bool(value) => write!(f, "{value}"),
-            Self::Number(Number::Int(value)) => write!(f, "{value}"),
-            Self::Number(Number::UInt(value)) => write!(f, "{value}"),
-            Self::Number(Number::Decimal(digits)) => f.write_str(digits),
-            Self::Number(Number::Double(value)) => {
+            Self::Numeric(JsonNumber::Int(value)) => write!(f, "{value}"),
+            Self::Numeric(JsonNumber::UInt(value)) => write!(f, "{value}"),
+            Self::Numeric(JsonNumber::Decimal(digits)) => f.write_str(digits),
+            Self::Numeric(JsonNumber::Double(value)) => {
                 let digits = format_double(*value);
-                let whole = digits.bytes().all(|c| c.is_ascii_digit() || c == b'-');
-                write!(f, "{digits}{}", if whole { ".0" } else { "" })
+                let is_integer = digits.bytes().all(|c| c.is_ascii_digit() || c == b'-');
+                write!(f, "{digits}{}", if is_integer { ".0" } else { "" })
             }
-            Self::String(text) => quoted(text, f),
+            Self::String(text) => write_quoted(text, f),
             Self::Array(items) => {
                 f.write_char('[')?;
                 for (at, item) in items.iter().enumerate() {
@@ -150,7 +151,7 @@ impl Display for Json {
                 f.write_char('{')?;
                 for (at, (name, value)) in sorted_members(map).into_iter().enumerate() {
                     f.write_str(if at > 0 { ", " } else { "" })?;
-                    quoted(name, f)?;
+                    write_quoted(name, f)?;
                     write!(f, ": {value}")?;
                 }
                 f.write_char('}')
@@ -159,7 +160,7 @@ impl Display for Json {
     }
 }
 
-fn quoted(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
+fn write_quoted(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
     f.write_char('"')?;
     let mut plain = 0;
     for (at, byte) in text.bytes().enumerate().filter(|(_, c)| *c < b' ' || matches!(c, b'"' | b'\\')) {
@@ -178,51 +179,50 @@ fn quoted(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
     write!(f, "{}\"", &text[plain..])
 }
 
-struct Reader<'a> {
+struct JsonParser<'a> {
     text: &'a str,
     at: usize,
-    /// Whether there may be decimals.
-    own: bool,
+    allow_decimals: bool,
 }
 
-impl Reader<'_> {
-    fn document(mut self) -> Result<Json, Wrong> {
-        if self.next().is_none() {
-            return self.wrong("The document is empty.");
+impl JsonParser<'_> {
+    fn document(mut self) -> Result<Json, JsonParseError> {
+        if self.peek_token().is_none() {
+            return self.error("The document is empty.");
         }
         let value = self.value(0)?;
-        match self.next() {
+        match self.peek_token() {
             None => Ok(value),
-            Some(_) => self.wrong("The document root must not be followed by other values."),
+            Some(_) => self.error("The document root must not be followed by other values."),
         }
     }
 
-    fn wrong<T>(&self, why: &'static str) -> Result<T, Wrong> {
-        Err(Wrong { why, at: self.at })
+    fn error<T>(&self, reason: &'static str) -> Result<T, JsonParseError> {
+        Err(JsonParseError { reason, offset: self.at })
     }
 
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// What comes after blanks.
-    fn next(&mut self) -> Option<u8> {
+    /// Skips whitespace and returns the next byte without consuming it.
+    fn peek_token(&mut self) -> Option<u8> {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.at += 1;
         }
         self.peek()
     }
 
-    /// Passes over a character if it is there.
-    fn takes(&mut self, wanted: u8) -> bool {
-        let there = self.peek() == Some(wanted);
-        self.at += usize::from(there);
-        there
+    /// Consumes the next byte if it equals `expected`.
+    fn consume(&mut self, expected: u8) -> bool {
+        let matched = self.peek() == Some(expected);
+        self.at += usize::from(matched);
+        matched
     }
 
-    fn value(&mut self, depth: usize) -> Result<Json, Wrong> {
-        match self.next() {
-            Some(b'[' | b'{') if depth == DEPTH_MAX => self.wrong(TOO_DEEP),
+    fn value(&mut self, depth: usize) -> Result<Json, JsonParseError> {
+        match self.peek_token() {
+            Some(b'[' | b'{') if depth == MAX_NESTING_DEPTH => self.error(TOO_DEEP),
             Some(b'[') => self.array(depth + 1),
             Some(b'{') => self.object(depth + 1),
             Some(b'"') => Ok(Json::String(self.string()?)),
@@ -233,61 +233,61 @@ impl Reader<'_> {
         }
     }
 
-    fn word(&mut self, word: &str, value: Json) -> Result<Json, Wrong> {
-        match word.bytes().all(|c| self.takes(c)) {
+    fn word(&mut self, word: &str, value: Json) -> Result<Json, JsonParseError> {
+        match word.bytes().all(|c| self.consume(c)) {
             true => Ok(value),
-            false => self.wrong("Invalid value."),
+            false => self.error("Invalid value."),
         }
     }
 
-    fn array(&mut self, depth: usize) -> Result<Json, Wrong> {
+    fn array(&mut self, depth: usize) -> Result<Json, JsonParseError> {
         self.at += 1;
         let mut items = Vec::new();
-        self.next();
-        if self.takes(b']') {
+        self.peek_token();
+        if self.consume(b']') {
             return Ok(Json::Array(items));
         }
         loop {
             items.push(self.value(depth)?);
-            self.next();
-            if self.takes(b']') {
+            self.peek_token();
+            if self.consume(b']') {
                 return Ok(Json::Array(items));
             }
-            if !self.takes(b',') {
-                return self.wrong("Missing a comma or ']' after an array element.");
+            if !self.consume(b',') {
+                return self.error("Missing a comma or ']' after an array element.");
             }
         }
     }
 
-    fn object(&mut self, depth: usize) -> Result<Json, Wrong> {
+    fn object(&mut self, depth: usize) -> Result<Json, JsonParseError> {
         self.at += 1;
-        let mut members = Map::new();
-        self.next();
-        if self.takes(b'}') {
+        let mut members = JsonObject::new();
+        self.peek_token();
+        if self.consume(b'}') {
             return Ok(Json::Object(members));
         }
         loop {
-            if self.next() != Some(b'"') {
-                return self.wrong("Missing a name for object member.");
+            if self.peek_token() != Some(b'"') {
+                return self.error("Missing a name for object member.");
             }
             let name = self.string()?;
-            self.next();
-            if !self.takes(b':') {
-                return self.wrong("Missing a colon after a name of object member.");
+            self.peek_token();
+            if !self.consume(b':') {
+                return self.error("Missing a colon after a name of object member.");
             }
             let value = self.value(depth)?;
             members.insert(name, value);
-            self.next();
-            if self.takes(b'}') {
+            self.peek_token();
+            if self.consume(b'}') {
                 return Ok(Json::Object(members));
             }
-            if !self.takes(b',') {
-                return self.wrong("Missing a comma or '}' after an object member.");
+            if !self.consume(b',') {
+                return self.error("Missing a comma or '}' after an object member.");
             }
         }
     }
 
-    fn string(&mut self) -> Result<String, Wrong> {
+    fn string(&mut self) -> Result<String, JsonParseError> {
         self.at += 1;
         let mut read = String::new();
         loop {
@@ -302,13 +302,13 @@ impl Reader<'_> {
                     return Ok(read);
                 }
                 Some(b'\\') => read.push(self.escaped()?),
-                Some(_) => return self.wrong("Invalid encoding in string."),
-                None => return self.wrong("Missing a closing quotation mark in string."),
+                Some(_) => return self.error("Invalid encoding in string."),
+                None => return self.error("Missing a closing quotation mark in string."),
             }
         }
     }
 
-    fn escaped(&mut self) -> Result<char, Wrong> {
+    fn escaped(&mut self) -> Result<char, JsonParseError> {
         let read = match self.text.as_bytes().get(self.at + 1) {
             Some(&c @ (b'"' | b'\\' | b'/')) => char::from(c),
             Some(b'b') => '\u{8}',
@@ -317,21 +317,21 @@ impl Reader<'_> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => return self.code_point(),
-            _ => return self.wrong("Invalid escape character in string."),
+            _ => return self.error("Invalid escape character in string."),
         };
         self.at += 2;
         Ok(read)
     }
 
-    /// `\u00e9`, or two of them that are one character.
-    fn code_point(&mut self) -> Result<char, Wrong> {
+    /// Parses an escape such as `\u00e9`, or a surrogate pair of two such escapes.
+    fn code_point(&mut self) -> Result<char, JsonParseError> {
         let unit = |at: usize| {
             let digits = self.text.get(at..at + 6)?.strip_prefix("\\u")?;
             let all = digits.bytes().all(|c| c.is_ascii_hexdigit());
             all.then(|| u16::from_str_radix(digits, 16).ok())?
         };
         let Some(first) = unit(self.at) else {
-            return self.wrong("Incorrect hex digit after \\u escape in string.");
+            return self.error("Incorrect hex digit after \\u escape in string.");
         };
         let second = if (0xd800..0xdc00).contains(&first) { unit(self.at + 6) } else { None };
         let units = std::iter::once(first).chain(second);
@@ -340,7 +340,7 @@ impl Reader<'_> {
                 self.at += 6 * read.len_utf16();
                 Ok(read)
             }
-            _ => self.wrong("The surrogate pair in string is invalid."),
+            _ => self.error("The surrogate pair in string is invalid."),
         }
     }
 
@@ -352,32 +352,32 @@ impl Reader<'_> {
         self.at - begin
     }
 
-    fn number(&mut self) -> Result<Json, Wrong> {
+    fn number(&mut self) -> Result<Json, JsonParseError> {
         let begin = self.at;
-        self.takes(b'-');
-        // Nothing follows a zero but a fraction.
-        if !self.takes(b'0') && self.digits() == 0 {
-            return self.wrong("Invalid value.");
+        self.consume(b'-');
+        // A leading zero cannot be followed by more digits.
+        if !self.consume(b'0') && self.digits() == 0 {
+            return self.error("Invalid value.");
         }
-        let (mut whole, mut power) = (true, false);
-        if self.takes(b'.') {
-            whole = false;
+        let (mut is_integer, mut has_exponent) = (true, false);
+        if self.consume(b'.') {
+            is_integer = false;
             if self.digits() == 0 {
-                return self.wrong("Miss fraction part in number.");
+                return self.error("Miss fraction part in number.");
             }
         }
         if matches!(self.peek(), Some(b'e' | b'E')) {
-            (whole, power) = (false, true);
+            (is_integer, has_exponent) = (false, true);
             self.at += 1;
-            if !self.takes(b'-') {
-                self.takes(b'+');
+            if !self.consume(b'-') {
+                self.consume(b'+');
             }
             if self.digits() == 0 {
-                return self.wrong("Miss exponent in number.");
+                return self.error("Miss exponent in number.");
             }
         }
         let digits = &self.text[begin..self.at];
-        if whole {
+        if is_integer {
             if let Ok(value) = digits.parse::<i64>() {
                 return Ok(value.into());
             }
@@ -386,14 +386,15 @@ impl Reader<'_> {
             }
         }
         let value = Json::from(digits.parse().unwrap_or(0.0_f64));
-        if matches!(value, Json::Number(Number::Double(double)) if double.is_infinite()) {
+        if matches!(value, Json::Numeric(JsonNumber::Double(double)) if double.is_infinite()) {
             self.at = begin;
-            return self.wrong("Number too big to be stored in double.");
+            return self.error("Number too big to be stored in double.");
         }
-        // Most doubles are told by their ends.
-        let may_be_decimal = self.own && !power && (digits.ends_with('0') || digits.len() > 15);
+        // Most doubles can be ruled out as decimals cheaply, by their last digit and length.
+        let may_be_decimal =
+            self.allow_decimals && !has_exponent && (digits.ends_with('0') || digits.len() > 15);
         if may_be_decimal && value.to_string() != digits {
-            return Ok(Json::Number(Number::Decimal(digits.to_owned())));
+            return Ok(Json::Numeric(JsonNumber::Decimal(digits.to_owned())));
         }
         Ok(value)
     }
@@ -404,7 +405,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_are_written_as_mysql_does() {
+    fn json_is_printed_as_in_mysql() {
         for (text, shown) in [
             (r#" { "bb" : 1 , "a" : [ true , null ] , "bb" : 2 } "#, r#"{"a": [true, null], "bb": 2}"#),
             (
@@ -420,16 +421,16 @@ mod tests {
     }
 
     #[test]
-    fn decimals_keep_their_digits_in_our_own_texts() {
+    fn internal_json_preserves_decimal_digits() {
         let text = "[1.50, 0.00, 0.333333333, 123456789012345678901234567890.12, 2.0, 1.5]";
-        assert_eq!(Json::parse_own(text).map(|read| read.to_string()).as_deref(), Ok(text));
-        assert_eq!(Json::parse(&format!("{OWN}{text}")), Json::parse_own(text));
-        assert_ne!(Json::parse(text), Json::parse_own(text));
+        assert_eq!(Json::parse_internal(text).map(|read| read.to_string()).as_deref(), Ok(text));
+        assert_eq!(Json::parse(&format!("{INTERNAL_JSON_PREFIX}{text}")), Json::parse_internal(text));
+        assert_ne!(Json::parse(text), Json::parse_internal(text));
     }
 
     #[test]
-    fn what_is_no_document_is_told_with_its_place() {
-        for (text, why, at) in [
+    fn invalid_json_reports_the_error_offset() {
+        for (text, reason, at) in [
             ("  ", "The document is empty.", 2),
             ("{", "Missing a name for object member.", 1),
             ("{\"a\"", "Missing a colon after a name of object member.", 4),
@@ -447,9 +448,9 @@ mod tests {
             ("1e", "Miss exponent in number.", 2),
             ("1e999", "Number too big to be stored in double.", 0),
         ] {
-            assert_eq!(Json::parse(text), Err(Wrong { why, at }), "{text}");
+            assert_eq!(Json::parse(text), Err(JsonParseError { reason, offset: at }), "{text}");
         }
         assert!(Json::parse(&("[".repeat(100) + &"]".repeat(100))).is_ok());
-        assert_eq!(Json::parse(&"[".repeat(101)).map_err(|wrong| wrong.why), Err(TOO_DEEP));
+        assert_eq!(Json::parse(&"[".repeat(101)).map_err(|wrong| wrong.reason), Err(TOO_DEEP));
     }
 }

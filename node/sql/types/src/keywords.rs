@@ -1,10 +1,11 @@
-//! MySQL's words: those that are no reserved ones, and all of them.
+//! MySQL's reserved and non-reserved keywords.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
-/// Those that no function of the grammar has: with a parenthesis behind them they are an error, whatever functions there are.
-const NO_FUNCTIONS: &str = "\
+/// Non-reserved keywords that cannot name a function. Following one with a parenthesis is a syntax error,
+/// even if such a function exists.
+const NON_FUNCTION_KEYWORDS: &str = "\
     ACCOUNT ACTION ACTIVE ADMIN AFTER AGAINST AGGREGATE ALGORITHM ALWAYS ANY ARRAY \
     ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS AT ATTRIBUTE AUTHENTICATION AUTOEXTEND_SIZE AUTO_INCREMENT \
     AVG_ROW_LENGTH BACKUP BEGIN BINLOG BIT BLOCK BOOL BOOLEAN BTREE BUCKETS BULK BYTE CACHE CASCADED \
@@ -51,35 +52,38 @@ const NO_FUNCTIONS: &str = "\
     UNDO_BUFFER_SIZE UNICODE UNINSTALL UNKNOWN UNREGISTER UNTIL UPGRADE URL USER_RESOURCES USE_FRM VALIDATION \
     VALUE VARIABLES VCPU VIEW VISIBLE WAIT WARNINGS WITHOUT WORK WRAPPER X509 XA XID XML ZONE";
 
-/// The others, which name functions or types, or are left out without a word.
-const OTHERS: &str = "\
+/// The remaining non-reserved keywords: function names, type names and silently ignored options.
+const OTHER_NON_RESERVED_KEYWORDS: &str = "\
     ASCII AVG CHARSET COALESCE COLLATION DATE DAY FORMAT GEOMCOLLECTION GEOMETRYCOLLECTION GET_FORMAT HOUR \
     JSON_VALUE LINESTRING MICROSECOND MINUTE MONTH MULTILINESTRING MULTIPOINT MULTIPOLYGON POINT POLYGON QUARTER \
     REVERSE ROW_COUNT SECOND SQL_BUFFER_RESULT SQL_NO_CACHE SQL_TSI_DAY SQL_TSI_HOUR SQL_TSI_MINUTE \
     SQL_TSI_MONTH SQL_TSI_QUARTER SQL_TSI_SECOND SQL_TSI_WEEK SQL_TSI_YEAR TIME TIMESTAMP TIMESTAMPADD \
     TIMESTAMPDIFF TRUNCATE USER WEEK WEIGHT_STRING YEAR";
 
-/// Every word, and whether it is reserved.
+/// Returns every keyword with whether it is reserved.
 pub fn keywords() -> Vec<(&'static str, bool)> {
-    let free = NO_FUNCTIONS.split(' ').chain(OTHERS.split(' ')).map(|word| (word, false));
-    let mut all: Vec<(&str, bool)> = RESERVED.iter().map(|word| (*word, true)).chain(free).collect();
+    let non_reserved = NON_FUNCTION_KEYWORDS
+        .split(' ')
+        .chain(OTHER_NON_RESERVED_KEYWORDS.split(' '))
+        .map(|word| (word, false));
+    let mut all: Vec<(&str, bool)> = RESERVED.iter().map(|word| (*word, true)).chain(non_reserved).collect();
     all.sort_unstable();
     all
 }
 
-/// Whether it is one of them, reserved or not.
+/// Returns whether a name is a keyword, reserved or not.
 pub fn is_keyword(name: &str) -> bool {
     static WORDS: LazyLock<HashSet<&str>> =
         LazyLock::new(|| keywords().into_iter().map(|(word, _)| word).collect());
     WORDS.contains(name.to_ascii_uppercase().as_str())
 }
 
-pub fn is_no_function(upper: &str) -> bool {
-    static WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| NO_FUNCTIONS.split(' ').collect());
+pub fn is_non_function_keyword(upper: &str) -> bool {
+    static WORDS: LazyLock<HashSet<&str>> = LazyLock::new(|| NON_FUNCTION_KEYWORDS.split(' ').collect());
     WORDS.contains(upper)
 }
 
-/// MySQL's reserved words that can stand where a name or alias may stand; sorted.
+/// MySQL's reserved words that can appear in the position of an identifier or alias, sorted.
 pub const RESERVED: &[&str] = &[
     "ACCESSIBLE",
     "ADD",
@@ -345,7 +349,7 @@ pub const RESERVED: &[&str] = &[
     "ZEROFILL",
 ];
 
-/// With a parenthesis right behind them these are functions, wherever they stand.
+/// Words that are always parsed as functions when a parenthesis follows immediately.
 pub const FUNCTION_TOKENS: &[&str] = &[
     "BIT_AND",
     "BIT_OR",
@@ -379,7 +383,7 @@ pub const FUNCTION_TOKENS: &[&str] = &[
     "VAR_SAMP",
 ];
 
-/// True if the word cannot be a name without quotes.
+/// Returns whether the word must be quoted to be used as an identifier.
 pub fn is_reserved(word: &str) -> bool {
     let upper = word.to_ascii_uppercase();
     RESERVED.binary_search(&upper.as_str()).is_ok()

@@ -1,7 +1,7 @@
-//! What MySQL's values are: types, collations, dates, numbers and documents, the words of its language, and its errors.
+//! MySQL's basic building blocks: values, column types, collations, dates, JSON, keywords and errors.
 #![allow(
     missing_docs,
-    reason = "only the crates of the SQL layer use it: comments stand where names do not tell"
+    reason = "internal to the SQL layer; items are documented where their names are not enough"
 )]
 
 pub mod charset;
@@ -11,11 +11,11 @@ pub mod error;
 pub mod interval;
 pub mod json;
 pub mod keywords;
-pub mod letters;
 pub mod like;
 pub mod literals;
 pub mod locales;
 pub mod numeric_order;
+pub mod tailoring;
 pub mod temporal;
+pub mod time_zone;
 pub mod types;
-pub mod zone;

@@ -1,10 +1,10 @@
-//! LIKE.
+//! LIKE pattern matching.
 
-use crate::collation::{Comparison, push_weights};
+use crate::collation::{ComparisonRule, push_weights};
 
-/// `by`: unless the characters themselves have to be the same.
-fn same_char(a: char, b: char, by: Option<Comparison>, scratch: &mut [Vec<u8>; 2]) -> bool {
-    let Some(comparison) = by.filter(|_| a != b) else { return a == b };
+/// Compares two characters under `rule`, or exactly if there is none.
+fn chars_equal(a: char, b: char, rule: Option<ComparisonRule>, scratch: &mut [Vec<u8>; 2]) -> bool {
+    let Some(comparison) = rule.filter(|_| a != b) else { return a == b };
     if a.is_ascii() && b.is_ascii() {
         return a.eq_ignore_ascii_case(&b);
     }
@@ -15,21 +15,22 @@ fn same_char(a: char, b: char, by: Option<Comparison>, scratch: &mut [Vec<u8>; 2
     scratch[0] == scratch[1]
 }
 
-/// LIKE on characters, without recursion.
-pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, by: Option<Comparison>) -> bool {
-    like_matches_until(text, pattern, escape, by, || false)
+/// Matches a LIKE pattern character by character, without recursion.
+pub fn like_matches(text: &str, pattern: &str, escape: Option<char>, rule: Option<ComparisonRule>) -> bool {
+    like_matches_cancellable(text, pattern, escape, rule, || false)
 }
 
-/// The same for long texts, where the time grows with the product of the two lengths: gives up with false once `stop` says so.
-pub fn like_matches_until(
+/// Like [`like_matches`], but returns false as soon as `stop` returns true. Matching time can be the product
+/// of the two lengths.
+pub fn like_matches_cancellable(
     text: &str,
     pattern: &str,
     escape: Option<char>,
-    by: Option<Comparison>,
+    rule: Option<ComparisonRule>,
     stop: impl Fn() -> bool,
 ) -> bool {
     let text: Vec<char> = text.chars().collect();
-    // `None`: `%`; a character with `true`: `_`.
+    // `None` represents `%`, and a character paired with `true` represents `_`.
     let mut parts: Vec<Option<(char, bool)>> = Vec::new();
     let mut chars = pattern.chars();
     while let Some(c) = chars.next() {
@@ -48,7 +49,7 @@ pub fn like_matches_until(
                 part += 1;
                 retry = Some((at, part));
             }
-            Some(Some((c, any))) if *any || same_char(text[at], *c, by, &mut scratch) => {
+            Some(Some((c, any))) if *any || chars_equal(text[at], *c, rule, &mut scratch) => {
                 at += 1;
                 part += 1;
             }
@@ -67,8 +68,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn like_knows_wildcards_escapes_and_case() {
-        const CI: Option<Comparison> = Some(Comparison::Insensitive);
+    fn like_supports_wildcards_escapes_and_case_folding() {
+        const CI: Option<ComparisonRule> = Some(ComparisonRule::Insensitive);
         assert!(like_matches("Hello World", "hello%", Some('\\'), CI));
         assert!(!like_matches("Hello", "hello", Some('\\'), None));
         assert!(like_matches("100%", "100\\%", Some('\\'), CI));

@@ -1,17 +1,17 @@
-//! Names, texts and bytes as SQL writes them.
+//! Formats identifiers, strings and bytes as SQL text.
 
 use std::fmt::Write as _;
 
-pub fn quoted(name: &str) -> String {
+pub fn quote_identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// A literal on one line: tools read definitions line by line.
-pub fn text(value: &str) -> String {
+/// Formats a string literal on one line, because tools read definitions line by line.
+pub fn quote_string(value: &str) -> String {
     let mut sql = String::with_capacity(value.len() + 2);
     sql.push('\'');
-    for letter in value.chars() {
-        match letter {
+    for ch in value.chars() {
+        match ch {
             '\\' => sql.push_str("\\\\"),
             '\'' => sql.push_str("''"),
             '\0' => sql.push_str("\\0"),
@@ -24,7 +24,7 @@ pub fn text(value: &str) -> String {
     sql
 }
 
-pub fn hex_text(bytes: &[u8]) -> String {
+pub fn upper_hex(bytes: &[u8]) -> String {
     let mut all = String::with_capacity(bytes.len() * 2);
     for byte in bytes {
         let _ = write!(all, "{byte:02X}");
@@ -33,5 +33,5 @@ pub fn hex_text(bytes: &[u8]) -> String {
 }
 
 pub fn lower_hex(bytes: &[u8]) -> String {
-    hex_text(bytes).to_ascii_lowercase()
+    upper_hex(bytes).to_ascii_lowercase()
 }

@@ -1,19 +1,19 @@
-//! The order of numbers and times that are kept as texts, and keys that compare as they do.
+//! Comparison and order-preserving keys for decimals and times, which are stored as strings.
 
 use std::cmp::Ordering;
 
-/// A decimal number taken apart: its value is `0.d1d2d3… × 10^exponent`, without leading or trailing zeros. Zero
-/// has no digits and the exponent 0.
+/// A parsed decimal with the value `0.d1d2d3… × 10^exponent`, without leading or trailing zeros. Zero has no
+/// digits and exponent 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DecimalParts {
     pub negative: bool,
     pub exponent: i32,
-    /// 0–9.
+    /// Digit values from 0 to 9.
     pub digits: Vec<u8>,
 }
 
-/// The number that a text begins with (blanks before it are skipped; none: zero), and whether anything but
-/// blanks follows.
+/// Parses the numeric prefix of a string, skipping leading whitespace and defaulting to zero. The flag is
+/// true if the string is not entirely a number.
 pub fn decimal_parts(text: &[u8]) -> (DecimalParts, bool) {
     let mut rest = text.trim_ascii();
     let negative = rest.first() == Some(&b'-');
@@ -65,7 +65,7 @@ pub fn decimal_parts(text: &[u8]) -> (DecimalParts, bool) {
     (DecimalParts { negative, exponent, digits }, !any || at < rest.len())
 }
 
-/// Appends bytes that sort as the decimal numbers do.
+/// Appends a key that sorts bytewise in numeric order.
 pub fn push_decimal_key(text: &[u8], out: &mut Vec<u8>) {
     let (parts, _) = decimal_parts(text);
     if parts.digits.is_empty() {
@@ -74,7 +74,7 @@ pub fn push_decimal_key(text: &[u8], out: &mut Vec<u8>) {
     }
     let start = out.len();
     out.push(2);
-    // Exponents of SQL's decimals fit 16 bits many times over.
+    // SQL decimal exponents fit easily in 16 bits.
     let exponent = (parts.exponent.clamp(-30_000, 30_000) + 32_768) as u16;
     out.extend_from_slice(&exponent.to_be_bytes());
     out.extend(parts.digits.iter().map(|d| d + 1));
@@ -87,7 +87,7 @@ pub fn push_decimal_key(text: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Compares two decimal texts as numbers.
+/// Compares two decimal strings numerically.
 pub fn compare_decimal(a: &[u8], b: &[u8]) -> Ordering {
     if a == b {
         return Ordering::Equal;
@@ -98,7 +98,7 @@ pub fn compare_decimal(a: &[u8], b: &[u8]) -> Ordering {
     x.cmp(&y)
 }
 
-/// `[-]HHH:MM:SS[.ffffff]` in microseconds; what is not a time is 0.
+/// Parses `[-]HHH:MM:SS[.ffffff]` to microseconds. Invalid input yields 0.
 pub fn time_micros(text: &[u8]) -> i64 {
     let negative = text.first() == Some(&b'-');
     let text = if negative { &text[1..] } else { text };
@@ -121,12 +121,12 @@ pub fn time_micros(text: &[u8]) -> i64 {
     if negative { -micros } else { micros }
 }
 
-/// The number that a string begins with, as MySQL reads it; 0 for none.
+/// Parses the numeric prefix of a string as MySQL does, or returns 0 if there is none.
 pub fn leading_double(text: &str) -> f64 {
     leading_number(text).0
 }
 
-/// The same, whether the string is that number and nothing else, and what follows the number.
+/// Returns a string's numeric prefix, whether that is the entire string, and the remaining text.
 pub fn leading_number(text: &str) -> (f64, bool, &str) {
     let text = text.trim_ascii_start();
     let bytes = text.as_bytes();
@@ -146,11 +146,11 @@ pub fn leading_number(text: &str) -> (f64, bool, &str) {
             end = digits(power);
         }
     }
-    // What has no digits before its power is no number to Rust either.
+    // Rust's parser also rejects an exponent without preceding digits.
     let number = text[..end].parse();
-    let whole = number.is_ok() && text[end..].trim_ascii_end().is_empty();
+    let is_complete = number.is_ok() && text[end..].trim_ascii_end().is_empty();
     let rest = if number.is_ok() { &text[end..] } else { text };
-    (number.unwrap_or(0.0), whole, rest)
+    (number.unwrap_or(0.0), is_complete, rest)
 }
 
 #[cfg(test)]
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_number_a_string_begins_with_is_read_as_mysql_does() {
+    fn numeric_prefix_is_parsed_as_in_mysql() {
         for (text, number) in [
             ("12abc", 12.0),
             ("  -1.5e2x", -150.0),

@@ -1,9 +1,9 @@
-//! Dates and times as MySQL reads them, in canonical text.
+//! Parses dates and times as MySQL does, and formats them canonically.
 
 use crate::error::SqlError;
-use crate::zone::Zone;
+use crate::time_zone::SqlTimeZone;
 
-/// A date (of year, month and day zero: none) and a time of day, taken apart.
+/// A date and time of day, as separate fields. The zero date has year, month and day all 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DateTime {
     pub year: u32,
@@ -15,7 +15,6 @@ pub struct DateTime {
     pub micros: u32,
 }
 
-/// Days in a month.
 pub fn days_in_month(year: u32, month: u32) -> u32 {
     match month {
         2 if year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400)) => 29,
@@ -25,7 +24,7 @@ pub fn days_in_month(year: u32, month: u32) -> u32 {
     }
 }
 
-/// Days since 1970-01-01 of a date of the Gregorian calendar.
+/// Converts a Gregorian date to days since 1970-01-01.
 pub fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     let y = if month <= 2 { year - 1 } else { year };
     let era = y.div_euclid(400);
@@ -36,7 +35,7 @@ pub fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     era * 146_097 + day_of_era - 719_468
 }
 
-/// The date of a number of days since 1970-01-01.
+/// Converts days since 1970-01-01 to a year, month and day.
 pub fn civil_from_days(days: i64) -> (i64, u32, u32) {
     let z = days + 719_468;
     let era = z.div_euclid(146_097);
@@ -50,14 +49,13 @@ pub fn civil_from_days(days: i64) -> (i64, u32, u32) {
 }
 
 impl DateTime {
-    /// So many seconds later.
-    pub fn shifted(self, seconds: i32) -> Self {
+    pub fn add_seconds(self, seconds: i32) -> Self {
         match seconds {
             0 => self,
             seconds => Self::from_micros(self.to_micros() + i64::from(seconds) * 1_000_000),
         }
     }
-    /// Of microseconds since 1970 (UTC).
+    /// Converts Unix microseconds to a UTC datetime.
     pub fn from_micros(micros: i64) -> Self {
         let seconds = micros.div_euclid(1_000_000);
         let (year, month, day) = civil_from_days(seconds.div_euclid(86_400));
@@ -72,16 +70,16 @@ impl DateTime {
             micros: micros.rem_euclid(1_000_000) as u32,
         }
     }
-    /// Microseconds since 1970, the time being UTC.
+    /// Converts to Unix microseconds, interpreting the datetime as UTC.
     pub fn to_micros(self) -> i64 {
         let days = days_from_civil(i64::from(self.year), self.month.max(1), self.day.max(1));
         days * 86_400_000_000 + self.time_micros()
     }
-    /// Microseconds since midnight.
+    /// Returns the microseconds since midnight.
     pub fn time_micros(self) -> i64 {
         i64::from(self.hour * 3600 + self.minute * 60 + self.second) * 1_000_000 + i64::from(self.micros)
     }
-    /// True if it is a day of the calendar, not a zero date.
+    /// Returns whether this is a real calendar date and time. Zero dates are not.
     pub fn is_valid(self) -> bool {
         (1..=12).contains(&self.month)
             && (1..=days_in_month(self.year, self.month)).contains(&self.day)
@@ -91,18 +89,18 @@ impl DateTime {
     pub fn has_valid_time(self) -> bool {
         self.hour < 24 && self.minute < 60 && self.second < 60
     }
-    /// `YYYY-MM-DD`.
-    pub fn date_text(self) -> String {
+    /// Formats the date as `YYYY-MM-DD`.
+    pub fn format_date(self) -> String {
         format!("{:04}-{:02}-{:02}", self.year, self.month, self.day)
     }
-    /// `YYYY-MM-DD HH:MM:SS[.f]`, the fraction rounded.
-    pub fn text(self, fsp: u8) -> String {
+    /// Formats as `YYYY-MM-DD HH:MM:SS[.f]`, rounded to `fsp` fractional digits.
+    pub fn format(self, fsp: u8) -> String {
         let rounded = self.round(fsp);
         let Self { hour, minute, second, micros, .. } = rounded;
-        let fraction = fraction_text(micros, fsp);
-        format!("{} {hour:02}:{minute:02}:{second:02}{fraction}", rounded.date_text())
+        let fraction = format_fraction(micros, fsp);
+        format!("{} {hour:02}:{minute:02}:{second:02}{fraction}", rounded.format_date())
     }
-    /// Rounded to so many digits of a second.
+    /// Rounds to `fsp` fractional digits.
     pub fn round(self, fsp: u8) -> Self {
         let unit = 10_i64.pow(6 - u32::from(fsp.min(6)));
         if unit == 1 || i64::from(self.micros) % unit == 0 || !self.is_valid() {
@@ -112,79 +110,79 @@ impl DateTime {
     }
 }
 
-/// Nothing, or a point and so many digits.
-fn fraction_text(micros: u32, fsp: u8) -> String {
+/// Formats a decimal point and `fsp` digits, or nothing if `fsp` is 0.
+fn format_fraction(micros: u32, fsp: u8) -> String {
     let mut text = if fsp == 0 { String::new() } else { format!(".{micros:06}") };
     text.truncate(1 + usize::from(fsp));
     text
 }
 
-pub fn two_digit_year(year: u32) -> u32 {
+pub fn expand_two_digit_year(year: u32) -> u32 {
     if year < 70 { year + 2000 } else { year + 1900 }
 }
 
-/// Digits after a point as microseconds, rounded.
+/// Converts fractional digits to microseconds, with rounding.
 fn fraction_micros(digits: &[u8]) -> i64 {
     let six = digits.iter().copied().chain(std::iter::repeat(b'0')).take(6);
     let micros = six.fold(0, |all, digit| all * 10 + i64::from(digit - b'0'));
     micros + i64::from(digits.get(6).is_some_and(|next| *next >= b'5'))
 }
 
-/// What a text begins with, and whether more follows, which MySQL leaves out with a warning.
+/// A value parsed from the start of a string, and whether text followed it. MySQL ignores such text with a
+/// warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Begin<T> {
+pub struct ParsedPrefix<T> {
     pub value: T,
-    pub cut: bool,
+    pub has_trailing: bool,
 }
 
-impl<T> Begin<T> {
-    fn of(value: T, rest: &[u8]) -> Self {
-        Self { value, cut: !rest.trim_ascii().is_empty() }
+impl<T> ParsedPrefix<T> {
+    fn new(value: T, rest: &[u8]) -> Self {
+        Self { value, has_trailing: !rest.trim_ascii().is_empty() }
     }
-    /// The value, if the text is nothing else.
-    pub fn whole(self) -> Option<T> {
-        (!self.cut).then_some(self.value)
+    /// Returns the value only if no text followed it.
+    pub fn if_complete(self) -> Option<T> {
+        (!self.has_trailing).then_some(self.value)
     }
 }
 
-fn run_of_digits(text: &[u8]) -> usize {
+fn leading_digit_count(text: &[u8]) -> usize {
     text.iter().take_while(|c| c.is_ascii_digit()).count()
 }
 
-/// Which dates that are none of the calendar there may be: what `NO_ZERO_DATE` and `NO_ZERO_IN_DATE` forbid.
+/// Which zero dates are allowed, as controlled by `NO_ZERO_DATE` and `NO_ZERO_IN_DATE`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ZeroDates {
-    /// `0000-00-00`.
-    pub whole: bool,
-    /// Those without a month or a day.
-    pub parts: bool,
+pub struct AllowedZeroDates {
+    /// Allows `0000-00-00`.
+    pub zero_date: bool,
+    /// Allows dates with a zero month or day.
+    pub zero_in_date: bool,
 }
 
-impl ZeroDates {
-    pub const ALL: Self = Self { whole: true, parts: true };
+impl AllowedZeroDates {
+    pub const ALL: Self = Self { zero_date: true, zero_in_date: true };
 
-    /// What an `sql_mode` allows.
-    pub fn of(sql_mode: &str) -> Self {
+    pub fn from_sql_mode(sql_mode: &str) -> Self {
         let has = |name: &str| sql_mode.split(',').any(|one| one == name);
-        Self { whole: !has("NO_ZERO_DATE"), parts: !has("NO_ZERO_IN_DATE") }
+        Self { zero_date: !has("NO_ZERO_DATE"), zero_in_date: !has("NO_ZERO_IN_DATE") }
     }
 }
 
-/// Reads a date with or without a time: any punctuation between the parts, or digits only. None for anything
-/// else, zero dates included.
+/// Parses a date with an optional time, either digits only or with any punctuation between the fields.
+/// Returns `None` for other input, including zero dates.
 pub fn parse_datetime(text: &str) -> Option<DateTime> {
-    begin_of_datetime(text)?.whole()
+    parse_datetime_prefix(text)?.if_complete()
 }
 
-/// The same for what may go on with something else.
-pub fn begin_of_datetime(text: &str) -> Option<Begin<DateTime>> {
-    begin_of_parts(text).filter(|parsed| parsed.value.is_valid())
+/// Like [`parse_datetime`], but allows trailing text.
+pub fn parse_datetime_prefix(text: &str) -> Option<ParsedPrefix<DateTime>> {
+    parse_datetime_fields(text).filter(|parsed| parsed.value.is_valid())
 }
 
-/// A number as the digits of a date, all of them: `101` is the first of January 2000.
-pub fn date_digits(number: i64) -> String {
+/// Pads a numeric date with leading zeros to its full width: `101` means 2000-01-01.
+pub fn pad_date_number(number: i64) -> String {
     let width = match number {
-        // There is no month 0.
+        // These numbers would have month 0, so they are left unpadded.
         ..=100 => 0,
         101..=999_999 => 6,
         1_000_000..=99_999_999 => 8,
@@ -194,44 +192,44 @@ pub fn date_digits(number: i64) -> String {
     format!("{number:0width$}")
 }
 
-/// Reads a date without a month, without a day or without anything, as far as there may be such.
-pub fn parse_zero_date(text: &str, allowed: ZeroDates) -> Option<DateTime> {
+/// Parses the zero date, or a date with a zero month or day, if `allowed` permits it.
+pub fn parse_zero_date(text: &str, allowed: AllowedZeroDates) -> Option<DateTime> {
     if text.trim() == "0" {
-        return allowed.whole.then(DateTime::default);
+        return allowed.zero_date.then(DateTime::default);
     }
-    let parsed = begin_of_parts(text)?.whole()?;
+    let parsed = parse_datetime_fields(text)?.if_complete()?;
     let DateTime { year, month, day, .. } = parsed;
-    let may_be = match (year, month, day) {
-        (0, 0, 0) => allowed.whole,
-        (_, 0, _) | (_, _, 0) => allowed.parts && month <= 12 && day <= 31,
+    let is_allowed = match (year, month, day) {
+        (0, 0, 0) => allowed.zero_date,
+        (_, 0, _) | (_, _, 0) => allowed.zero_in_date && month <= 12 && day <= 31,
         _ => false,
     };
-    (may_be && parsed.has_valid_time()).then_some(parsed)
+    (is_allowed && parsed.has_valid_time()).then_some(parsed)
 }
 
-/// Whether a text has the parts of a date, which may be none of the calendar.
-pub fn has_parts(text: &str) -> bool {
-    let parts = begin_of_parts(text).map(|begin| begin.value);
+/// Returns whether a string has plausible date fields, even if that date does not exist.
+pub fn has_date_fields(text: &str) -> bool {
+    let parts = parse_datetime_fields(text).map(|begin| begin.value);
     parts.is_some_and(|at| at.month <= 12 && at.day <= 31 && at.has_valid_time())
 }
 
-/// Up to six numbers and a fraction, the first three of which must be there: with punctuation between them, or
+/// Parses three to six numeric fields and a fraction, either separated by punctuation or packed as
 /// `[YY]YYMMDD[HHMMSS]`.
-fn begin_of_parts(text: &str) -> Option<Begin<DateTime>> {
+fn parse_datetime_fields(text: &str) -> Option<ParsedPrefix<DateTime>> {
     let text = text.trim_start().as_bytes();
     let run = text.iter().take_while(|c| c.is_ascii_digit() || **c == b'T').count();
     let packed = matches!(text.get(run), None | Some(b'.'));
     let long_year = matches!(run, 4 | 8 | 14..);
     let (mut parts, mut count, mut year_digits) = ([0_u32; 6], 0, 0);
-    // `end` is behind the last character that says something.
+    // `end` is the offset after the last consumed character.
     let (mut at, mut end) = (0, 0);
     while count < 6 {
-        let most = match packed {
+        let max_digits = match packed {
             true if count == 0 && long_year => 4,
             true => 2,
             false => usize::MAX,
         };
-        let digits = run_of_digits(&text[at..]).min(most);
+        let digits = leading_digit_count(&text[at..]).min(max_digits);
         if digits == 0 {
             break;
         }
@@ -250,7 +248,7 @@ fn begin_of_parts(text: &str) -> Option<Begin<DateTime>> {
             continue;
         }
         while let Some(c) = text.get(at).filter(|c| c.is_ascii_punctuation() || c.is_ascii_whitespace()) {
-            // Blanks are between the day and the hour only.
+            // Whitespace is allowed only between the day and the hour.
             if c.is_ascii_whitespace() && count != 3 {
                 return None;
             }
@@ -260,46 +258,51 @@ fn begin_of_parts(text: &str) -> Option<Begin<DateTime>> {
     }
     let mut micros = 0;
     if count == 6 && text.get(at) == Some(&b'.') {
-        let digits = run_of_digits(&text[at + 1..]);
+        let digits = leading_digit_count(&text[at + 1..]);
         micros = fraction_micros(&text[at + 1..at + 1 + digits]);
         end = at + 1 + digits;
     }
-    (count >= 3).then(|| Begin::of(datetime(parts, year_digits, micros), &text[end..]))
+    (count >= 3).then(|| ParsedPrefix::new(build_datetime(parts, year_digits, micros), &text[end..]))
 }
 
-fn datetime([year, month, day, hour, minute, second]: [u32; 6], year_digits: usize, micros: i64) -> DateTime {
+fn build_datetime(
+    [year, month, day, hour, minute, second]: [u32; 6],
+    year_digits: usize,
+    micros: i64,
+) -> DateTime {
     let zero = [year, month, day, hour, minute, second] == [0; 6] && micros == 0;
-    let year = if year_digits == 2 && !zero { two_digit_year(year) } else { year };
+    let year = if year_digits == 2 && !zero { expand_two_digit_year(year) } else { year };
     let at = DateTime { year, month, day, hour, minute, second, micros: 0 };
     match u32::try_from(micros) {
         Ok(micros @ ..1_000_000) => DateTime { micros, ..at },
-        // A fraction that was rounded up to a second.
+        // The fraction was rounded up to a full second.
         _ if at.is_valid() => DateTime::from_micros(at.to_micros() + micros),
         _ => at,
     }
 }
 
-/// What MySQL says of characters between the parts of a date that it takes, but not for ever.
-pub fn odd_delimiter(text: &str, row: usize) -> Option<SqlError> {
+/// Returns MySQL's deprecation warning for a nonstandard or superfluous delimiter in a datetime string.
+pub fn deprecated_delimiter_warning(text: &str, row: usize) -> Option<SqlError> {
     let bytes = text.as_bytes();
-    let usual = |(at, c): (usize, u8)| bytes.get(at).is_none_or(|own| *own == c);
-    let all = [(4, b'-'), (7, b'-'), (10, b' '), (13, b':'), (16, b':')].into_iter().all(usual);
+    let is_standard = |(at, c): (usize, u8)| bytes.get(at).is_none_or(|own| *own == c);
+    let all = [(4, b'-'), (7, b'-'), (10, b' '), (13, b':'), (16, b':')].into_iter().all(is_standard);
     if all && bytes.last().is_some_and(u8::is_ascii_digit) {
         return None;
     }
-    // Digits without punctuation may have a fraction.
-    let run = run_of_digits(bytes);
+    // A packed datetime may have a fraction, and has no other delimiters.
+    let run = leading_digit_count(bytes);
     if run > 4 && bytes.get(run) == Some(&b'.') {
         return None;
     }
     let warned = |at: usize, instead: Option<char>| {
         let found = char::from(bytes[at]);
-        let what = format!("Delimiter '{found}' in position {at} in datetime value '{text}' at row {row} is");
+        let prefix =
+            format!("Delimiter '{found}' in position {at} in datetime value '{text}' at row {row} is");
         Some(match instead {
             Some(instead) => {
-                SqlError::new(4095, format!("{what} deprecated. Prefer the standard '{instead}'."))
+                SqlError::new(4095, format!("{prefix} deprecated. Prefer the standard '{instead}'."))
             }
-            None => SqlError::new(4096, format!("{what} superfluous and is deprecated. Please remove.")),
+            None => SqlError::new(4096, format!("{prefix} superfluous and is deprecated. Please remove.")),
         })
     };
     let is_blank = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_whitespace);
@@ -307,60 +310,61 @@ pub fn odd_delimiter(text: &str, row: usize) -> Option<SqlError> {
         return warned(0, None);
     }
     let mut at = 0;
-    for wanted in ['-', '-', ' ', ':', ':'] {
-        at += run_of_digits(&bytes[at..]);
+    for expected in ['-', '-', ' ', ':', ':'] {
+        at += leading_digit_count(&bytes[at..]);
         let run =
             bytes[at..].iter().take_while(|c| c.is_ascii_punctuation() || c.is_ascii_whitespace()).count();
         match bytes.get(at).copied().map(char::from) {
-            Some('T') if wanted == ' ' => at += 1,
+            Some('T') if expected == ' ' => at += 1,
             _ if run == 0 => return None,
             Some(' ') if at + 1 == bytes.len() => return warned(at, None),
-            Some(found) if found != wanted => return warned(at, Some(wanted)),
+            Some(found) if found != expected => return warned(at, Some(expected)),
             _ if run > 1 => return warned(at + 1, None),
             _ => at += 1,
         }
     }
-    at += run_of_digits(&bytes[at..]);
+    at += leading_digit_count(&bytes[at..]);
     if bytes.get(at) == Some(&b'.') {
-        at += 1 + run_of_digits(&bytes[at + 1..]);
+        at += 1 + leading_digit_count(&bytes[at + 1..]);
     }
     if is_blank(at) { warned(at, None) } else { None }
 }
 
-/// True for `0000-00-00` with or without a time.
+/// Returns whether a string is `0000-00-00`, with or without a time.
 pub fn is_zero_date(text: &str) -> bool {
     text.starts_with("0000-00-00")
 }
 
-/// A time of day or span: reads `[-][D ]HH[:MM[:SS[.f]]]`, `HHMMSS[.f]` and the time of a date with a time;
-/// microseconds.
+/// Parses a time or duration to microseconds. Accepts `[-][D ]HH[:MM[:SS[.f]]]`, `HHMMSS[.f]`, or a datetime,
+/// whose time part is used.
 pub fn parse_time(text: &str) -> Option<i64> {
-    begin_of_time(text)?.whole()
+    parse_time_prefix(text)?.if_complete()
 }
 
-/// The same for what may go on with something else.
-pub fn begin_of_time(text: &str) -> Option<Begin<i64>> {
+/// Like [`parse_time`], but allows trailing text.
+pub fn parse_time_prefix(text: &str) -> Option<ParsedPrefix<i64>> {
     let text = text.trim_start();
     let rest = text.strip_prefix('-').unwrap_or(text);
     let negative = rest.len() < text.len();
-    // A date has something else than a colon behind its year, and a blank or T before the time.
+    // In a datetime, the year is not followed by a colon, and a space or T precedes the time.
     if rest.len() >= 12
-        && let Some(Begin { value, cut }) = begin_of_parts(rest).filter(|_| has_date(rest))
+        && let Some(ParsedPrefix { value, has_trailing }) =
+            parse_datetime_fields(rest).filter(|_| has_date_part(rest))
     {
         let zero_date = value.month == 0 || value.day == 0;
         return (value.is_valid() || (zero_date && value.has_valid_time()))
-            .then(|| Begin { value: value.time_micros(), cut });
+            .then(|| ParsedPrefix { value: value.time_micros(), has_trailing });
     }
     let bytes = rest.as_bytes();
     let number = |from: usize| -> Option<(i64, usize)> {
-        let end = from + run_of_digits(bytes.get(from..)?);
+        let end = from + leading_digit_count(bytes.get(from..)?);
         (end > from).then(|| (rest[from..end].parse().unwrap_or(i64::MAX), end))
     };
     let (first, mut at) = number(0)?;
     let blanks = bytes[at..].iter().take_while(|c| c.is_ascii_whitespace()).count();
     // Days, hours, minutes and seconds.
     let mut parts = [0, first / 10_000, first / 100 % 100, first % 100];
-    let mut place = 2;
+    let mut field = 2;
     if blanks > 0
         && let Some((hours, end)) = number(at + blanks)
     {
@@ -368,18 +372,18 @@ pub fn begin_of_time(text: &str) -> Option<Begin<i64>> {
     } else if bytes.get(at) == Some(&b':') && number(at + 1).is_some() {
         parts = [0, first, 0, 0];
     } else {
-        place = 4;
+        field = 4;
     }
-    while place < 4
+    while field < 4
         && bytes.get(at) == Some(&b':')
         && let Some((part, end)) = number(at + 1)
     {
-        parts[place] = part;
-        (at, place) = (end, place + 1);
+        parts[field] = part;
+        (at, field) = (end, field + 1);
     }
     let mut micros = 0;
     if bytes.get(at) == Some(&b'.') {
-        let digits = run_of_digits(&bytes[at + 1..]);
+        let digits = leading_digit_count(&bytes[at + 1..]);
         micros = fraction_micros(&bytes[at + 1..at + 1 + digits]);
         at += 1 + digits;
     }
@@ -387,38 +391,38 @@ pub fn begin_of_time(text: &str) -> Option<Begin<i64>> {
     if minutes > 59 || seconds > 59 {
         return None;
     }
-    // Far beyond the largest, whatever was written.
+    // Cap the hours far above the TIME range, to avoid overflow.
     let hours = days.saturating_mul(24).saturating_add(hours).min(1_000_000);
     let total = ((hours * 60 + minutes) * 60 + seconds) * 1_000_000 + micros;
-    Some(Begin::of(if negative { -total } else { total }, &bytes[at..]))
+    Some(ParsedPrefix::new(if negative { -total } else { total }, &bytes[at..]))
 }
 
-/// Whether a text that a date can be read from has one before its time: `2024-01-01 10:00`, `20240101100000`.
-fn has_date(text: &str) -> bool {
-    let digits = run_of_digits(text.as_bytes());
+/// Returns whether a string has a date before its time, as in `2024-01-01 10:00` or `20240101100000`.
+fn has_date_part(text: &str) -> bool {
+    let digits = leading_digit_count(text.as_bytes());
     match text.as_bytes().get(digits) {
         None | Some(b'.') => digits >= 12,
         _ => text.trim_end().contains(' ') && !text[digits..].starts_with(' '),
     }
 }
 
-/// The largest TIME.
+/// The largest TIME value, 838:59:59.
 pub const MAX_TIME_MICROS: i64 = ((838 * 60 + 59) * 60 + 59) * 1_000_000;
 
-/// `[-]HH:MM:SS[.f]` of microseconds, the fraction rounded.
-pub fn time_text(micros: i64, fsp: u8) -> String {
+/// Formats microseconds as `[-]HH:MM:SS[.f]`, rounded to `fsp` fractional digits.
+pub fn format_time(micros: i64, fsp: u8) -> String {
     let unit = 10_i64.pow(6 - u32::from(fsp.min(6)));
     let magnitude = (micros.abs() + unit / 2) / unit * unit;
     let seconds = magnitude / 1_000_000;
     let sign = if micros < 0 && magnitude > 0 { "-" } else { "" };
-    let fraction = fraction_text((magnitude % 1_000_000) as u32, fsp);
+    let fraction = format_fraction((magnitude % 1_000_000) as u32, fsp);
     format!("{sign}{:02}:{:02}:{:02}{fraction}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
-/// A TIMESTAMP as a session sees it in its time zone.
-pub fn in_zone(text: &str, fsp: u8, zone: Zone) -> String {
-    // A zero date is one everywhere.
-    parse_datetime(text).map_or_else(|| text.to_owned(), |at| zone.of_utc(at).text(fsp))
+/// Converts a stored UTC TIMESTAMP to a session's time zone.
+pub fn format_timestamp_in_zone(text: &str, fsp: u8, zone: SqlTimeZone) -> String {
+    // A zero date is the same in every time zone.
+    parse_datetime(text).map_or_else(|| text.to_owned(), |at| zone.utc_to_local(at).format(fsp))
 }
 
 #[cfg(test)]
@@ -426,7 +430,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_read_in_every_form_of_mysql() {
+    fn all_mysql_date_formats_are_parsed() {
         for (text, expected) in [
             ("2024-02-29", "2024-02-29 00:00:00"),
             ("24-1-5", "2024-01-05 00:00:00"),
@@ -437,7 +441,7 @@ mod tests {
             ("2024.01.05", "2024-01-05 00:00:00"),
             ("2024-12-31 23:59:59.6", "2025-01-01 00:00:00"),
         ] {
-            assert_eq!(parse_datetime(text).map(|d| d.text(0)).as_deref(), Some(expected), "{text}");
+            assert_eq!(parse_datetime(text).map(|d| d.format(0)).as_deref(), Some(expected), "{text}");
         }
         for wrong in [
             "",
@@ -453,19 +457,19 @@ mod tests {
             assert_eq!(parse_datetime(wrong), None, "{wrong}");
         }
         assert_eq!(
-            parse_datetime("2024-01-01 00:00:00.123456").map(|d| d.text(3)).as_deref(),
+            parse_datetime("2024-01-01 00:00:00.123456").map(|d| d.format(3)).as_deref(),
             Some("2024-01-01 00:00:00.123")
         );
-        let begin = begin_of_datetime("2024-01-05T07:08:09Z").expect("a date");
-        assert_eq!((begin.value.text(0).as_str(), begin.cut), ("2024-01-05 07:08:09", true));
+        let begin = parse_datetime_prefix("2024-01-05T07:08:09Z").expect("a date");
+        assert_eq!((begin.value.format(0).as_str(), begin.has_trailing), ("2024-01-05 07:08:09", true));
         assert_eq!(
-            parse_datetime("2024-12-31 23:59:59.9999999").map(|d| d.text(6)).as_deref(),
+            parse_datetime("2024-12-31 23:59:59.9999999").map(|d| d.format(6)).as_deref(),
             Some("2025-01-01 00:00:00.000000")
         );
     }
 
     #[test]
-    fn times_are_read_and_written() {
+    fn times_are_parsed_and_formatted() {
         for (text, expected) in [
             ("1:2:3", "01:02:03"),
             ("-838:59:59", "-838:59:59"),
@@ -475,14 +479,17 @@ mod tests {
             ("101112", "10:11:12"),
             ("2024-01-01 10:11:12", "10:11:12"),
         ] {
-            assert_eq!(parse_time(text).map(|t| time_text(t, 0)).as_deref(), Some(expected), "{text}");
+            assert_eq!(parse_time(text).map(|t| format_time(t, 0)).as_deref(), Some(expected), "{text}");
         }
         assert_eq!(parse_time("1:99"), None);
-        assert_eq!(begin_of_time("10:11 or so"), Some(Begin { value: 36_660_000_000, cut: true }));
+        assert_eq!(
+            parse_time_prefix("10:11 or so"),
+            Some(ParsedPrefix { value: 36_660_000_000, has_trailing: true })
+        );
     }
 
     #[test]
-    fn days_and_dates_agree() {
+    fn day_numbers_round_trip_with_dates() {
         for days in (-100_000..100_000).step_by(37) {
             let (y, m, d) = civil_from_days(days);
             assert_eq!(days_from_civil(y, m, d), days);

@@ -1,10 +1,11 @@
-//! Values, column types and what the protocol says of a column.
+//! SQL values, column types and result column metadata.
 //!
-//! How SQLite sees them: integers, YEAR, BIT and BOOL as INTEGER; FLOAT and DOUBLE as REAL; DECIMAL as
-//! canonical TEXT (scale digits after the point) with the collation `dec`; strings, ENUM, SET and JSON as
-//! TEXT with their column's collation; binary strings as BLOB; temporal types as canonical TEXT
-//! (`YYYY-MM-DD`, `[-]HHH:MM:SS[.ffffff]`, `YYYY-MM-DD HH:MM:SS[.ffffff]`), which sorts as they do (TIME
-//! excepted: collation `time`). Integers above `i64::MAX` are TEXT: see [`ColumnType::is_wide`].
+//! In SQLite, integers, YEAR, BIT and BOOL are INTEGER, and FLOAT and DOUBLE are REAL. DECIMAL is canonical
+//! TEXT (with `scale` fractional digits) under the collation `dec`. Strings, ENUM, SET and JSON are TEXT
+//! under their column's collation, and binary strings are BLOB. Temporal types are canonical TEXT
+//! (`YYYY-MM-DD`, `[-]HHH:MM:SS[.ffffff]`, `YYYY-MM-DD HH:MM:SS[.ffffff]`), which sorts chronologically
+//! except for TIME, which needs the collation `time`. Integers above `i64::MAX` are TEXT; see
+//! [`ColumnType::can_exceed_i64`].
 
 use std::borrow::Cow;
 
@@ -13,20 +14,16 @@ use serde::{Deserialize, Serialize};
 use crate::coercibility::Coercibility;
 use crate::collation::Collation;
 
-/// A logical value: what a client sends or gets.
+/// A SQL value, as exchanged with clients.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// NULL.
     Null,
-    /// A signed integer.
     Int(i64),
-    /// An unsigned integer.
     UInt(u64),
-    /// A floating-point number.
     Double(f64),
-    /// Text, and everything whose canonical form is text: DECIMAL, temporal types, JSON.
+    /// A string, or a value whose canonical form is a string: DECIMAL, temporal types and JSON.
     Text(String),
-    /// Bytes.
+    /// A binary string.
     Bytes(Vec<u8>),
 }
 
@@ -34,7 +31,7 @@ impl Value {
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
-    /// As MySQL prints it; nothing for NULL. Bytes are shown lossily.
+    /// Formats the value as MySQL prints it. NULL is empty, and invalid UTF-8 is replaced.
     pub fn text(&self) -> Cow<'_, str> {
         match self {
             Self::Null => Cow::Borrowed(""),
@@ -45,7 +42,7 @@ impl Value {
             Self::Bytes(v) => String::from_utf8_lossy(v),
         }
     }
-    /// As [`Value::text`]; `None` for NULL.
+    /// Like [`Value::text`], but returns `None` for NULL.
     pub fn display(&self) -> Option<String> {
         (!self.is_null()).then(|| self.text().into_owned())
     }
@@ -72,7 +69,7 @@ impl From<u64> for Value {
     }
 }
 impl From<f64> for Value {
-    /// What is no finite number is NULL: MySQL has no others.
+    /// NaN and infinities become NULL, because MySQL has no such values.
     fn from(value: f64) -> Self {
         if value.is_finite() { Self::Double(value) } else { Self::Null }
     }
@@ -88,8 +85,8 @@ impl<T: Into<Value>> From<Option<T>> for Value {
     }
 }
 
-/// A double as MySQL prints it: the shortest digits that read back the same, with an exponent from 1e15 up, unless there is
-/// a fraction.
+/// Formats a double as MySQL does, with the shortest digits that round-trip. From 1e15 upward it uses an
+/// exponent, unless there is a fraction.
 pub fn format_double(v: f64) -> String {
     match v.abs() {
         0.0 => if v.is_sign_negative() { "-0" } else { "0" }.to_owned(),
@@ -99,12 +96,12 @@ pub fn format_double(v: f64) -> String {
     }
 }
 
-/// The same for a FLOAT, of which MySQL shows six digits.
+/// Formats a FLOAT as MySQL does, with six significant digits.
 pub fn format_float(v: f32) -> String {
     format_double(format!("{v:.5e}").parse().unwrap_or(f64::from(v)))
 }
 
-/// The widths of integers.
+/// The storage size of an integer type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum IntKind {
     /// 1 byte.
@@ -120,8 +117,8 @@ pub enum IntKind {
 }
 
 impl IntKind {
-    /// Name, bits, number in the protocol, and characters with a sign and without.
-    fn facts(self) -> (&'static str, u32, u8, u32, u32) {
+    /// Returns the SQL name, bit count, protocol type, and signed and unsigned display widths.
+    fn properties(self) -> (&'static str, u32, u8, u32, u32) {
         match self {
             Self::Tiny => ("tinyint", 8, 1, 4, 3),
             Self::Small => ("smallint", 16, 2, 6, 5),
@@ -130,18 +127,18 @@ impl IntKind {
             Self::Big => ("bigint", 64, 8, 20, 20),
         }
     }
-    /// The digits that the largest value may have.
+    /// Returns the number of digits in the largest unsigned value.
     pub fn unsigned_width(self) -> u16 {
-        self.facts().4 as u16
+        self.properties().4 as u16
     }
-    /// The smallest and largest value.
+    /// Returns the minimum and maximum value.
     pub fn range(self, unsigned: bool) -> (i128, i128) {
-        let (_, bits, ..) = self.facts();
+        let (_, bits, ..) = self.properties();
         if unsigned { (0, (1 << bits) - 1) } else { (-(1 << (bits - 1)), (1 << (bits - 1)) - 1) }
     }
 }
 
-/// The lengths of TEXT and BLOB.
+/// The size class of a TEXT or BLOB type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LobKind {
     /// 255 bytes.
@@ -155,8 +152,8 @@ pub enum LobKind {
 }
 
 impl LobKind {
-    /// The shortest that has room for so many bytes.
-    pub fn of_bytes(bytes: u64) -> Self {
+    /// Returns the smallest size class that can hold `bytes` bytes.
+    pub fn for_length(bytes: u64) -> Self {
         match bytes {
             0..=255 => Self::Tiny,
             256..=65_535 => Self::Normal,
@@ -182,10 +179,10 @@ impl LobKind {
     }
 }
 
-/// What a geometry is, with its number in WKB.
+/// A geometry type. The discriminant is its WKB type code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GeometryKind {
-    /// GEOMETRY: a column takes all others.
+    /// GEOMETRY: a column of this type accepts any geometry.
     Any = 0,
     Point = 1,
     LineString = 2,
@@ -198,7 +195,7 @@ pub enum GeometryKind {
 }
 
 impl GeometryKind {
-    /// Each with its names: in definitions, and in messages.
+    /// Each type with its name in table definitions and in error messages.
     const NAMES: [(Self, &str, &str); 8] = [
         (Self::Any, "geometry", "GEOMETRY"),
         (Self::Point, "point", "POINT"),
@@ -209,101 +206,88 @@ impl GeometryKind {
         (Self::MultiPolygon, "multipolygon", "MULTIPOLYGON"),
         (Self::Collection, "geomcollection", "GEOMCOLLECTION"),
     ];
-    /// As it is written, in any case of letters.
-    pub fn named(name: &str) -> Option<Self> {
+    /// Looks up a type by its SQL name, case-insensitively.
+    pub fn from_name(name: &str) -> Option<Self> {
         let name = if name.eq_ignore_ascii_case("GEOMETRYCOLLECTION") { "GEOMCOLLECTION" } else { name };
-        Self::NAMES.iter().find(|(.., shown)| shown.eq_ignore_ascii_case(name)).map(|(kind, ..)| *kind)
+        Self::NAMES
+            .iter()
+            .find(|(.., upper_name)| upper_name.eq_ignore_ascii_case(name))
+            .map(|(kind, ..)| *kind)
     }
-    /// By its number in WKB.
-    pub fn of_number(number: u32) -> Option<Self> {
+    pub fn from_wkb_type(number: u32) -> Option<Self> {
         Self::NAMES.get(number as usize).map(|(kind, ..)| *kind)
     }
     pub fn name(self) -> &'static str {
         Self::NAMES[self as usize].1
     }
-    pub fn shown(self) -> &'static str {
+    pub fn display_name(self) -> &'static str {
         Self::NAMES[self as usize].2
     }
 }
 
-/// A column's type.
+/// The SQL type of a column or expression.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColumnType {
     /// The type of the literal NULL.
     Null,
     /// TINYINT to BIGINT; BOOL is `TINYINT(1)`.
     Int {
-        /// Its width in bytes.
         kind: IntKind,
-        /// UNSIGNED.
         unsigned: bool,
-        /// The display width: of `TINYINT(1)`, or of what is ZEROFILL, which is always unsigned.
+        /// The display width. Set only for `TINYINT(1)` and for ZEROFILL columns, which are always unsigned.
         width: Option<u16>,
     },
     /// BIT(n).
     Bit(u8),
     /// DECIMAL(precision, scale).
     Decimal {
-        /// Digits.
+        /// The total number of digits.
         precision: u8,
-        /// Digits after the point.
+        /// The number of fractional digits.
         scale: u8,
-        /// UNSIGNED.
         unsigned: bool,
-        /// ZEROFILL.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         zerofill: bool,
     },
-    /// FLOAT.
     Float {
-        /// UNSIGNED.
         unsigned: bool,
-        /// `(M,D)`: so many digits, so many of them after the point.
+        /// The optional `(M,D)`: total digits and fractional digits.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         digits: Option<(u8, u8)>,
-        /// ZEROFILL.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         zerofill: bool,
     },
-    /// DOUBLE.
     Double {
-        /// UNSIGNED.
         unsigned: bool,
-        /// `(M,D)`: so many digits, so many of them after the point.
+        /// The optional `(M,D)`: total digits and fractional digits.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         digits: Option<(u8, u8)>,
-        /// ZEROFILL.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         zerofill: bool,
     },
     /// CHAR(n).
     Char {
-        /// Characters.
+        /// The length in characters.
         length: u32,
-        /// Collation.
         collation: Collation,
     },
     /// VARCHAR(n).
     VarChar {
-        /// Characters.
+        /// The maximum length in characters.
         length: u32,
-        /// Collation.
         collation: Collation,
     },
-    /// TEXT.
+    /// TINYTEXT to LONGTEXT.
     Text {
-        /// Its length.
         kind: LobKind,
-        /// Collation.
         collation: Collation,
     },
     /// BINARY(n), padded with zero bytes.
     Binary(u32),
     /// VARBINARY(n).
     VarBinary(u32),
-    /// BLOB.
+    /// TINYBLOB to LONGBLOB.
     Blob(LobKind),
-    /// DATE.
     Date,
     /// TIME(fsp).
     Time(u8),
@@ -311,38 +295,32 @@ pub enum ColumnType {
     DateTime(u8),
     /// TIMESTAMP(fsp).
     Timestamp(u8),
-    /// YEAR.
     Year,
-    /// ENUM.
     Enum {
-        /// Its values.
+        /// The permitted values.
         labels: Vec<String>,
-        /// Collation.
         collation: Collation,
     },
-    /// SET.
     Set {
-        /// Its members.
+        /// The permitted members.
         labels: Vec<String>,
-        /// Collation.
         collation: Collation,
     },
-    /// JSON.
     Json,
-    /// POINT and its like.
+    /// GEOMETRY, POINT and the other spatial types.
     Geometry {
         kind: GeometryKind,
-        /// The only reference system of its values, if it has one.
+        /// The SRID that all values must have, if the column declares one.
         srid: Option<u32>,
     },
 }
 
-/// The value 0 of an ENUM that has a member '', which is shown alike.
-pub const NO_MEMBER: &str = "\u{2400}";
+/// Represents the invalid value (index 0) of an ENUM that also has '' as a member. Both are displayed as ''.
+pub const INVALID_ENUM_MARKER: &str = "\u{2400}";
 
 /// The storage class of a type in SQLite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Storage {
+pub enum StorageClass {
     Integer,
     Real,
     /// TEXT compared as numbers (collation `dec`).
@@ -352,7 +330,6 @@ pub enum Storage {
 }
 
 impl ColumnType {
-    /// BIGINT.
     pub const BIGINT: Self = Self::Int { kind: IntKind::Big, unsigned: false, width: None };
     pub const BIGINT_UNSIGNED: Self = Self::Int { kind: IntKind::Big, unsigned: true, width: None };
     pub const INT: Self = Self::Int { kind: IntKind::Int, unsigned: false, width: None };
@@ -360,24 +337,26 @@ impl ColumnType {
     pub const BOOL: Self = Self::Int { kind: IntKind::Tiny, unsigned: false, width: Some(1) };
     pub const DOUBLE: Self = Self::Double { unsigned: false, digits: None, zerofill: false };
 
-    /// VARCHAR(n) in the default collation.
+    /// Returns VARCHAR(`length`) in the default collation.
     pub fn varchar(length: u32) -> Self {
         Self::VarChar { length, collation: Collation::default() }
     }
-    /// LONGTEXT in the default collation.
+    /// Returns LONGTEXT in the default collation.
     pub fn long_text() -> Self {
         Self::Text { kind: LobKind::Long, collation: Collation::default() }
     }
-    pub fn storage(&self) -> Storage {
+    pub fn storage_class(&self) -> StorageClass {
         match self {
-            Self::Int { .. } | Self::Bit(_) | Self::Year => Storage::Integer,
-            Self::Float { .. } | Self::Double { .. } => Storage::Real,
-            Self::Decimal { .. } => Storage::Decimal,
-            Self::Binary(_) | Self::VarBinary(_) | Self::Blob(_) | Self::Geometry { .. } => Storage::Blob,
-            _ => Storage::Text,
+            Self::Int { .. } | Self::Bit(_) | Self::Year => StorageClass::Integer,
+            Self::Float { .. } | Self::Double { .. } => StorageClass::Real,
+            Self::Decimal { .. } => StorageClass::Decimal,
+            Self::Binary(_) | Self::VarBinary(_) | Self::Blob(_) | Self::Geometry { .. } => {
+                StorageClass::Blob
+            }
+            _ => StorageClass::Text,
         }
     }
-    /// The collation of a string type.
+    /// Returns the collation of a string type.
     pub fn collation(&self) -> Option<Collation> {
         match self {
             Self::Char { collation, .. }
@@ -388,47 +367,49 @@ impl ColumnType {
             _ => None,
         }
     }
-    /// Whether it has integers above `i64::MAX`. Those are their digits, to SQLite and in rows: text is greater than any of
-    /// its integers, and compared as numbers.
-    pub fn is_wide(&self) -> bool {
+    /// Returns whether the type has integers above `i64::MAX`. SQLite and stored rows hold those as digit
+    /// strings, which sort after all SQLite integers and compare numerically among themselves.
+    pub fn can_exceed_i64(&self) -> bool {
         matches!(self, Self::Int { kind: IntKind::Big, unsigned: true, .. } | Self::Bit(64))
     }
-    /// The collation that SQLite compares this type's columns with.
+    /// Returns the SQLite collation for columns of this type.
     pub fn sqlite_collation(&self) -> &'static str {
         match self {
-            wide if wide.is_wide() => "dec",
+            wide if wide.can_exceed_i64() => "dec",
             Self::Decimal { .. } => "dec",
             Self::Time(_) => "time",
             _ => self.collation().map_or("BINARY", Collation::sqlite_name),
         }
     }
-    /// The type in a declaration of a virtual table: gives SQLite's column affinity.
+    /// Returns the type name to use in a virtual table declaration, which sets SQLite's column affinity.
     pub fn sqlite_declaration(&self) -> &'static str {
-        match self.storage() {
-            // Otherwise SQLite would make doubles of digits that they are compared with.
-            Storage::Integer if self.is_wide() => "",
-            Storage::Integer => "INTEGER",
-            Storage::Real => "REAL",
-            Storage::Decimal | Storage::Text => "TEXT",
-            Storage::Blob => "BLOB",
+        match self.storage_class() {
+            // INTEGER affinity would make SQLite convert large digit strings to doubles in comparisons.
+            StorageClass::Integer if self.can_exceed_i64() => "",
+            StorageClass::Integer => "INTEGER",
+            StorageClass::Real => "REAL",
+            StorageClass::Decimal | StorageClass::Text => "TEXT",
+            StorageClass::Blob => "BLOB",
         }
     }
-    /// Whether '' is a member of an ENUM or SET. Then not all its values are the texts that are shown: see [`NO_MEMBER`]; a
-    /// SET may have nothing between two commas, or nothing but one.
-    pub fn has_blank_member(&self) -> bool {
+    /// Returns whether '' is a member of an ENUM or SET. If so, stored values can differ from displayed ones:
+    /// see [`INVALID_ENUM_MARKER`]. A stored SET may contain an empty item between commas, or be a single
+    /// comma.
+    pub fn has_empty_member(&self) -> bool {
         match self {
             Self::Enum { labels, .. } | Self::Set { labels, .. } => labels.iter().any(String::is_empty),
             _ => false,
         }
     }
-    /// TEXT, BLOB, JSON and geometries: they have no defaults, and no keys as a whole.
-    pub fn is_large(&self) -> bool {
+    /// Returns whether the type is TEXT, BLOB, JSON or spatial. These have no literal defaults and cannot be
+    /// indexed in full.
+    pub fn is_lob(&self) -> bool {
         matches!(self, Self::Text { .. } | Self::Blob(_) | Self::Json | Self::Geometry { .. })
     }
-    /// Whether its numbers are shown with zeros in front, up to [`ColumnType::protocol_length`].
+    /// Returns whether values are padded with leading zeros to [`ColumnType::protocol_length`].
     pub fn is_zerofill(&self) -> bool {
         match self {
-            // That of `TINYINT(1)` is not.
+            // Signed `TINYINT(1)` has a display width but is not ZEROFILL.
             Self::Int { width, unsigned, .. } => width.is_some() && *unsigned,
             Self::Decimal { zerofill, .. } | Self::Float { zerofill, .. } | Self::Double { zerofill, .. } => {
                 *zerofill
@@ -446,11 +427,11 @@ impl ColumnType {
             _ => false,
         }
     }
-    /// The number of the type in the protocol (`MYSQL_TYPE_...`).
+    /// Returns the protocol type code (`MYSQL_TYPE_...`).
     pub fn protocol_type(&self) -> u8 {
         match self {
             Self::Null => 6,
-            Self::Int { kind, .. } => kind.facts().2,
+            Self::Int { kind, .. } => kind.properties().2,
             Self::Bit(_) => 16,
             Self::Decimal { .. } => 246,
             Self::Float { .. } => 4,
@@ -467,21 +448,21 @@ impl ColumnType {
             Self::Geometry { .. } => 255,
         }
     }
-    /// The number of its collation in the protocol; 63 (binary) for what is not text. Text is always sent as
-    /// UTF-8, so the caller puts the connection's collation in place of it for text types.
+    /// Returns the protocol collation ID, or 63 (binary) for non-string types. Strings are always sent as
+    /// UTF-8, so for string types the caller substitutes the connection's collation.
     pub fn protocol_collation(&self) -> u16 {
         match self {
             Self::Json => Collation::default().info().id,
             _ => self.collation().map_or(63, |c| c.info().id),
         }
     }
-    /// The column length of the protocol (bytes, 4 a character).
+    /// Returns the protocol column length in bytes, at four bytes per character.
     pub fn protocol_length(&self) -> u32 {
         match self {
             Self::Null => 0,
             Self::Int { width: Some(width), .. } => u32::from(*width),
             Self::Int { kind, unsigned, .. } => {
-                let (.., signed_length, unsigned_length) = kind.facts();
+                let (.., signed_length, unsigned_length) = kind.properties();
                 if *unsigned { unsigned_length } else { signed_length }
             }
             Self::Bit(n) => u32::from(*n),
@@ -510,7 +491,7 @@ impl ColumnType {
             Self::Json | Self::Geometry { .. } => u32::MAX,
         }
     }
-    /// The bytes that InnoDB's key of a column has.
+    /// Returns the length that the column would have in an InnoDB key.
     pub fn key_bytes(&self) -> usize {
         let fraction = |fsp: &u8| usize::from(fsp.div_ceil(2));
         match self {
@@ -529,8 +510,8 @@ impl ColumnType {
             }
             Self::Float { .. } | Self::Timestamp(0) => 4,
             Self::Double { .. } => 8,
-            Self::Char { length, collation } => (length * collation.character_bytes()) as usize,
-            Self::VarChar { length, collation } => (length * collation.character_bytes()) as usize + 2,
+            Self::Char { length, collation } => (length * collation.max_char_bytes()) as usize,
+            Self::VarChar { length, collation } => (length * collation.max_char_bytes()) as usize + 2,
             Self::Binary(length) => *length as usize,
             Self::VarBinary(length) => *length as usize + 2,
             Self::Date => 3,
@@ -546,11 +527,11 @@ impl ColumnType {
                 }
             }
             Self::Set { labels, .. } => labels.len().div_ceil(8),
-            // Those have keys of a part only.
+            // These types can only be indexed by prefix.
             Self::Text { .. } | Self::Blob(_) | Self::Json | Self::Geometry { .. } => 767,
         }
     }
-    /// The decimals of the protocol: 31 where they are not fixed.
+    /// Returns the protocol's `decimals` field, which is 31 if the scale is not fixed.
     pub fn decimals(&self) -> u8 {
         match self {
             Self::Decimal { scale, .. } => *scale,
@@ -566,7 +547,7 @@ fn fsp_length(fsp: u8) -> u32 {
 }
 
 impl std::fmt::Display for ColumnType {
-    /// As `SHOW COLUMNS` and `information_schema.columns.column_type` have it.
+    /// Formats the type as in `SHOW COLUMNS` and `information_schema.columns.column_type`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let quoted = |labels: &[String]| {
             let parts: Vec<_> = labels.iter().map(|l| format!("'{}'", l.replace('\'', "''"))).collect();
@@ -581,9 +562,9 @@ impl std::fmt::Display for ColumnType {
         match self {
             Self::Null => f.write_str("null"),
             Self::Int { kind, width: Some(width), unsigned } => {
-                write!(f, "{}({width}){}", kind.facts().0, if *unsigned { sign } else { "" })
+                write!(f, "{}({width}){}", kind.properties().0, if *unsigned { sign } else { "" })
             }
-            Self::Int { kind, .. } => write!(f, "{}{sign}", kind.facts().0),
+            Self::Int { kind, .. } => write!(f, "{}{sign}", kind.properties().0),
             Self::Bit(n) => write!(f, "bit({n})"),
             Self::Decimal { precision, scale, .. } => write!(f, "decimal({precision},{scale}){sign}"),
             Self::Float { digits, .. } | Self::Double { digits, .. } => {
@@ -612,7 +593,7 @@ impl std::fmt::Display for ColumnType {
     }
 }
 
-/// Column flags of the protocol.
+/// Column flags of the MySQL protocol.
 pub mod flags {
     pub const NOT_NULL: u16 = 1;
     pub const PRI_KEY: u16 = 2;
@@ -625,43 +606,42 @@ pub mod flags {
     pub const BINARY: u16 = 128;
     pub const ENUM: u16 = 256;
     pub const AUTO_INCREMENT: u16 = 512;
-    /// A TIMESTAMP that is the present by itself.
+    /// A TIMESTAMP column that is set to the current time automatically.
     pub const TIMESTAMP: u16 = 1024;
     pub const SET: u16 = 2048;
     pub const NO_DEFAULT_VALUE: u16 = 4096;
     pub const ON_UPDATE_NOW: u16 = 8192;
-    /// Part of any index.
+    /// The column is part of an index.
     pub const PART_KEY: u16 = 16384;
 }
 
-/// A result column.
+/// The metadata of a result column.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnMeta {
     /// The name or alias.
     pub name: String,
-    /// The column's name in its table, if it is one.
+    /// The original column name, if the result comes from a table column.
     pub org_name: String,
     /// The table's alias.
     pub table: String,
-    /// The table's name.
+    /// The original table name.
     pub org_table: String,
     /// The table's database.
     pub database: String,
-    /// Its type.
     pub ty: ColumnType,
-    /// The protocol's flags.
+    /// The MySQL protocol's column flags.
     pub flags: u16,
-    /// What a column is that a table or a view makes of it, where that is another type.
+    /// The type that this column gets in a created table or view, if it differs from `ty`.
     pub stored_type: Option<ColumnType>,
-    /// How many characters an integer has at most, where its type says too much.
+    /// The maximum length of an integer in characters, if it is less than the type implies.
     pub length: Option<u32>,
-    /// That of an expression, as far as the translator knows it.
+    /// The coercibility of an expression, if the translator knows it.
     #[serde(skip)]
     pub coercibility: Option<Coercibility>,
 }
 
 impl ColumnMeta {
-    /// A column that is no table's: an expression.
+    /// Creates the metadata for an expression column.
     pub fn expression(name: impl Into<String>, ty: ColumnType) -> Self {
         let flags = type_flags(&ty) & !flags::BLOB;
         Self {
@@ -679,10 +659,10 @@ impl ColumnMeta {
     }
 }
 
-/// The flags that follow from a type alone.
+/// Returns the protocol flags implied by a type.
 pub fn type_flags(ty: &ColumnType) -> u16 {
     let mut all = match ty {
-        large if large.is_large() => flags::BLOB,
+        large if large.is_lob() => flags::BLOB,
         ColumnType::Enum { .. } => flags::ENUM,
         ColumnType::Set { .. } => flags::SET,
         ColumnType::Year => flags::ZEROFILL,

@@ -1,4 +1,4 @@
-//! Reading a log's directory: where it ends, and whether something before its end is lost.
+//! Recovery scan of the accept log: finds the end of the log and detects data lost before it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -7,31 +7,31 @@ use bytes::Bytes;
 
 use super::{
     ALIGN, BATCH_HEADER_BYTES, LOG_FORMAT, LogError, MAGIC, MAGIC_BYTES, SEGMENT_HEADER_BYTES, Segment,
-    align, failed,
+    align, file_error,
 };
 
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct LogScan {
     pub(super) segments: VecDeque<Segment>,
     pub(super) spares: Vec<PathBuf>,
-    /// Spares that were being made when the process ended: they may be shorter than a segment.
+    /// Spares that were being preallocated when the process exited. They may be shorter than a segment.
     pub(super) unfinished: Vec<PathBuf>,
     pub(super) next_sequence: u64,
 }
 
-pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<Found, LogError> {
-    let mut found = Found { next_sequence: 1, ..Found::default() };
-    for (generation, path) in list(dir, &mut found)? {
-        let data = Bytes::from(std::fs::read(&path).map_err(failed("read", &path))?);
+pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<LogScan, LogError> {
+    let mut found = LogScan { next_sequence: 1, ..LogScan::default() };
+    for (generation, path) in list_segments(dir, &mut found)? {
+        let data = Bytes::from(std::fs::read(&path).map_err(file_error("read", &path))?);
         let (named, first_sequence) = match parse_segment_header(&data) {
-            Some(Header { format, .. }) if format > LOG_FORMAT => {
-                return Err(LogError::Newer { path, found: format });
+            Some(SegmentHeader { format, .. }) if format > LOG_FORMAT => {
+                return Err(LogError::NewerFormat { path, found: format });
             }
             Some(header) => (header.generation, header.first_sequence),
             None => return Err(LogError::Damaged { path, at: 0 }),
         };
         let follows = match found.segments.back() {
-            // The oldest segment begins wherever dropping stopped.
+            // Earlier segments may have been dropped, so the oldest one may start at any sequence number.
             None => {
                 found.next_sequence = first_sequence;
                 true
@@ -43,7 +43,7 @@ pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<Found, L
         }
         let end = replay_segment(&data, generation, &mut found.next_sequence, replay);
         if let Some(at) = find_later_batch(&data, end, generation, found.next_sequence) {
-            tracing::error!(path = %path.display(), end, at, "a valid batch follows a damaged one");
+            tracing::error!(path = %path.display(), end, at, "accept log corruption: a valid batch follows a damaged one");
             return Err(LogError::Damaged { path, at: end as u64 });
         }
         let (bytes, end) = (data.len() as u64, end as u64);
@@ -52,11 +52,11 @@ pub(super) fn scan(dir: &Path, replay: &mut dyn FnMut(Bytes)) -> Result<Found, L
     Ok(found)
 }
 
-/// Segments by generation; notes the spares.
-fn list(dir: &Path, found: &mut Found) -> Result<BTreeMap<u64, PathBuf>, LogError> {
+/// Returns the segment files by generation, and adds the spare files to `found`.
+fn list_segments(dir: &Path, found: &mut LogScan) -> Result<BTreeMap<u64, PathBuf>, LogError> {
     let mut segments = BTreeMap::new();
-    for entry in std::fs::read_dir(dir).map_err(failed("list", dir))? {
-        let path = entry.map_err(failed("list", dir))?.path();
+    for entry in std::fs::read_dir(dir).map_err(file_error("list", dir))? {
+        let path = entry.map_err(file_error("list", dir))?.path();
         let Some(name) = path.file_name().and_then(|name| name.to_str()) else { continue };
         let Some(name) = name.strip_suffix(".log") else { continue };
         if let Some(generation) =
@@ -81,22 +81,28 @@ fn u64_at(data: &[u8], at: usize) -> Option<u64> {
     Some(u64::from_le_bytes(data.get(at..at + 8)?.try_into().ok()?))
 }
 
-struct Header {
+struct SegmentHeader {
     format: u32,
     generation: u64,
     first_sequence: u64,
 }
 
-/// The header, if it is intact. Of a newer format no more than the format itself is known to mean anything.
-fn parse_segment_header(data: &[u8]) -> Option<Header> {
+/// Parses a segment header, or returns `None` if it is damaged. For a newer format version, only the `format`
+/// field is meaningful.
+fn parse_segment_header(data: &[u8]) -> Option<SegmentHeader> {
     let digits = data.get(..MAGIC_BYTES)?.strip_prefix(MAGIC)?;
     let format = std::str::from_utf8(digits).ok()?.parse().ok()?;
     let intact =
         u32_at(data, 24)? == crc32c::crc32c(data.get(..24)?) && data.len() as u64 >= SEGMENT_HEADER_BYTES;
-    intact.then_some(Header { format, generation: u64_at(data, 8)?, first_sequence: u64_at(data, 16)? })
+    intact.then_some(SegmentHeader {
+        format,
+        generation: u64_at(data, 8)?,
+        first_sequence: u64_at(data, 16)?,
+    })
 }
 
-/// The batch at `at`, if a whole one of this generation is there: its sequence number, payload and end.
+/// Returns the sequence number and payload range of the batch at offset `at`, if a valid batch of this
+/// generation is there.
 fn batch_at(data: &[u8], at: usize, generation: u64) -> Option<(u64, std::ops::Range<usize>)> {
     if u64_at(data, at + 16)? != generation {
         return None;
@@ -108,7 +114,7 @@ fn batch_at(data: &[u8], at: usize, generation: u64) -> Option<(u64, std::ops::R
     (u32_at(data, at + 4)? == checksum).then_some((u64_at(data, at + 8)?, at + BATCH_HEADER_BYTES..end))
 }
 
-/// Hands out the records of every whole batch from the start; returns where they end.
+/// Passes the records of every valid batch to `replay` and returns the offset after the last one.
 fn replay_segment(
     data: &Bytes,
     generation: u64,
@@ -124,7 +130,7 @@ fn replay_segment(
         while let Some(len) = u32_at(&data[..payload.end], record_at) {
             let start = record_at + 4;
             let end = (start + len as usize).min(payload.end);
-            // Copied: a record that lives on must not keep its whole segment in memory.
+            // Copy the record, so that a long-lived record does not keep the whole segment in memory.
             replay(Bytes::copy_from_slice(&data[start..end]));
             record_at = end;
         }
@@ -134,7 +140,7 @@ fn replay_segment(
     at
 }
 
-/// Where the content of a segment, read from its start to its end, is not its header and whole batches.
+/// Returns the offset of the first invalid header or batch in a segment's data, if there is one.
 pub(crate) fn find_damage(data: &[u8], segment: &Segment) -> Option<usize> {
     let &Segment { generation, end, .. } = segment;
     if parse_segment_header(data).is_none_or(|header| header.generation != generation) {
@@ -150,8 +156,8 @@ pub(crate) fn find_damage(data: &[u8], segment: &Segment) -> Option<usize> {
     (at as u64 != end).then_some(at)
 }
 
-/// Looks for a whole batch behind the end. Each append waits for the one before, so one that follows a
-/// torn or damaged batch proves that the damaged one had been durable.
+/// Searches for a valid batch after offset `end`. Appends are sequential, so such a batch proves that the
+/// damaged batch before it had been durable.
 fn find_later_batch(data: &[u8], end: usize, generation: u64, next_sequence: u64) -> Option<usize> {
     let mut at = end;
     while at + BATCH_HEADER_BYTES <= data.len() {

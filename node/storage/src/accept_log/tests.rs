@@ -13,10 +13,10 @@ fn reopen(dir: &Path) -> Result<(AcceptLog, Vec<Bytes>), LogError> {
     Ok((log, records))
 }
 
-fn begun(dir: &Path) -> AcceptLog {
+fn new_log(dir: &Path) -> AcceptLog {
     let (mut log, records) = reopen(dir).expect("an empty log opens");
     assert!(records.is_empty() && log.is_empty());
-    log.begin_segment(&[]).expect("a temp dir is writable");
+    log.start_segment(&[]).expect("a temp dir is writable");
     log
 }
 
@@ -25,7 +25,7 @@ fn only_segment(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn the_format_on_disk_is_pinned_and_older_ones_are_read() {
+fn on_disk_format_is_stable_and_older_formats_are_readable() {
     let golden = [
         &include_bytes!("golden-v1.bin")[..],
         &include_bytes!("golden-v2.bin")[..],
@@ -39,7 +39,7 @@ fn the_format_on_disk_is_pinned_and_older_ones_are_read() {
         assert_eq!(records, vec![record("vote"), record("x")]);
     }
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
+    let mut log = new_log(dir.path());
     log.append(&[record("vote"), record("x")]).expect("append");
     let data = std::fs::read(only_segment(dir.path())).expect("the segment exists");
     let (written, rest) = data.split_at(golden[3].len());
@@ -48,9 +48,9 @@ fn the_format_on_disk_is_pinned_and_older_ones_are_read() {
 }
 
 #[test]
-fn a_log_cut_at_any_byte_replays_the_whole_batches_before_the_cut() {
+fn truncated_log_replays_all_complete_batches() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
+    let mut log = new_log(dir.path());
     let end = |log: &AcceptLog| log.segments[0].end as usize;
     let (mut all, mut ends) = (Vec::new(), vec![(end(&log), 0)]);
     for number in 0..4 {
@@ -67,12 +67,12 @@ fn a_log_cut_at_any_byte_replays_the_whole_batches_before_the_cut() {
         std::fs::write(only_segment(torn.path()), bytes).expect("write");
         let (mut log, records) = reopen(torn.path()).expect("a torn tail is no damage");
         assert_eq!(records, all[..records.len()]);
-        // The last bytes of a batch may be padding or zeros anyway: then nothing is missing.
+        // If only padding or zeros were truncated, the batch is still complete.
         let least = ends.iter().filter(|(end, _)| *end <= cut).map(|(_, count)| *count).max();
         assert!(records.len() >= least.expect("the start counts"), "cut at {cut}");
         assert!(records.len() % 2 == 0, "half a batch at {cut}");
         let before = records.len();
-        log.begin_segment(&[]).expect("begin");
+        log.start_segment(&[]).expect("begin");
         log.append(&[record("after")]).expect("append");
         drop(log);
         let (_, records) = reopen(torn.path()).expect("continues behind a torn tail");
@@ -83,7 +83,7 @@ fn a_log_cut_at_any_byte_replays_the_whole_batches_before_the_cut() {
 #[test]
 fn a_damaged_batch_before_a_valid_one_is_reported() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
+    let mut log = new_log(dir.path());
     log.append(&[record("promised")]).expect("append");
     log.append(&[record("later")]).expect("append");
     drop(log);
@@ -98,12 +98,12 @@ fn a_damaged_batch_before_a_valid_one_is_reported() {
 }
 
 #[test]
-fn what_is_damaged_or_missing_before_a_later_segment_is_reported() {
+fn damage_or_gap_before_a_later_segment_is_reported() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
+    let mut log = new_log(dir.path());
     log.append(&[record("promised")]).expect("append");
     for _ in 0..2 {
-        log.begin_segment(&[record("checkpoint")]).expect("begin");
+        log.start_segment(&[record("checkpoint")]).expect("begin");
     }
     drop(log);
     let (first, whole) = (only_segment(dir.path()), std::fs::read(only_segment(dir.path())).expect("read"));
@@ -120,47 +120,47 @@ fn what_is_damaged_or_missing_before_a_later_segment_is_reported() {
 #[test]
 fn dropped_segments_are_reused_and_their_old_batches_ignored() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
-    while !log.is_full_for(&[record("filler of some length")]) {
+    let mut log = new_log(dir.path());
+    while !log.needs_new_segment(&[record("filler of some length")]) {
         log.append(&[record("filler of some length")]).expect("append");
     }
-    let second = log.begin_segment(&[record("checkpoint")]).expect("begin");
+    let second = log.start_segment(&[record("checkpoint")]).expect("begin");
     log.drop_before(second).expect("drop");
     assert!(!only_segment(dir.path()).exists());
-    let third = log.begin_segment(&[record("checkpoint")]).expect("begin");
+    let third = log.start_segment(&[record("checkpoint")]).expect("begin");
     log.append(&[record("new")]).expect("append");
     log.drop_before(third).expect("drop");
-    let bytes = log.bytes();
+    let bytes = log.disk_bytes();
     drop(log);
     assert_eq!(bytes, 2 * SMALL_SEGMENT);
     let (_, records) = reopen(dir.path()).expect("reopen");
     assert_eq!(records, vec![record("checkpoint"), record("new")]);
 }
 
-/// Found when the large segment took the name of the spare: every later write failed.
+/// Regression test: an oversized segment took the spare's file name, and every later write failed.
 #[test]
-fn a_batch_larger_than_a_segment_gets_its_own_and_leaves_the_spare_alone() {
+fn oversized_batch_gets_its_own_segment_and_keeps_the_spare() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
-    log.reserve().expect("reserve");
+    let mut log = new_log(dir.path());
+    log.reserve_spare().expect("reserve");
     let large = record(&"z".repeat(3 * SMALL_SEGMENT as usize));
-    assert!(log.is_full_for(std::slice::from_ref(&large)));
-    log.begin_segment(std::slice::from_ref(&large)).expect("begin");
-    log.begin_segment(&[record("one")]).expect("the spare is there");
+    assert!(log.needs_new_segment(std::slice::from_ref(&large)));
+    log.start_segment(std::slice::from_ref(&large)).expect("begin");
+    log.start_segment(&[record("one")]).expect("the spare is there");
     drop(log);
     assert_eq!(reopen(dir.path()).expect("reopen").1, vec![large, record("one")]);
 }
 
 #[test]
-fn a_failed_segment_can_be_begun_again() {
+fn starting_a_segment_can_be_retried_after_failure() {
     let dir = tempfile::tempdir().expect("temp dir");
-    let mut log = begun(dir.path());
+    let mut log = new_log(dir.path());
     log.append(&[record("one")]).expect("append");
     let blocker = dir.path().join("spare-0000000000000002-new.log");
     std::fs::create_dir(&blocker).expect("a directory where the spare should be");
-    assert!(log.begin_segment(&[record("two")]).is_err());
+    assert!(log.start_segment(&[record("two")]).is_err());
     std::fs::remove_dir(&blocker).expect("remove");
-    log.begin_segment(&[record("two")]).expect("begin");
+    log.start_segment(&[record("two")]).expect("begin");
     drop(log);
     assert_eq!(reopen(dir.path()).expect("reopen").1, vec![record("one"), record("two")]);
 }

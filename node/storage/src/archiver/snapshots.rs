@@ -1,101 +1,103 @@
-//! Snapshots by name: moments that stay when the history has gone that led to them. Each is a seed of its own, which shares files
-//! with the history's seeds for as long as those have them.
+//! Named snapshots, which outlive the change log's retention window. Each is a separate base backup that
+//! shares files with the archive's base backups while those exist.
 //!
 //! ```text
-//! DIR/snapshots/NAME/     one that is kept
-//! DIR/snapshots/.new/     one in the making
-//! DIR/snapshots/.gone/    what is being removed
+//! DIR/snapshots/NAME/     a snapshot
+//! DIR/snapshots/.new/     a snapshot being created
+//! DIR/snapshots/.gone/    a snapshot being deleted
 //! ```
 
 use std::io;
 use std::path::PathBuf;
 
-use node_archive::Moment;
-use node_base_backup::Seed;
+use node_archive::RestorePoint;
+use node_base_backup::BaseBackup;
 
-use crate::disk::{removed, sync_dir};
-use crate::reads::chain;
+use crate::disk::{ignore_not_found, sync_dir};
+use crate::reads::error_chain;
 use crate::rebuild::rebuild;
 
-/// Where in an archive they are.
-pub(super) const DIR: &str = "snapshots";
-const NEW: &str = ".new";
-const GONE: &str = ".gone";
+/// The snapshots' directory within an archive.
+pub(super) const SNAPSHOT_DIR: &str = "snapshots";
+const STAGING_DIR: &str = ".new";
+const TRASH_DIR: &str = ".gone";
 
-/// A snapshot as its archive tells of it.
+/// A snapshot as reported in the archive's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Snapshot {
+pub struct SnapshotInfo {
     pub name: String,
-    /// The moment that it is of.
-    pub moment: Moment,
-    /// What all its files have.
+    /// The point in time that the snapshot captures.
+    pub restore_point: RestorePoint,
+    /// Total size of the snapshot's files.
     pub bytes: u64,
 }
 
-/// Those of an archive. Names are names of files.
+/// The snapshots of an archive. A snapshot's name is its directory name.
 #[derive(Clone, Debug)]
-pub(super) struct Snapshots {
+pub(super) struct SnapshotDirectory {
     archive: PathBuf,
     dir: PathBuf,
 }
 
-impl Snapshots {
-    pub(super) fn of(archive: PathBuf) -> Snapshots {
-        Snapshots { dir: archive.join(DIR), archive }
+impl SnapshotDirectory {
+    pub(super) fn new(archive: PathBuf) -> SnapshotDirectory {
+        SnapshotDirectory { dir: archive.join(SNAPSHOT_DIR), archive }
     }
 
-    /// All that can be used, the oldest first.
-    pub(super) fn all(&self) -> Vec<Snapshot> {
+    /// Lists the usable snapshots, oldest first.
+    pub(super) fn list(&self) -> Vec<SnapshotInfo> {
         let entries = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         let seeds = names.filter(|name| !name.starts_with('.')).filter_map(|name| {
-            let seed = match Seed::open(&self.dir.join(&name)) {
+            let seed = match BaseBackup::open(&self.dir.join(&name)) {
                 Ok(seed) => seed,
                 Err(error) => {
-                    tracing::warn!(name, reason = chain(&error), "a snapshot cannot be used");
+                    tracing::warn!(name, reason = error_chain(&error), "skipping an unusable snapshot");
                     return None;
                 }
             };
-            let (moment, bytes) = (Moment(seed.about().made), seed.about().bytes());
-            Some(Snapshot { name, moment, bytes })
+            let (restore_point, bytes) =
+                (RestorePoint(seed.manifest().created_at_ms), seed.manifest().total_bytes());
+            Some(SnapshotInfo { name, restore_point, bytes })
         });
-        let mut all: Vec<Snapshot> = seeds.collect();
-        all.sort_by(|one, other| (one.moment, &one.name).cmp(&(other.moment, &other.name)));
+        let mut all: Vec<SnapshotInfo> = seeds.collect();
+        all.sort_by(|one, other| (one.restore_point, &one.name).cmp(&(other.restore_point, &other.name)));
         all
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(super) fn contains(&self, name: &str) -> bool {
         self.dir.join(name).exists()
     }
 
-    /// The one that is of this very moment.
-    pub(super) fn find(&self, moment: Moment) -> Option<Seed> {
-        let found = self.all().into_iter().find(|one| one.moment == moment)?;
-        Seed::open(&self.dir.join(found.name)).ok()
+    /// Returns the snapshot taken at exactly this point in time, if there is one.
+    pub(super) fn find(&self, restore_point: RestorePoint) -> Option<BaseBackup> {
+        let found = self.list().into_iter().find(|one| one.restore_point == restore_point)?;
+        BaseBackup::open(&self.dir.join(found.name)).ok()
     }
 
-    /// Keeps a moment that the history has. Takes as long as it takes to apply what has happened since the last seed.
-    pub(super) fn make(&self, name: &str, moment: Moment) -> Result<(), String> {
-        let new = self.dir.join(NEW);
-        let failed = |error: io::Error| format!("there is no room for a snapshot in {:?}: {error}", self.dir);
-        removed(std::fs::remove_dir_all(&new)).map_err(failed)?;
+    /// Creates a snapshot of an archived point in time by replaying the change log since the previous base
+    /// backup.
+    pub(super) fn create(&self, name: &str, restore_point: RestorePoint) -> Result<(), String> {
+        let new = self.dir.join(STAGING_DIR);
+        let failed = |error: io::Error| format!("cannot create a snapshot in {:?}: {error}", self.dir);
+        ignore_not_found(std::fs::remove_dir_all(&new)).map_err(failed)?;
         std::fs::create_dir_all(&self.dir).map_err(failed)?;
-        if let Err(error) = rebuild(&self.archive, moment, &new) {
+        if let Err(error) = rebuild(&self.archive, restore_point, &new) {
             let _ = std::fs::remove_dir_all(&new);
-            return Err(chain(&error));
+            return Err(error_chain(&error));
         }
         std::fs::rename(&new, self.dir.join(name)).and_then(|()| sync_dir(&self.dir)).map_err(failed)
     }
 
-    /// It need not be there.
+    /// Deletes a snapshot. A missing snapshot is not an error.
     pub(super) fn remove(&self, name: &str) -> Result<(), String> {
-        let gone = self.dir.join(GONE);
+        let gone = self.dir.join(TRASH_DIR);
         let remove = || {
-            removed(std::fs::remove_dir_all(&gone))?;
-            // Whatever happens on the way, half of it is no snapshot.
-            removed(std::fs::rename(self.dir.join(name), &gone))?;
-            removed(std::fs::remove_dir_all(&gone))
+            ignore_not_found(std::fs::remove_dir_all(&gone))?;
+            // Rename first, so that a partly deleted snapshot is never listed.
+            ignore_not_found(std::fs::rename(self.dir.join(name), &gone))?;
+            ignore_not_found(std::fs::remove_dir_all(&gone))
         };
-        remove().map(drop).map_err(|error| format!("{name} cannot be removed: {error}"))
+        remove().map(drop).map_err(|error| format!("cannot delete snapshot {name}: {error}"))
     }
 }

@@ -1,18 +1,18 @@
-//! What a range of rows was at one vector, as rows or as a digest: so that storage nodes compare what they
-//! hold although each has applied another amount.
+//! Reads a key range as of a version vector and hashes it, so that storage nodes at different positions can
+//! compare their rows.
 
-use node_core::ids::{Height, Key, Vector};
-use node_core::purge::Stage;
+use node_core::ids::{Height, Key, VersionVector};
+use node_core::purge::PurgeStage;
 use node_core::wire::RowVersions;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{RowStore, RowsError, encode, row_bytes};
+use super::{RowStore, RowStoreError, encode, row_bytes};
 
-/// Two halves of 128 bits.
-pub(crate) type Digest = (u64, u64);
+/// A 128-bit hash, as two halves.
+pub(crate) type RangeDigest = (u64, u64);
 
-/// Equal rows have equal ones.
-pub(crate) fn digest(rows: &[RowVersions]) -> Digest {
+/// Hashes a list of rows.
+pub(crate) fn digest(rows: &[RowVersions]) -> RangeDigest {
     let mut hasher = Xxh3Default::new();
     for row in rows {
         hasher.update(&encode(row));
@@ -22,38 +22,41 @@ pub(crate) fn digest(rows: &[RowVersions]) -> Digest {
 }
 
 impl RowStore {
-    /// The rows from `start` to `end` with their versions at a vector; if they are more than `bytes_max`, no more than
-    /// that of them. `None`: not everything up to the vector is here yet, or versions of then have been removed.
-    /// `live`: without tombstones; a node that purges can tell nothing else.
+    /// Returns the rows from `start` to `end` as of `at`, stopping once they exceed `bytes_max`. Returns
+    /// `None` if `at` is not applied yet or its versions have been removed. `live` omits tombstones, and is
+    /// required on a node that purges.
     pub(crate) fn range_at(
         &self,
         start: &Key,
         end: Option<&Key>,
-        at: &Vector,
+        at: &VersionVector,
         bytes_max: usize,
         live: bool,
-    ) -> Result<Option<Vec<RowVersions>>, RowsError> {
-        // In whole: what lies in memory of such a range is little, or the answer is cut below.
+    ) -> Result<Option<Vec<RowVersions>>, RowStoreError> {
+        // Do not limit the scan: the memtable holds little of such a range, and the result is limited below.
         let mut scan = self.scan((start, end), false, usize::MAX)?;
-        let (stage, complete) = (self.stage(), at.covers(&scan.complete_from));
-        if !scan.at.covers(at) || stage == Stage::Active && !live || stage != Stage::Inactive && !complete {
+        let (stage, complete) = (self.purge_stage(), at.covers(&scan.complete_from));
+        if !scan.at.covers(at)
+            || stage == PurgeStage::Active && !live
+            || stage != PurgeStage::Inactive && !complete
+        {
             return Ok(None);
         }
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(next) = scan.next_row()? {
-            let mut row = scan.versions(next, at)?;
-            let seen = row.versions.iter().position(|version| at.sees(version.ver.txn));
-            let Some(seen) = seen else {
+            let mut row = scan.load_versions(next, at)?;
+            let visible = row.versions.iter().position(|version| at.sees(version.ver.txn));
+            let Some(visible) = visible else {
                 let oldest = row.versions.last().map_or(Height(0), |version| version.ver.height);
-                if oldest > Height(1) && stage == Stage::Inactive {
+                if oldest > Height(1) && stage == PurgeStage::Inactive {
                     return Ok(None);
                 }
-                continue; // it did not exist then
+                continue; // the row did not exist at that vector
             };
-            if live && row.versions[seen].value.is_none() {
+            if live && row.versions[visible].value.is_none() {
                 continue;
             }
-            row.versions = vec![row.versions.swap_remove(seen)];
+            row.versions = vec![row.versions.swap_remove(visible)];
             bytes += row_bytes(&row);
             rows.push(row);
             if bytes > bytes_max {

@@ -1,59 +1,61 @@
-//! The row store as threads share it: it can be closed and opened again under them.
+//! A shared handle through which the row store can be closed and reopened while other threads use it.
 //!
-//! fjall takes no more writes once one has failed (it can no longer know what its journal holds), and goes on
-//! reading. Opening it again is the remedy, and needs every handle to be gone first: so nobody keeps one,
-//! and whoever reads does it within [`RowsHandle::read`]. What a failed write would have changed is applied
-//! anew afterwards; the applied vector says what that is.
+//! After a failed write, fjall becomes read-only, because the state of its journal is unknown. Reopening
+//! fixes that, but requires all fjall handles to be dropped. Threads therefore keep none, and read only
+//! inside [`RowStoreHandle::read`]. The failed write is repeated afterwards, starting from the applied
+//! vector.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use node_locks::{Condvar, Mutex, RwLock};
 
-use super::memory::Memory;
-use super::{RowStore, RowWriter, RowsError};
+use super::memtable::Memtable;
+use super::{RowStore, RowStoreError, RowWriter};
 
-struct Slot {
+struct SharedRowStore {
     path: PathBuf,
-    memory: Memory,
+    memory: Memtable,
     store: RwLock<Option<RowStore>>,
-    /// Says when the store is there again, or never will be.
+    /// True once the row store will never be reopened. `opened` signals both that and a successful reopen.
     closed: Mutex<bool>,
     opened: Condvar,
 }
 
-/// Reads rows; clones share one store.
+/// A cloneable handle to a row store that may be reopened.
 #[derive(Clone)]
-pub(crate) struct RowsHandle(Arc<Slot>);
+pub(crate) struct RowStoreHandle(Arc<SharedRowStore>);
 
-impl RowsHandle {
-    pub(crate) fn new(store: RowStore) -> RowsHandle {
-        RowsHandle(Arc::new(Slot {
+impl RowStoreHandle {
+    pub(crate) fn new(store: RowStore) -> RowStoreHandle {
+        RowStoreHandle(Arc::new(SharedRowStore {
             path: store.path.clone(),
-            memory: store.memory.clone(),
+            memory: store.memtable.clone(),
             store: RwLock::new(Some(store)),
             closed: Mutex::new(false),
             opened: Condvar::new(),
         }))
     }
-    /// Reads, unless the store is being opened again. It must not be kept beyond the call, nor this be called within it.
+    /// Runs `read`, or fails if the row store is being reopened. `read` must not keep the row store or call
+    /// this method again.
     pub(crate) fn read<T>(
         &self,
-        read: impl FnOnce(&RowStore) -> Result<T, RowsError>,
-    ) -> Result<T, RowsError> {
+        read: impl FnOnce(&RowStore) -> Result<T, RowStoreError>,
+    ) -> Result<T, RowStoreError> {
         match &*self.0.store.read() {
             Some(store) => read(store),
-            None => Err(RowsError::Closed(self.0.path.clone())),
+            None => Err(RowStoreError::Closed(self.0.path.clone())),
         }
     }
-    /// As [`RowsHandle::read`], but waits while the store is opened again, unless that was given up.
-    pub(crate) fn read_patiently<T>(
+    /// Like [`RowStoreHandle::read`], but waits while the row store is being reopened, unless reopening was
+    /// abandoned.
+    pub(crate) fn read_when_open<T>(
         &self,
-        read: impl Fn(&RowStore) -> Result<T, RowsError>,
-    ) -> Result<T, RowsError> {
+        read: impl Fn(&RowStore) -> Result<T, RowStoreError>,
+    ) -> Result<T, RowStoreError> {
         loop {
             match self.read(&read) {
-                Err(error @ RowsError::Closed { .. }) => {
+                Err(error @ RowStoreError::Closed { .. }) => {
                     let closed = self.0.closed.lock();
                     if *closed {
                         return Err(error);
@@ -66,10 +68,10 @@ impl RowsHandle {
             }
         }
     }
-    /// Closes the store and opens it again, waiting for those who read. After an error it stays closed, and
-    /// the call may be repeated without a writer.
-    pub(crate) fn reopen(&self, writer: Option<RowWriter>) -> Result<RowWriter, RowsError> {
-        // The writer's handles as well.
+    /// Waits for running reads, then closes and reopens the row store. After an error it stays closed, and
+    /// the call may be retried without a writer.
+    pub(crate) fn reopen(&self, writer: Option<RowWriter>) -> Result<RowWriter, RowStoreError> {
+        // The writer holds fjall handles too.
         drop(writer);
         let mut slot = self.0.store.write();
         *slot = None;
@@ -80,8 +82,8 @@ impl RowsHandle {
         self.0.opened.notify_all();
         Ok(writer)
     }
-    /// Nobody will open it again: whoever waits for it need not any more.
-    pub(crate) fn give_up(&self) {
+    /// Declares that the row store will not be reopened, and wakes the threads waiting for it.
+    pub(crate) fn abandon_reopen(&self) {
         *self.0.closed.lock() = true;
         self.0.opened.notify_all();
     }
@@ -89,23 +91,23 @@ impl RowsHandle {
 
 #[cfg(test)]
 mod tests {
-    use node_core::ids::Vector;
+    use node_core::ids::VersionVector;
 
     use super::*;
 
-    fn applied(store: &RowStore) -> Result<Vector, RowsError> {
-        Ok(store.memory.applied())
+    fn applied(store: &RowStore) -> Result<VersionVector, RowStoreError> {
+        Ok(store.memtable.applied())
     }
 
     #[test]
-    fn a_store_is_opened_again_under_those_who_read() {
+    fn row_store_is_reopened_with_concurrent_readers() {
         let dir = tempfile::tempdir().expect("temp dir");
         let (store, mut writer) = RowStore::open(dir.path()).expect("open");
-        let handle = RowsHandle::new(store);
+        let handle = RowStoreHandle::new(store);
         std::thread::scope(|scope| {
             let reader = scope.spawn(|| {
                 for _ in 0..1000 {
-                    handle.read_patiently(applied).expect("it comes back");
+                    handle.read_when_open(applied).expect("it comes back");
                 }
             });
             for _ in 0..3 {
@@ -113,17 +115,17 @@ mod tests {
             }
             reader.join().expect("no panic");
         });
-        assert_eq!(handle.read(applied).expect("open"), Vector::new());
+        assert_eq!(handle.read(applied).expect("open"), VersionVector::new());
     }
 
     #[test]
-    fn whoever_waits_for_a_store_that_stays_closed_is_told() {
+    fn waiting_reader_fails_when_reopening_is_abandoned() {
         let dir = tempfile::tempdir().expect("temp dir");
         let path = dir.path().join("rows");
         let (store, writer) = RowStore::open(&path).expect("open");
-        let handle = RowsHandle::new(store);
+        let handle = RowStoreHandle::new(store);
         std::thread::scope(|scope| {
-            // Closed, and it cannot be opened: a file is where the directory was.
+            // Make reopening fail by replacing the directory with a file.
             let failed = scope.spawn(|| {
                 let mut slot = handle.0.store.write();
                 *slot = None;
@@ -134,10 +136,10 @@ mod tests {
                 handle.reopen(None).map(drop)
             });
             assert!(failed.join().expect("no panic").is_err());
-            let reader = scope.spawn(|| handle.read_patiently(applied));
-            assert!(matches!(handle.read(applied), Err(RowsError::Closed { .. })));
-            handle.give_up();
-            assert!(matches!(reader.join().expect("no panic"), Err(RowsError::Closed { .. })));
+            let reader = scope.spawn(|| handle.read_when_open(applied));
+            assert!(matches!(handle.read(applied), Err(RowStoreError::Closed { .. })));
+            handle.abandon_reopen();
+            assert!(matches!(reader.join().expect("no panic"), Err(RowStoreError::Closed { .. })));
         });
     }
 }

@@ -1,32 +1,33 @@
-//! Keys of the keyspaces: bytes that sort as the things they name.
+//! Order-preserving key encodings for the row store's keyspaces.
 
 use std::ops::Bound;
 
-use node_core::ids::{Height, Position, Seat, TxnId};
+use node_core::ids::{Height, StreamPosition, TxnId, WriterSlot};
 use node_core::storable::KEY_BYTES_MAX;
 use xxhash_rust::xxh3::xxh3_128;
 
-pub(super) fn txn(txn: TxnId) -> [u8; 18] {
+pub(super) fn txn_key(txn: TxnId) -> [u8; 18] {
     let mut key = [0; 18];
-    key[..2].copy_from_slice(&txn.seat.0.to_be_bytes());
+    key[..2].copy_from_slice(&txn.writer_slot.0.to_be_bytes());
     key[2..10].copy_from_slice(&txn.epoch.0.to_be_bytes());
     key[10..].copy_from_slice(&txn.seq.0.to_be_bytes());
     key
 }
 
-pub(super) fn first(seat: Seat) -> [u8; 2] {
-    seat.0.to_be_bytes()
+pub(super) fn writer_slot_prefix(writer_slot: WriterSlot) -> [u8; 2] {
+    writer_slot.0.to_be_bytes()
 }
 
-/// First key after everything of the seat up to the position.
-pub(super) fn after(seat: Seat, position: Position) -> [u8; 18] {
-    let mut id = TxnId { seat, epoch: position.epoch, seq: position.seq };
+/// Returns the first key after all of a writer slot's transactions up to `position`.
+pub(super) fn txn_key_after(writer_slot: WriterSlot, position: StreamPosition) -> [u8; 18] {
+    let mut id = TxnId { writer_slot, epoch: position.epoch, seq: position.seq };
     id.seq.0 += 1;
-    txn(id)
+    txn_key(id)
 }
 
-/// What all superseded versions of a row begin with. Zero bytes are escaped, so that no row's versions begin with another
-/// row's. A key that would become too long stands there by its hash: no two will ever have the same.
+/// Returns the key prefix of a row's superseded versions. Zero bytes are escaped, so that no row's prefix is
+/// a prefix of another's. A key that would become too long is replaced by its 128-bit hash, which is assumed
+/// not to collide.
 pub(super) fn history_prefix(key: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(key.len() + 12);
     for byte in key {
@@ -44,27 +45,29 @@ pub(super) fn history_prefix(key: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Key of a superseded version: newest first within its row.
-pub(super) fn history(key: &[u8], height: Height) -> Vec<u8> {
+/// Returns the key of a superseded version. A row's versions sort newest first.
+pub(super) fn history_key(key: &[u8], height: Height) -> Vec<u8> {
     let mut out = history_prefix(key);
     out.extend_from_slice(&(!height.0).to_be_bytes());
     out
 }
 
-pub(super) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+pub(super) type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
-/// A range as the store takes it, which has no bounds longer than its keys; `None` if nothing can be in there.
-pub(super) fn range<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Bounds<'a>> {
+/// Converts a range to bounds within fjall's maximum key length. Returns `None` if the range cannot contain a
+/// key.
+pub(super) fn clamp_range<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<KeyBounds<'a>> {
     if to.is_some_and(|to| to <= from) {
         return None;
     }
-    // What begins like a longer bound and is no longer than keys are comes before it.
-    let cut = |bound: &'a [u8]| bound.get(..KEY_BYTES_MAX).filter(|cut| cut.len() < bound.len());
-    let start = cut(from).map_or(Bound::Included(from), Bound::Excluded);
+    // A key equal to a truncated bound sorts before the full bound.
+    let truncate =
+        |bound: &'a [u8]| bound.get(..KEY_BYTES_MAX).filter(|truncate| truncate.len() < bound.len());
+    let start = truncate(from).map_or(Bound::Included(from), Bound::Excluded);
     let end = match to {
         None => Bound::Unbounded,
-        Some(to) if cut(to).is_some() && cut(to) == cut(from) => return None,
-        Some(to) => cut(to).map_or(Bound::Excluded(to), Bound::Included),
+        Some(to) if truncate(to).is_some() && truncate(to) == truncate(from) => return None,
+        Some(to) => truncate(to).map_or(Bound::Excluded(to), Bound::Included),
     };
     Some((start, end))
 }
@@ -76,28 +79,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_that_the_store_takes_has_superseded_versions_that_it_takes() {
+    fn history_key_fits_for_every_storable_key() {
         for key in [vec![0; KEY_BYTES_MAX], vec![7; KEY_BYTES_MAX], vec![0; 32_762], vec![0; 32_763], vec![]]
         {
-            let (first, second) = (history(&key, Height(2)), history(&key, Height(1)));
-            assert!(first.len() <= KEY_BYTES_MAX && first < second, "{}", key.len());
-            assert!(first.starts_with(&history_prefix(&key)));
+            let (writer_slot_prefix, second) = (history_key(&key, Height(2)), history_key(&key, Height(1)));
+            assert!(
+                writer_slot_prefix.len() <= KEY_BYTES_MAX && writer_slot_prefix < second,
+                "{}",
+                key.len()
+            );
+            assert!(writer_slot_prefix.starts_with(&history_prefix(&key)));
         }
         assert_ne!(history_prefix(&vec![0; KEY_BYTES_MAX]), history_prefix(&vec![0; KEY_BYTES_MAX - 1]));
     }
 
     #[test]
-    fn bounds_longer_than_keys_leave_out_and_take_in_the_same_as_whole_ones() {
+    fn truncated_bounds_select_the_same_keys() {
         let long =
             |last: u8, more: usize| [&vec![5; KEY_BYTES_MAX - 1][..], &[last], &vec![0; more]].concat();
         let keys = [vec![4], vec![5], long(1, 0), long(2, 0), long(3, 0), vec![6]];
         let bounds = [vec![], vec![5], long(1, 0), long(1, 1), long(2, 0), long(2, 1), long(2, 9), vec![6]];
         for from in &bounds {
             for to in bounds.iter().map(Some).chain([None]) {
-                let cut = range(from, to.map(|to| &to[..]));
+                let truncate = clamp_range(from, to.map(|to| &to[..]));
                 for key in &keys {
                     let inside = key >= from && to.is_none_or(|to| key < to);
-                    let found = cut.is_some_and(|cut| RangeBounds::<&[u8]>::contains(&cut, &&key[..]));
+                    let found =
+                        truncate.is_some_and(|truncate| RangeBounds::<&[u8]>::contains(&truncate, &&key[..]));
                     assert_eq!(found, inside, "{} {:?} {}", from.len(), to.map(Vec::len), key.len());
                 }
             }

@@ -1,40 +1,49 @@
-//! The writer's part in purging (`docs/rfcs/0016-purge.md`): the stage, the horizon, and how much has been deleted.
+//! The row writer's part in purging (`docs/rfcs/0016-purge.md`): the purge stage, the horizon and the garbage
+//! estimate.
 //!
-//! Invariants: the horizon is durable before anything below it is removed; it is at most what the store includes durably,
-//! so that replaying the accept log brings no deleted row back; no snapshot older than the horizon is read.
+//! Invariants:
+//! - The horizon is durable before anything below it is removed.
+//! - The horizon never exceeds the durable applied vector, so replaying the accept log cannot resurrect a
+//!   deleted row.
+//! - No snapshot older than the horizon is read.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use fjall::AbstractTree;
-use node_core::ids::{Key, Vector, Ver};
-use node_core::purge::Stage;
+use node_core::ids::{Key, KeyVersion, VersionVector};
+use node_core::purge::PurgeStage;
 use node_core::wire::RowVersion;
 
-use super::filter::{ANCHOR, is_garbage};
-use super::memory::Table;
-use super::{COMPLETE_FROM, DROPPING, FORMAT, GARBAGE, PURGED, RowStore, RowWriter, RowsError, encode};
+use super::compaction_filter::{ANCHOR_KEY, is_garbage};
+use super::memtable::MemtableData;
+use super::{
+    META_COMPLETE_FROM, META_DROPPING, META_FORMAT, META_GARBAGE, META_PURGED, RowStore, RowStoreError,
+    RowWriter, encode,
+};
 use crate::formats::{self, ROWS_FORMAT};
 
-/// What a tombstone takes in the store beside its key, about.
+/// Approximate size of a stored tombstone, excluding its key.
 pub(super) const TOMBSTONE_BYTES: usize = 24;
-/// The size of the rows that a flush deletes is estimated from so many of them, or from fewer once these are so large.
+/// The size of the rows that a flush deletes is estimated from this many samples, or fewer once they reach
+/// [`SAMPLED_BYTES_MAX`].
 const SAMPLES: usize = 64;
 const SAMPLED_BYTES_MAX: u64 = 16 << 20;
-/// A range is not searched for live rows if the files that overlap it are larger than this: applying waits meanwhile.
+/// A range is not searched for live rows if its overlapping files exceed this size, because the search blocks
+/// applying.
 const SEARCHED_BYTES_MAX: u64 = 256 << 20;
 
 /// An estimate of the bytes of deleted rows in the store.
 #[derive(Default)]
-pub(super) struct Garbage {
-    /// Waiting until the horizon covers the vector, oldest first.
-    pending: VecDeque<(Vector, u64)>,
-    /// Below the horizon: a compaction removes them.
+pub(super) struct GarbageEstimate {
+    /// Garbage that becomes purgeable once the horizon covers its version vector, oldest first.
+    pending: VecDeque<(VersionVector, u64)>,
+    /// Garbage below the horizon, which a compaction would remove.
     pub(super) purgeable: u64,
 }
 
-impl Garbage {
-    pub(super) fn add(&mut self, at: &Vector, bytes: u64) {
+impl GarbageEstimate {
+    pub(super) fn add(&mut self, at: &VersionVector, bytes: u64) {
         if bytes > 0 {
             self.pending.push_back((at.clone(), bytes));
         }
@@ -45,34 +54,34 @@ impl Garbage {
 }
 
 impl RowStore {
-    pub(crate) fn stage(&self) -> Stage {
+    pub(crate) fn purge_stage(&self) -> PurgeStage {
         *self.purged.stage.read()
     }
-    /// Tombstones that this vector sees may be gone.
-    pub(crate) fn horizon(&self) -> Vector {
+    /// Returns the purge horizon. Tombstones that it covers may have been removed.
+    pub(crate) fn horizon(&self) -> VersionVector {
         self.purged.tombstones.read().clone()
     }
-    /// Reads what the store has noted about purging. `format`: that of the rows.
-    pub(super) fn load_purged(&self, format: u32) -> Result<(), RowsError> {
-        let horizon: Option<Vector> = self.get(&self.meta, PURGED, "purge horizon")?;
+    /// Loads the purge stage and horizon from the metadata. `format` is the row store's format version.
+    pub(super) fn load_purge_state(&self, format: u32) -> Result<(), RowStoreError> {
+        let horizon: Option<VersionVector> = self.get(&self.meta, META_PURGED, "purge horizon")?;
         *self.purged.stage.write() = match horizon {
-            Some(_) => Stage::Active,
-            None if format == ROWS_FORMAT => Stage::Prepared,
-            None => Stage::Inactive,
+            Some(_) => PurgeStage::Active,
+            None if format == ROWS_FORMAT => PurgeStage::Prepared,
+            None => PurgeStage::Inactive,
         };
         let horizon = horizon.unwrap_or_default();
-        self.memory.complete(&horizon);
-        self.memory.set_dropping(self.get(&self.meta, DROPPING, "dropped range")?);
+        self.memtable.advance_complete_from(&horizon);
+        self.memtable.set_dropping(self.get(&self.meta, META_DROPPING, "dropped range")?);
         *self.purged.tombstones.write() = horizon;
         Ok(())
     }
-    /// About how many bytes of the store the table's deletions make garbage.
-    pub(super) fn deleted_bytes(&self, table: &Table) -> Result<u64, RowsError> {
+    /// Estimates how many stored bytes become garbage through the deletions in a memtable.
+    pub(super) fn estimate_deleted_bytes(&self, table: &MemtableData) -> Result<u64, RowStoreError> {
         let deleted = || table.rows.iter().filter(|(_, chain)| chain[0].value.is_none()).map(|(key, _)| key);
         let count = deleted().count();
         let (mut samples, mut bytes) = (0, 0);
         for key in deleted().step_by(count.div_ceil(SAMPLES).max(1)) {
-            let stored = self.latest.size_of(key).map_err(self.failed("read"))?;
+            let stored = self.latest.size_of(key).map_err(self.store_error("read"))?;
             bytes += stored.map_or(0, |size| key.len() as u64 + u64::from(size));
             bytes += (key.len() + TOMBSTONE_BYTES) as u64;
             samples += 1;
@@ -85,55 +94,60 @@ impl RowStore {
 }
 
 impl RowWriter {
-    pub(crate) fn stage(&self) -> Stage {
-        self.store.stage()
+    pub(crate) fn purge_stage(&self) -> PurgeStage {
+        self.store.purge_stage()
     }
 
-    /// Moves the rows on to a stage, durably.
-    pub(crate) fn reach_stage(&mut self, stage: Stage) -> Result<(), RowsError> {
-        if stage <= self.stage() {
+    /// Durably advances the row store to a purge stage.
+    pub(crate) fn advance_purge_stage(&mut self, stage: PurgeStage) -> Result<(), RowStoreError> {
+        if stage <= self.purge_stage() {
             return Ok(());
         }
         let mut batch = self.store.db.batch();
-        batch.insert(&self.store.meta, FORMAT, &encode(&ROWS_FORMAT)[..]);
-        if stage == Stage::Active {
-            // Nobody has counted what was deleted until now, so all of it may be.
+        batch.insert(&self.store.meta, META_FORMAT, &encode(&ROWS_FORMAT)[..]);
+        if stage == PurgeStage::Active {
+            // Deletions were not counted before purging became active, so assume that everything may be
+            // garbage.
             self.garbage.add(&self.durable, self.store.latest.disk_space());
-            batch.insert(&self.store.meta, GARBAGE, &encode(&self.garbage.total())[..]);
-            batch.insert(&self.store.meta, PURGED, &encode(&Vector::new())[..]);
+            batch.insert(&self.store.meta, META_GARBAGE, &encode(&self.garbage.total())[..]);
+            batch.insert(&self.store.meta, META_PURGED, &encode(&VersionVector::new())[..]);
         }
-        batch.commit().map_err(self.store.failed("change"))?;
+        batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
         *self.store.purged.stage.write() = stage;
-        if let Err(error) = formats::note_rows(&self.store.path, ROWS_FORMAT) {
-            tracing::warn!(%error, "the format of the rows is noted only within them until the next start");
+        if let Err(error) = formats::write_rows_format(&self.store.path, ROWS_FORMAT) {
+            tracing::warn!(%error, "failed to update the row store's format file; retrying at the next start");
         }
         Ok(())
     }
 
-    /// Raises the horizon, if that lets garbage go. Nobody reads a snapshot older than `low`.
-    pub(crate) fn purge_up_to(&mut self, low: &Vector) -> Result<(), RowsError> {
+    /// Raises the horizon towards the low-water mark `low`, if that makes any garbage purgeable.
+    pub(crate) fn purge_up_to(&mut self, low: &VersionVector) -> Result<(), RowStoreError> {
         let horizon = low.meet(&self.durable);
         let useful = self.garbage.pending.front().is_some_and(|(at, _)| horizon.covers(at));
-        if useful && !self.store.memory.is_copying() { self.raise_horizon(&horizon) } else { Ok(()) }
+        if useful && !self.store.memtable.is_copying() { self.raise_horizon(&horizon) } else { Ok(()) }
     }
 
-    /// From now on tombstones up to the vector may be missing. The store includes it durably.
-    pub(super) fn raise_horizon(&mut self, to: &Vector) -> Result<(), RowsError> {
-        if self.stage() != Stage::Active {
+    /// Durably raises the purge horizon to `to`, which must already be durable in the row store.
+    pub(super) fn raise_horizon(&mut self, to: &VersionVector) -> Result<(), RowStoreError> {
+        if self.purge_stage() != PurgeStage::Active {
             return Ok(());
         }
-        assert!(self.durable.covers(to), "{to} is purged, and the store includes only {}", self.durable);
+        assert!(
+            self.durable.covers(to),
+            "cannot purge up to {to}: the row store is durable only up to {}",
+            self.durable
+        );
         let mut horizon = self.store.horizon();
         if horizon.is_empty() {
             self.write_anchor()?;
         }
         horizon.join(to);
-        self.store.memory.complete(&horizon);
+        self.store.memtable.advance_complete_from(&horizon);
         let mut batch = self.store.db.batch();
-        batch.insert(&self.store.meta, PURGED, &encode(&horizon)[..]);
-        batch.insert(&self.store.meta, COMPLETE_FROM, &encode(&self.store.memory.complete_from())[..]);
-        batch.commit().map_err(self.store.failed("change"))?;
+        batch.insert(&self.store.meta, META_PURGED, &encode(&horizon)[..]);
+        batch.insert(&self.store.meta, META_COMPLETE_FROM, &encode(&self.store.memtable.complete_from())[..]);
+        batch.commit().map_err(self.store.store_error("change"))?;
         self.store.sync()?;
         while let Some((_, bytes)) = self.garbage.pending.pop_front_if(|(at, _)| horizon.covers(at)) {
             self.garbage.purgeable += bytes;
@@ -142,29 +156,29 @@ impl RowWriter {
         Ok(())
     }
 
-    /// See [`ANCHOR`].
-    fn write_anchor(&self) -> Result<(), RowsError> {
-        let tombstone = RowVersion { ver: Ver::default(), value: None };
-        let version = self.read_latest(&Key::from_static(ANCHOR))?.unwrap_or(tombstone);
-        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.failed("change"))?;
-        ingestion.write(ANCHOR, &encode(&version)[..]).map_err(self.store.failed("change"))?;
-        ingestion.finish().map_err(self.store.failed("change"))
+    /// Writes the [`ANCHOR_KEY`] directly to an SSTable.
+    fn write_anchor(&self) -> Result<(), RowStoreError> {
+        let tombstone = RowVersion { ver: KeyVersion::default(), value: None };
+        let version = self.read_latest(&Key::from_static(ANCHOR_KEY))?.unwrap_or(tombstone);
+        let mut ingestion = self.store.latest.start_ingestion().map_err(self.store.store_error("change"))?;
+        ingestion.write(ANCHOR_KEY, &encode(&version)[..]).map_err(self.store.store_error("change"))?;
+        ingestion.finish().map_err(self.store.store_error("change"))
     }
 
-    /// About how many bytes the deletions that are still in memory will make garbage.
-    pub(crate) fn unflushed_garbage(&self) -> Result<u64, RowsError> {
-        self.store.memory.with_young(|table| self.store.deleted_bytes(table))
+    /// Estimates how many bytes of garbage the deletions in the memtable will create.
+    pub(crate) fn unflushed_garbage(&self) -> Result<u64, RowStoreError> {
+        self.store.memtable.with_active(|table| self.store.estimate_deleted_bytes(table))
     }
 
-    /// Whether the rows that are not garbage take at most so many bytes.
-    pub(crate) fn live_rows_fit(&self, bytes_max: u64) -> Result<bool, RowsError> {
-        self.fit(self.store.latest.iter(), bytes_max)
+    /// Returns whether the live rows take at most `bytes_max` bytes.
+    pub(crate) fn live_rows_fit(&self, bytes_max: u64) -> Result<bool, RowStoreError> {
+        self.live_bytes_within(self.store.latest.iter(), bytes_max)
     }
 
-    fn fit(&self, rows: fjall::Iter, bytes_max: u64) -> Result<bool, RowsError> {
+    fn live_bytes_within(&self, rows: fjall::Iter, bytes_max: u64) -> Result<bool, RowStoreError> {
         let (horizon, mut bytes) = (self.store.horizon(), 0);
         for guard in rows {
-            let (key, value) = guard.into_inner().map_err(self.store.failed("read"))?;
+            let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
             if !is_garbage(&key, &value, &horizon) {
                 bytes += (key.len() + value.len()) as u64;
                 if bytes > bytes_max {
@@ -175,15 +189,16 @@ impl RowWriter {
         Ok(true)
     }
 
-    /// The key ranges of the files of rows. The oldest files, which hold most of the bytes, come last.
+    /// Returns the key range of each row file. The oldest files, which hold most of the data, come last.
     pub(crate) fn file_ranges(&self) -> Vec<RangeInclusive<Key>> {
         let version = self.store.latest.tree.current_version();
         let ranges = version.iter_tables().map(|table| &table.metadata.key_range);
         ranges.map(|range| Key::copy_from_slice(range.min())..=Key::copy_from_slice(range.max())).collect()
     }
 
-    /// Deletes the files within a range if it holds only garbage. Unlike a compaction, this needs almost no free space.
-    pub(crate) fn drop_if_garbage(&mut self, range: &RangeInclusive<Key>) -> Result<(), RowsError> {
+    /// Deletes the files within a range if it holds only garbage. Unlike a compaction, this needs almost no
+    /// free space.
+    pub(crate) fn drop_if_garbage(&mut self, range: &RangeInclusive<Key>) -> Result<(), RowStoreError> {
         self.finish_dropping()?;
         let (first, last) = (&range.start()[..], &range.end()[..]);
         let (mut overlapping, mut within) = (0, false);
@@ -194,7 +209,7 @@ impl RowWriter {
         }
         if !within
             || overlapping > SEARCHED_BYTES_MAX
-            || !self.fit(self.store.latest.range(first..=last), 0)?
+            || !self.live_bytes_within(self.store.latest.range(first..=last), 0)?
         {
             return Ok(());
         }
@@ -202,24 +217,29 @@ impl RowWriter {
         self.finish_dropping()
     }
 
-    /// A tombstone may go while the row that it hides stays in a file that reaches beyond the range. So the range is noted,
-    /// and reads ignore the store within it until [`RowWriter::finish_dropping`].
-    pub(super) fn drop_files(&self, range: &RangeInclusive<Key>) -> Result<(), RowsError> {
+    /// Deletes the files within a range. This may remove a tombstone while the row it hides survives in a
+    /// file that extends beyond the range. The range is therefore recorded, and reads ignore the LSM tree
+    /// within it until [`RowWriter::finish_dropping`].
+    pub(super) fn drop_files(&self, range: &RangeInclusive<Key>) -> Result<(), RowStoreError> {
         let bounds = (range.start().clone(), range.end().clone());
-        self.store.meta.insert(DROPPING, &encode(&bounds)[..]).map_err(self.store.failed("change"))?;
+        self.store
+            .meta
+            .insert(META_DROPPING, &encode(&bounds)[..])
+            .map_err(self.store.store_error("change"))?;
         self.store.sync()?;
-        self.store.memory.set_dropping(Some(bounds));
+        self.store.memtable.set_dropping(Some(bounds));
         let dropped = self.store.latest.tree.drop_range(&range.start()[..]..=&range.end()[..]);
-        dropped.map_err(|error| self.store.failed("trim")(error.into()))
+        dropped.map_err(|error| self.store.store_error("trim")(error.into()))
     }
 
-    /// Deletes the rows that dropping files has uncovered. Must come before any other row is written to the store.
-    pub(super) fn finish_dropping(&self) -> Result<(), RowsError> {
-        let Some((first, last)) = self.store.memory.dropping() else { return Ok(()) };
-        let (horizon, failed) = (self.store.horizon(), self.store.failed("change"));
+    /// Deletes the rows that reappeared when files were dropped. Must run before any other row is written to
+    /// the LSM tree.
+    pub(super) fn finish_dropping(&self) -> Result<(), RowStoreError> {
+        let Some((first, last)) = self.store.memtable.dropping() else { return Ok(()) };
+        let (horizon, failed) = (self.store.horizon(), self.store.store_error("change"));
         let mut ingestion = None;
         for guard in self.store.latest.range(&first[..]..=&last[..]) {
-            let (key, value) = guard.into_inner().map_err(self.store.failed("read"))?;
+            let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
             if !is_garbage(&key, &value, &horizon) {
                 let ingestion = match &mut ingestion {
                     Some(ingestion) => ingestion,
@@ -229,9 +249,9 @@ impl RowWriter {
             }
         }
         ingestion.map_or(Ok(()), |ingestion| ingestion.finish()).map_err(&failed)?;
-        self.store.meta.remove(DROPPING).map_err(&failed)?;
+        self.store.meta.remove(META_DROPPING).map_err(&failed)?;
         self.store.sync()?;
-        self.store.memory.set_dropping(None);
+        self.store.memtable.set_dropping(None);
         Ok(())
     }
 }

@@ -1,108 +1,107 @@
-//! Rows of a range in order, from memory and from the store.
+//! Ordered range scans that merge the memtable and the LSM tree.
 
 use bytes::Bytes;
 use fjall::{Readable, Snapshot};
-use node_core::ids::{Height, Key, TxnId, Vector, Ver};
+use node_core::ids::{Height, Key, KeyVersion, TxnId, VersionVector};
 use node_core::wire::{RowVersion, RowVersions};
 
-use super::memory::{Chain, Part};
-use super::{RowStore, RowsError, decode, keys};
+use super::memtable::{MemtableRange, VersionChain};
+use super::{RowStore, RowStoreError, decode, keys};
 
-/// A range being read.
-pub(super) struct Scan<'a> {
+/// A cursor over a key range.
+pub(super) struct RangeScan<'a> {
     store: &'a RowStore,
-    /// What the rows include.
-    pub(super) at: Vector,
-    pub(super) complete_from: Vector,
-    /// See [`Part::border`].
-    pub(super) border: Option<Key>,
-    /// The store may have newer rows than that, and these count.
+    /// The applied vector at which the scan reads.
+    pub(super) at: VersionVector,
+    pub(super) complete_from: VersionVector,
+    /// Where the scan ends early. See [`MemtableRange::limit_key`].
+    pub(super) limit_key: Option<Key>,
+    /// During a full copy, the LSM tree may hold versions newer than `at`, and the scan returns them.
     copying: bool,
-    /// See [`Part::dropping`].
+    /// A range in which the LSM tree is ignored. See [`MemtableRange::dropping`].
     dropping: Option<(Key, Key)>,
     snapshot: Snapshot,
     reverse: bool,
-    memory: std::iter::Peekable<std::vec::IntoIter<(Key, Chain)>>,
+    memory: std::iter::Peekable<std::vec::IntoIter<(Key, VersionChain)>>,
     stored: Option<fjall::Iter>,
-    ahead: Option<(Key, RowVersion)>,
+    next_stored: Option<(Key, RowVersion)>,
 }
 
-/// A row with what is known of it so far, newest first.
-pub(super) struct Found {
+/// A scanned row with the versions found so far, newest first.
+pub(super) struct ScannedRow {
     pub(super) key: Key,
     versions: Vec<RowVersion>,
 }
 
-impl Found {
-    /// Its newest version.
-    pub(super) fn version(&self) -> &RowVersion {
+impl ScannedRow {
+    pub(super) fn newest_version(&self) -> &RowVersion {
         &self.versions[0]
     }
-    /// With its newest version alone.
-    pub(super) fn newest(mut self) -> RowVersions {
+    /// Returns the row with only its newest version.
+    pub(super) fn into_newest(mut self) -> RowVersions {
         self.versions.truncate(1);
         RowVersions { key: self.key, versions: self.versions }
     }
 }
 
 impl RowStore {
-    /// Reads a range; about so many bytes, if most of it is in memory.
+    /// Starts a scan of a key range. It ends early after about `bytes_max` of memtable rows.
     pub(super) fn scan(
         &self,
         (start, end): (&Key, Option<&Key>),
         reverse: bool,
         bytes_max: usize,
-    ) -> Result<Scan<'_>, RowsError> {
-        // An empty range must not begin behind its end.
+    ) -> Result<RangeScan<'_>, RowStoreError> {
+        // Clamp the end, so that an empty range does not start after its end.
         let end = end.map(|end| end.max(start).clone());
-        let part = self.memory.part(&self.db, (start, end.as_ref()), reverse, bytes_max);
-        let Part { at, complete_from, copying, dropping, snapshot, rows, border } = part;
-        let (from, to) = match (&border, reverse) {
-            (Some(border), false) => (start, Some(border)),
-            (Some(border), true) => (border, end.as_ref()),
+        let part = self.memtable.read_range(&self.db, (start, end.as_ref()), reverse, bytes_max);
+        let MemtableRange { at, complete_from, copying, dropping, snapshot, rows, limit_key } = part;
+        let (from, to) = match (&limit_key, reverse) {
+            (Some(limit_key), false) => (start, Some(limit_key)),
+            (Some(limit_key), true) => (limit_key, end.as_ref()),
             (None, _) => (start, end.as_ref()),
         };
-        let range = keys::range(from, to.map(|to| &to[..]));
+        let range = keys::clamp_range(from, to.map(|to| &to[..]));
         let stored = range.map(|range| snapshot.range::<&[u8], _>(&self.latest, range));
         let memory = rows.into_iter().peekable();
-        let mut scan = Scan {
+        let mut scan = RangeScan {
             store: self,
             at,
             complete_from,
-            border,
+            limit_key,
             copying,
             dropping,
             snapshot,
             reverse,
             memory,
             stored,
-            ahead: None,
+            next_stored: None,
         };
         scan.advance()?;
         Ok(scan)
     }
 }
 
-impl Scan<'_> {
-    fn advance(&mut self) -> Result<(), RowsError> {
+impl RangeScan<'_> {
+    fn advance(&mut self) -> Result<(), RowStoreError> {
         let next = match &mut self.stored {
             Some(stored) if self.reverse => stored.next_back(),
             Some(stored) => stored.next(),
             None => None,
         };
-        self.ahead = match next {
+        self.next_stored = match next {
             Some(guard) => {
-                let (key, value) = guard.into_inner().map_err(self.store.failed("read"))?;
+                let (key, value) = guard.into_inner().map_err(self.store.store_error("read"))?;
                 Some((Bytes::copy_from_slice(&key), decode("row", &value)?))
             }
             None => None,
         };
         Ok(())
     }
-    /// The next row; `None` at the end, or at the border.
-    pub(super) fn next_row(&mut self) -> Result<Option<Found>, RowsError> {
+    /// Returns the next row, or `None` at the end of the range or at `limit_key`.
+    pub(super) fn next_row(&mut self) -> Result<Option<ScannedRow>, RowStoreError> {
         loop {
-            let first = match (self.memory.peek(), &self.ahead) {
+            let first = match (self.memory.peek(), &self.next_stored) {
                 (None, None) => return Ok(None),
                 (Some((key, _)), None) => key,
                 (None, Some((key, _))) => key,
@@ -114,81 +113,92 @@ impl Scan<'_> {
                 Some((_, chain)) => chain.into_vec(),
                 None => Vec::new(),
             };
-            if let Some((_, stored)) = self.ahead.take_if(|(next, _)| *next == key) {
+            if let Some((_, stored)) = self.next_stored.take_if(|(next, _)| *next == key) {
                 if self.dropping.as_ref().is_some_and(|(first, last)| (first..=last).contains(&&key)) {
-                    // Garbage, even if its tombstone has gone first.
+                    // Ignore the stored row: it is garbage, even if its tombstone has already been removed.
                 } else if self.copying || self.at.sees(stored.ver.txn) {
-                    add(&mut versions, stored);
+                    insert_version(&mut versions, stored);
                 } else if versions.is_empty() {
-                    versions.extend(self.before(&key)?);
+                    versions.extend(self.previous_visible_version(&key)?);
                 }
                 self.advance()?;
             }
             if !versions.is_empty() {
-                return Ok(Some(Found { key, versions }));
+                return Ok(Some(ScannedRow { key, versions }));
             }
         }
     }
-    /// Superseded versions of a row that are in the store, newest first, each with the transaction that superseded it.
-    fn older(&self, key: &Key) -> impl Iterator<Item = Result<(TxnId, RowVersion), RowsError>> {
+    /// Returns a row's superseded versions from the LSM tree, newest first, each with the transaction that
+    /// superseded it.
+    fn superseded_versions(
+        &self,
+        key: &Key,
+    ) -> impl Iterator<Item = Result<(TxnId, RowVersion), RowStoreError>> {
         let stored = self.snapshot.prefix(&self.store.history, keys::history_prefix(key));
         stored.map(move |guard| {
-            let value = guard.value().map_err(self.store.failed("read"))?;
+            let value = guard.value().map_err(self.store.store_error("read"))?;
             decode("old row", &value)
         })
     }
-    /// What a row was before a large transaction of which the store has a part.
-    fn before(&self, key: &Key) -> Result<Option<RowVersion>, RowsError> {
-        for older in self.older(key) {
+    /// Returns a row's version from before a huge transaction that is only partly written.
+    fn previous_visible_version(&self, key: &Key) -> Result<Option<RowVersion>, RowStoreError> {
+        for older in self.superseded_versions(key) {
             let (by, older) = older?;
             if self.at.sees(older.ver.txn) {
-                return Ok(Some(if self.at.sees(by) { deletion(by, &older) } else { older }));
+                return Ok(Some(if self.at.sees(by) { inferred_tombstone(by, &older) } else { older }));
             }
         }
         Ok(None)
     }
-    /// A row with its newest version and those older ones that a snapshot from `from` on may see.
-    pub(super) fn versions(&self, found: Found, from: &Vector) -> Result<RowVersions, RowsError> {
-        let Found { key, mut versions } = found;
-        let mut seen = versions.iter().position(|version| from.sees(version.ver.txn));
-        if seen.is_none() && versions.last().is_some_and(|oldest| oldest.ver.height > Height(1)) {
-            for older in self.older(&key) {
+    /// Returns a row with its newest version and the older versions that a snapshot at or after `from` may
+    /// see.
+    pub(super) fn load_versions(
+        &self,
+        found: ScannedRow,
+        from: &VersionVector,
+    ) -> Result<RowVersions, RowStoreError> {
+        let ScannedRow { key, mut versions } = found;
+        let mut oldest_needed = versions.iter().position(|version| from.sees(version.ver.txn));
+        if oldest_needed.is_none() && versions.last().is_some_and(|oldest| oldest.ver.height > Height(1)) {
+            for older in self.superseded_versions(&key) {
                 let (by, older) = older?;
-                // For an older snapshot the successor may be missing for another reason: nobody was to read it any more.
+                // Infer a tombstone only if `from` is still readable. For an older snapshot, the successor
+                // may have been removed as obsolete.
                 if from.covers(&self.complete_from)
                     && self.at.sees(by)
                     && versions.iter().all(|newer| newer.ver.txn != by)
                 {
-                    add(&mut versions, deletion(by, &older));
+                    insert_version(&mut versions, inferred_tombstone(by, &older));
                     if from.sees(by) {
-                        seen = Some(versions.len() - 1);
+                        oldest_needed = Some(versions.len() - 1);
                         break;
                     }
                 }
                 let last = from.sees(older.ver.txn);
-                add(&mut versions, older);
+                insert_version(&mut versions, older);
                 if last {
-                    seen = Some(versions.len() - 1);
+                    oldest_needed = Some(versions.len() - 1);
                     break;
                 }
             }
         }
-        versions.truncate(seen.map_or(versions.len(), |seen| seen + 1));
+        versions.truncate(oldest_needed.map_or(versions.len(), |oldest_needed| oldest_needed + 1));
         Ok(RowVersions { key, versions })
     }
 }
 
-/// The successor of a version, where that is not stored. It can only have been a tombstone: one that was purged, or that a
-/// write on a floor replaced without looking for it.
-fn deletion(by: TxnId, of: &RowVersion) -> RowVersion {
-    RowVersion { ver: Ver { height: Height(of.ver.height.0 + 1), txn: by }, value: None }
+/// Reconstructs a version's missing successor. That can only have been a tombstone, which was purged or was
+/// replaced by a write based on a floor.
+fn inferred_tombstone(by: TxnId, of: &RowVersion) -> RowVersion {
+    RowVersion { ver: KeyVersion { height: Height(of.ver.height.0 + 1), txn: by }, value: None }
 }
 
-/// Adds an older version, or one that is there already, or, while rows are copied, a newer one.
-fn add(versions: &mut Vec<RowVersion>, version: RowVersion) {
-    let place =
+/// Inserts a version in height order, unless one of the same height is present. It can be the newest only
+/// during a full copy.
+fn insert_version(versions: &mut Vec<RowVersion>, version: RowVersion) {
+    let position =
         versions.iter().position(|have| have.ver.height <= version.ver.height).unwrap_or(versions.len());
-    if versions.get(place).is_none_or(|have| have.ver.height != version.ver.height) {
-        versions.insert(place, version);
+    if versions.get(position).is_none_or(|have| have.ver.height != version.ver.height) {
+        versions.insert(position, version);
     }
 }

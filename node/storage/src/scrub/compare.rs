@@ -1,4 +1,4 @@
-//! Compares ranges of rows with those of peers, and takes those of the majority where this node is wrong.
+//! Compares key ranges with the peers, and repairs local rows that differ from the majority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,70 +6,74 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node_core::ids::{Key, StorageId};
-use node_core::wire::{Block, ReadBlock, Reply, Request, RowVersion, RowVersions};
+use node_core::wire::{BlockRequest, Reply, Request, RowBlock, RowVersion, RowVersions};
 use tokio::sync::{mpsc, oneshot};
 
-use super::Pace;
+use super::ScrubThrottle;
 use crate::connection::Connection;
-use crate::reads::chain;
-use crate::repair;
-use crate::rows::{Digest, Fix, RowsError, RowsHandle, digest, row_bytes};
-use crate::shared::Shared;
-use crate::status::count;
+use crate::damage;
+use crate::reads::error_chain;
+use crate::rows::{RangeDigest, RowRepair, RowStoreError, RowStoreHandle, digest, row_bytes};
+use crate::shared::StorageContext;
+use crate::status::add_to_counter;
 
-/// Rows compared at once, in bytes, about.
+/// Approximate size of one compared range.
 const RANGE_BYTES: u32 = 256 << 10;
-/// What a node reads of such a range, in bytes: where it is more, that is a difference.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// How long peers may take to answer.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// How often a range is tried: rows change while they are compared.
-const TRIES: usize = 5;
-/// Between two tries.
-const TRY_AGAIN: Duration = Duration::from_millis(200);
-/// Fewer answers than this, one's own included, tell nothing.
-const ANSWERS_MIN: usize = 3;
-/// After comparing a range a pass rests for so many times as long as that took: it is more work for the processor than
-/// for the disk, and takes longer where others want that too.
-const REST: u32 = 30;
-/// Whoever waited longer than this waited for an answer.
+/// Maximum bytes that a peer reads for one range. A larger range counts as a difference.
+const REPLY_BYTES_MAX: usize = 1 << 20;
+/// Maximum wait for the peers' replies.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Number of attempts per range, because rows may change during a comparison.
+const ATTEMPTS_MAX: usize = 5;
+/// Delay between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Minimum number of digests, including this node's, for a valid comparison.
+const DIGESTS_MIN: usize = 3;
+/// After comparing a range, the pass sleeps for this multiple of the time taken. Comparison is CPU-bound, so
+/// this backs off when the CPU is contended.
+const COOLDOWN_FACTOR: u32 = 30;
+/// Cap on the measured comparison time. Anything longer was spent waiting for replies.
 const WORK_MAX: Duration = Duration::from_millis(100);
-/// Rows repaired one by one in a pass; with more that are wrong, all are rebuilt.
+/// Maximum number of rows repaired individually in one pass. Beyond that, the whole row store is rebuilt.
 const REPAIRS_MAX: usize = 1_000;
 
-pub(super) async fn rows(shared: &Arc<Shared>, pace: &mut Pace) {
-    let mut pass = Pass { shared: shared.clone(), next_id: 0, repaired: 0 };
+pub(super) async fn scrub_rows(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
+    let mut pass = RowComparison { shared: shared.clone(), next_id: 0, repaired: 0 };
     let mut start = Bytes::new();
     while !shared.stop.is_cancelled() {
-        let mut checked = Checked::Unclear(None);
+        let mut checked = RangeOutcome::Inconclusive(None);
         let mut repairs = 0;
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             let began = Instant::now();
-            checked = pass.check(&start).await;
+            checked = pass.compare_range(&start).await;
             let took = began.elapsed().min(WORK_MAX);
-            // Every try is paid for: with many writes most ranges take some.
-            let bytes = if let Checked::Done(bytes, _) = &checked { *bytes } else { RANGE_BYTES as usize };
-            pace.pay(bytes, shared.config.peers.len()).await;
-            tokio::time::sleep(REST * took).await;
+            // Every attempt counts against the rate limit, because under heavy writes most ranges need
+            // several.
+            let bytes =
+                if let RangeOutcome::Compared(bytes, _) = &checked { *bytes } else { RANGE_BYTES as usize };
+            throttle.consume(bytes, shared.config.peers.len()).await;
+            tokio::time::sleep(COOLDOWN_FACTOR * took).await;
             match &checked {
-                Checked::Repaired(_) => repairs += 1,
-                Checked::Unclear(_) => tokio::time::sleep(TRY_AGAIN).await,
-                Checked::Done(..) | Checked::Over => break,
+                RangeOutcome::Repaired(_) => repairs += 1,
+                RangeOutcome::Inconclusive(_) => tokio::time::sleep(RETRY_DELAY).await,
+                RangeOutcome::Compared(..) | RangeOutcome::Aborted => break,
             }
         }
-        if repairs == TRIES {
-            let reason = format!("rows from {start:?} on stay wrong, however often they are rewritten");
-            return repair::rows_damaged(shared, reason);
+        if repairs == ATTEMPTS_MAX {
+            let reason = format!(
+                "the rows starting at {start:?} still differ from the majority after repeated repairs"
+            );
+            return damage::stop_for_damage(shared, reason);
         }
         let end = match checked {
-            Checked::Over => return,
-            Checked::Done(_, end) => end,
-            Checked::Unclear(end) | Checked::Repaired(end) => {
-                count(&shared.counters.scrub_ranges_skipped, 1);
+            RangeOutcome::Aborted => return,
+            RangeOutcome::Compared(_, end) => end,
+            RangeOutcome::Inconclusive(end) | RangeOutcome::Repaired(end) => {
+                add_to_counter(&shared.counters.scrub_ranges_skipped, 1);
                 end
             }
         };
-        count(&shared.counters.scrub_ranges, 1);
+        add_to_counter(&shared.counters.scrub_ranges, 1);
         match end {
             Some(end) => start = end,
             None => return,
@@ -77,146 +81,171 @@ pub(super) async fn rows(shared: &Arc<Shared>, pace: &mut Pace) {
     }
 }
 
-/// What became of a range, with where the next begins.
-enum Checked {
-    /// It was compared, and this many bytes of it are here.
-    Done(usize, Option<Key>),
-    /// It was wrong, and has been rewritten: it is to be compared again.
+/// The result of comparing one range, with the start key of the next range.
+enum RangeOutcome {
+    /// The range was compared, and has this many bytes locally.
+    Compared(usize, Option<Key>),
+    /// The range differed and was repaired, so it must be compared again.
     Repaired(Option<Key>),
-    /// It could not be compared just now.
-    Unclear(Option<Key>),
-    /// The pass ends.
-    Over,
+    /// The range could not be compared in this attempt.
+    Inconclusive(Option<Key>),
+    /// The pass must stop.
+    Aborted,
 }
 
-struct Pass {
-    shared: Arc<Shared>,
+struct RowComparison {
+    shared: Arc<StorageContext>,
     next_id: u64,
     repaired: usize,
 }
 
-type Answer = (Option<Digest>, Vec<RowVersions>);
+type DigestReply = (Option<RangeDigest>, Vec<RowVersions>);
 
-impl Pass {
-    /// Compares the range from `start` on, and repairs it here if need be.
-    async fn check(&mut self, start: &Key) -> Checked {
+impl RowComparison {
+    /// Compares the range that begins at `start`, and repairs it locally if necessary.
+    async fn compare_range(&mut self, start: &Key) -> RangeOutcome {
         if !self.shared.is_member() {
-            return Checked::Over;
+            return RangeOutcome::Aborted;
         }
-        let request =
-            ReadBlock { start: start.clone(), bytes_max: RANGE_BYTES, newest: true, ..ReadBlock::default() };
-        let read = move |rows: &RowsHandle| rows.read(|store| store.read_block(&request));
-        let mine = match self.shared.reads.ask(read).await {
-            Some(Ok(mine)) => mine,
-            // The rows are damaged, or closed for a moment.
-            Some(Err(error)) => {
-                repair::notice(&self.shared, &error);
-                return Checked::Over;
-            }
-            None => return Checked::Over,
+        let request = BlockRequest {
+            start: start.clone(),
+            bytes_max: RANGE_BYTES,
+            newest: true,
+            ..BlockRequest::default()
         };
-        let (end, my_digest) = (mine.end.clone(), digest(&mine.rows));
-        let bytes = mine.rows.iter().map(row_bytes).sum();
-        let answers = self.ask(start, &mine, None).await;
-        let mut votes: BTreeMap<Digest, usize> = BTreeMap::from([(my_digest, 1)]);
-        for digest in answers.values().filter_map(|(digest, _)| *digest) {
+        let read = move |rows: &RowStoreHandle| rows.read(|store| store.read_block(&request));
+        let local = match self.shared.reads.execute(read).await {
+            Some(Ok(local)) => local,
+            // The row store is damaged or temporarily closed.
+            Some(Err(error)) => {
+                damage::stop_if_damaged(&self.shared, &error);
+                return RangeOutcome::Aborted;
+            }
+            None => return RangeOutcome::Aborted,
+        };
+        let (end, local_digest) = (local.end.clone(), digest(&local.rows));
+        let bytes = local.rows.iter().map(row_bytes).sum();
+        let replies = self.query_peers(start, &local, None).await;
+        let mut votes: BTreeMap<RangeDigest, usize> = BTreeMap::from([(local_digest, 1)]);
+        for digest in replies.values().filter_map(|(digest, _)| *digest) {
             *votes.entry(digest).or_default() += 1;
         }
         let total: usize = votes.values().sum();
-        if total < ANSWERS_MIN {
-            return Checked::Unclear(end);
+        if total < DIGESTS_MIN {
+            return RangeOutcome::Inconclusive(end);
         }
         let majority = votes.iter().find(|(_, count)| **count * 2 > total).map(|(digest, _)| *digest);
         match majority {
-            Some(majority) if majority == my_digest => {
-                self.tell_of_others(start, &answers, majority);
-                Checked::Done(bytes, end)
+            Some(majority) if majority == local_digest => {
+                self.report_diverged_peers(start, &replies, majority);
+                RangeOutcome::Compared(bytes, end)
             }
             Some(majority) => {
-                let peer = answers.iter().find(|(_, (digest, _))| *digest == Some(majority));
-                let Some((peer, _)) = peer else { return Checked::Unclear(end) };
-                self.repair(start, mine, majority, *peer).await
+                let peer = replies.iter().find(|(_, (digest, _))| *digest == Some(majority));
+                let Some((peer, _)) = peer else { return RangeOutcome::Inconclusive(end) };
+                self.repair_range(start, local, majority, *peer).await
             }
             None => {
-                let finding = format!("{total} storage nodes hold rows from {start:?} on, no two the same");
-                tracing::error!(%finding, "rows differ, and nobody can tell which are right");
-                self.shared.scrub.finding(finding, &self.shared.counters.scrub_ranges_undecided);
-                Checked::Done(bytes, end)
+                let finding =
+                    format!("{total} storage nodes have no majority for the rows starting at {start:?}");
+                tracing::error!(%finding, "rows differ between storage nodes and there is no majority");
+                self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_undecided);
+                RangeOutcome::Compared(bytes, end)
             }
         }
     }
 
-    fn tell_of_others(&self, start: &Key, answers: &BTreeMap<StorageId, Answer>, majority: Digest) {
-        for (peer, _) in answers.iter().filter(|(_, (digest, _))| digest.is_some_and(|it| it != majority)) {
-            let finding = format!("storage node {} holds other rows than the rest from {start:?} on", peer.0);
-            tracing::warn!(%finding, "it will repair them in its own pass");
-            self.shared.scrub.finding(finding, &self.shared.counters.scrub_ranges_wrong_elsewhere);
+    fn report_diverged_peers(
+        &self,
+        start: &Key,
+        replies: &BTreeMap<StorageId, DigestReply>,
+        majority: RangeDigest,
+    ) {
+        for (peer, _) in replies.iter().filter(|(_, (digest, _))| digest.is_some_and(|it| it != majority)) {
+            let finding = format!(
+                "storage node {} differs from the majority in the rows starting at {start:?}",
+                peer.0
+            );
+            tracing::warn!(%finding, "a peer's rows differ from the majority; it will repair them in its own scrub pass");
+            self.shared.scrub.record_finding(finding, &self.shared.counters.scrub_ranges_wrong_elsewhere);
         }
     }
 
-    /// Makes this node's rows what the majority's are.
-    async fn repair(&mut self, start: &Key, mine: Block, majority: Digest, peer: StorageId) -> Checked {
-        let end = mine.end.clone();
-        let theirs = self.ask(start, &mine, Some(peer)).await.remove(&peer);
-        let Some((_, theirs)) = theirs.filter(|(_, rows)| digest(rows) == majority) else {
-            return Checked::Unclear(end);
-        };
-        let mut fixes = fixes(&mine.rows, &theirs);
-        // That is known, and cannot be helped here.
-        fixes.retain(|fix| !self.shared.aside.has_failed(&fix.key));
-        if fixes.is_empty() {
-            return Checked::Done(mine.rows.iter().map(row_bytes).sum(), end);
-        }
-        let wrong = fixes.len();
-        let finding =
-            format!("{wrong} rows from {start:?} on are not what most storage nodes have: {}", names(&fixes));
-        tracing::error!(%finding, peer = peer.0, "rows are wrong here: they are taken from a peer");
-        self.shared.scrub.finding(finding.clone(), &self.shared.counters.scrub_ranges_wrong);
-        self.repaired += wrong;
-        if self.repaired > REPAIRS_MAX {
-            repair::rows_damaged(&self.shared, format!("too many rows are wrong; the last: {finding}"));
-            return Checked::Over;
-        }
-        let (answer, repaired) = oneshot::channel();
-        self.shared.rows_queue.repair(fixes, answer);
-        match repaired.await {
-            Ok(repaired) => {
-                count(&self.shared.counters.scrub_rows_repaired, repaired as u64);
-                Checked::Repaired(end)
-            }
-            Err(_) => Checked::Over,
-        }
-    }
-
-    /// Asks peers what a range was at a vector, or one of them for its rows, and waits for all answers, or a while.
-    async fn ask(
+    /// Replaces the local rows of a range with the majority's, fetched from `peer`.
+    async fn repair_range(
         &mut self,
         start: &Key,
-        range: &Block,
+        local: RowBlock,
+        majority: RangeDigest,
+        peer: StorageId,
+    ) -> RangeOutcome {
+        let end = local.end.clone();
+        let peer_rows = self.query_peers(start, &local, Some(peer)).await.remove(&peer);
+        let Some((_, peer_rows)) = peer_rows.filter(|(_, rows)| digest(rows) == majority) else {
+            return RangeOutcome::Inconclusive(end);
+        };
+        let mut fixes = diff_rows(&local.rows, &peer_rows);
+        // Skip quarantined rows, which are known to be missing and cannot be stored.
+        fixes.retain(|fix| !self.shared.quarantine.has_failed(&fix.key));
+        if fixes.is_empty() {
+            return RangeOutcome::Compared(local.rows.iter().map(row_bytes).sum(), end);
+        }
+        let wrong = fixes.len();
+        let finding = format!(
+            "{wrong} rows starting at {start:?} differ from the majority of storage nodes: {}",
+            format_keys(&fixes)
+        );
+        tracing::error!(%finding, peer = peer.0, "local rows differ from the majority; repairing them from a peer");
+        self.shared.scrub.record_finding(finding.clone(), &self.shared.counters.scrub_ranges_wrong);
+        self.repaired += wrong;
+        if self.repaired > REPAIRS_MAX {
+            damage::stop_for_damage(
+                &self.shared,
+                format!("too many rows differ from the majority; last finding: {finding}"),
+            );
+            return RangeOutcome::Aborted;
+        }
+        let (reply, repaired) = oneshot::channel();
+        self.shared.apply_queue.request_repair(fixes, reply);
+        match repaired.await {
+            Ok(repaired) => {
+                add_to_counter(&self.shared.counters.scrub_rows_repaired, repaired as u64);
+                RangeOutcome::Repaired(end)
+            }
+            Err(_) => RangeOutcome::Aborted,
+        }
+    }
+
+    /// Requests a range's digest from all peers, or its rows from the peer `rows_of`. Waits for all replies
+    /// or the timeout.
+    async fn query_peers(
+        &mut self,
+        start: &Key,
+        range: &RowBlock,
         rows_of: Option<StorageId>,
-    ) -> BTreeMap<StorageId, Answer> {
-        let (sender, mut answers) = mpsc::unbounded_channel();
-        *self.shared.scrub.asking.lock() = Some(sender);
+    ) -> BTreeMap<StorageId, DigestReply> {
+        let (sender, mut replies) = mpsc::unbounded_channel();
+        *self.shared.scrub.reply_sender.lock() = Some(sender);
         self.next_id += 1;
         let id = self.next_id;
         let (start, end, at) = (start.clone(), range.end.clone(), range.at.clone());
         let rows = rows_of.is_some();
-        let question = match range.purged {
+        let digest_request = match range.purged {
             true => Request::LiveDigest { id, start, end, at, rows },
             false => Request::Digest { id, start, end, at, rows },
         };
-        let mut asked = 0;
+        let mut request_count = 0;
         for (number, peer) in (0u8..).zip(&self.shared.peers) {
             if rows_of.is_none_or(|only| only == StorageId(number))
-                && peer.lock().as_ref().is_some_and(|peer| peer.send(&question).is_ok())
+                && peer.lock().as_ref().is_some_and(|peer| peer.send(&digest_request).is_ok())
             {
-                asked += 1;
+                request_count += 1;
             }
         }
         let mut found = BTreeMap::new();
         let all = async {
-            while found.len() < asked
-                && let Some((peer, reply)) = answers.recv().await
+            while found.len() < request_count
+                && let Some((peer, reply)) = replies.recv().await
             {
                 if let Reply::DigestIs { id: of, digest, rows } = reply
                     && of == id
@@ -225,49 +254,61 @@ impl Pass {
                 }
             }
         };
-        // Whoever is late is not counted.
-        drop(tokio::time::timeout(ANSWER_MAX, all).await);
-        *self.shared.scrub.asking.lock() = None;
+        // Peers that reply too late are not counted.
+        drop(tokio::time::timeout(REPLY_TIMEOUT, all).await);
+        *self.shared.scrub.reply_sender.lock() = None;
         found
     }
 }
 
-/// What has to change for the rows to be the right ones.
-fn fixes(found: &[RowVersions], right: &[RowVersions]) -> Vec<Fix> {
+/// Returns the repairs that turn the rows `found` into `expected`.
+fn diff_rows(found: &[RowVersions], expected: &[RowVersions]) -> Vec<RowRepair> {
     let mut both: BTreeMap<&Key, (Option<&RowVersion>, Option<&RowVersion>)> = BTreeMap::new();
     for row in found {
         both.entry(&row.key).or_default().0 = row.versions.first();
     }
-    for row in right {
+    for row in expected {
         both.entry(&row.key).or_default().1 = row.versions.first();
     }
-    let wrong = both.into_iter().filter(|(_, (found, right))| found != right);
+    let wrong = both.into_iter().filter(|(_, (found, expected))| found != expected);
     wrong
-        .map(|(key, (found, right))| Fix { key: key.clone(), found: found.cloned(), right: right.cloned() })
+        .map(|(key, (found, expected))| RowRepair {
+            key: key.clone(),
+            found: found.cloned(),
+            expected: expected.cloned(),
+        })
         .collect()
 }
 
-fn names(fixes: &[Fix]) -> String {
+fn format_keys(fixes: &[RowRepair]) -> String {
     let first: Vec<String> = fixes.iter().take(3).map(|fix| format!("{:?}", fix.key)).collect();
     let more = if fixes.len() > first.len() { ", …" } else { "" };
     format!("{}{more}", first.join(", "))
 }
 
-/// Answers a peer's question: what a range was at a vector.
-pub(crate) fn answer(shared: &Shared, rows: &RowsHandle, connection: &Connection, question: &Request) {
-    let (Request::Digest { id, start, end, at, rows: wanted }
-    | Request::LiveDigest { id, start, end, at, rows: wanted }) = question
+/// Replies to a peer's request for the digest, and optionally the rows, of a range at a version vector.
+pub(crate) fn handle_digest_request(
+    shared: &StorageContext,
+    rows: &RowStoreHandle,
+    connection: &Connection,
+    digest_request: &Request,
+) {
+    let (Request::Digest { id, start, end, at, rows: include_rows }
+    | Request::LiveDigest { id, start, end, at, rows: include_rows }) = digest_request
     else {
-        panic!("only Digest is answered here");
+        panic!("expected a Digest or LiveDigest request");
     };
-    let live = matches!(question, Request::LiveDigest { .. });
-    let found = match rows.read(|store| store.range_at(start, end.as_ref(), at, ANSWER_BYTES_MAX, live)) {
+    let live = matches!(digest_request, Request::LiveDigest { .. });
+    let found = match rows.read(|store| store.range_at(start, end.as_ref(), at, REPLY_BYTES_MAX, live)) {
         Ok(found) => found,
-        Err(RowsError::Closed { .. }) => return,
-        Err(error) if error.is_damage() => return repair::rows_damaged(shared, chain(&error)),
-        Err(error) => return tracing::error!(error = %chain(&error), "rows cannot be compared"),
+        Err(RowStoreError::Closed { .. }) => return,
+        Err(error) if error.is_corruption() => return damage::stop_for_damage(shared, error_chain(&error)),
+        Err(error) => {
+            return tracing::error!(error = %error_chain(&error), "failed to read rows for a scrub comparison");
+        }
     };
     let digest = found.as_deref().map(digest);
-    let reply = Reply::DigestIs { id: *id, digest, rows: found.filter(|_| *wanted).unwrap_or_default() };
+    let reply =
+        Reply::DigestIs { id: *id, digest, rows: found.filter(|_| *include_rows).unwrap_or_default() };
     let _ = connection.sender.send_bulk(&reply);
 }

@@ -1,4 +1,4 @@
-//! Reads files of the disk again and compares their checksums.
+//! Scrubbing of files: rereads accept log segments and SSTables and verifies their checksums.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -8,47 +8,55 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{PIECE_BYTES, Pace};
+use super::{READ_BYTES, ScrubThrottle};
 use crate::accept_log::{Segment, find_damage};
+use crate::damage;
 use crate::disk;
-use crate::repair;
-use crate::shared::{Shared, Work};
+use crate::shared::{StorageContext, StorageInput};
 
-/// How often a file that seems damaged is read before that is believed.
-const READS: usize = 2;
+/// Number of times a file must fail verification before it is reported as damaged.
+const READ_ATTEMPTS: usize = 2;
 
-/// Reads a file up to `end` in pieces, each in a thread where it may block. False if the file is gone.
-async fn read(path: &Path, end: u64, pace: &mut Pace, mut take: impl FnMut(&[u8])) -> io::Result<bool> {
+/// Reads a file up to `end` in throttled blocks on blocking threads. Returns false if the file no longer
+/// exists.
+async fn read_throttled(
+    path: &Path,
+    end: u64,
+    throttle: &mut ScrubThrottle,
+    mut consume: impl FnMut(&[u8]),
+) -> io::Result<bool> {
     let open = {
         let path = path.to_owned();
-        move || File::open(path).inspect(disk::forget_cached)
+        move || File::open(path).inspect(disk::evict_page_cache)
     };
-    let file = match blocking(open).await {
+    let file = match run_blocking(open).await {
         Ok(file) => Arc::new(file),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) => return Err(error),
     };
     let mut at = 0;
     loop {
-        let wanted = (end - at).min(PIECE_BYTES as u64);
+        let length = (end - at).min(READ_BYTES as u64);
         let file = file.clone();
-        let piece = blocking(move || {
-            let mut piece = Vec::with_capacity(wanted as usize);
-            // Nobody else reads it: its position says how far it has been read.
-            (&*file).take(wanted).read_to_end(&mut piece)?;
-            Ok(piece)
+        let block = run_blocking(move || {
+            let mut block = Vec::with_capacity(length as usize);
+            // This task is the handle's only user, so the file position tracks the progress.
+            (&*file).take(length).read_to_end(&mut block)?;
+            Ok(block)
         });
-        let piece = piece.await?;
-        if piece.is_empty() {
+        let block = block.await?;
+        if block.is_empty() {
             return Ok(true);
         }
-        at += piece.len() as u64;
-        take(&piece);
-        pace.pay(piece.len(), 1).await;
+        at += block.len() as u64;
+        consume(&block);
+        throttle.consume(block.len(), 1).await;
     }
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) => Err(io::Error::other(error)),
@@ -57,39 +65,42 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send
 
 // ---- the accept log ----
 
-/// Reads every live segment of the accept log; damaged ones are replaced.
-pub(super) async fn log(shared: &Arc<Shared>, pace: &mut Pace) {
+/// Verifies every live segment of the accept log, and has damaged ones replaced.
+pub(super) async fn scrub_log(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
     let (answer, segments) = oneshot::channel();
-    shared.inbox.push(Work::LogSegments(answer));
-    // No answer: the node stops.
+    shared.inbox.push(StorageInput::ListLogSegments(answer));
+    // The storage thread does not reply if the node is stopping.
     let Ok(segments) = segments.await else { return };
     for segment in segments {
-        match damage_in(&segment, pace).await {
+        match find_segment_damage(&segment, throttle).await {
             Ok(None) => {}
             Ok(Some(at)) => {
                 let path = segment.path.display();
-                let finding = format!("{path} is damaged at byte {at}; nothing is lost: it is in memory");
+                let finding =
+                    format!("{path} is damaged at byte {at}; no data is lost, because it is also in memory");
                 let (answer, replaced) = oneshot::channel();
-                shared.inbox.push(Work::LogDamaged { generation: segment.generation, answer });
-                // False: it is no longer part of the log, and may have been written anew while it was read.
+                shared.inbox.push(StorageInput::LogDamaged { generation: segment.generation, reply: answer });
+                // False means that the segment has left the log, and may have been recycled while it was
+                // read.
                 if replaced.await == Ok(true) {
-                    tracing::error!(%finding, "damage in the accept log: it is replaced by a checkpoint");
-                    shared.scrub.finding(finding, &shared.counters.scrub_log_damaged);
+                    tracing::error!(%finding, "found a damaged accept log segment; replacing it with a checkpoint");
+                    shared.scrub.record_finding(finding, &shared.counters.scrub_log_damaged);
                 }
             }
             Err(error) => {
-                tracing::warn!(path = %segment.path.display(), %error, "a segment of the log cannot be read");
+                tracing::warn!(path = %segment.path.display(), %error, "failed to read an accept log segment");
             }
         }
     }
 }
 
-/// Where a segment is damaged, if it is.
-async fn damage_in(segment: &Segment, pace: &mut Pace) -> io::Result<Option<usize>> {
+/// Returns the offset of the first damage in a segment, if there is any.
+async fn find_segment_damage(segment: &Segment, throttle: &mut ScrubThrottle) -> io::Result<Option<usize>> {
     let mut damaged = None;
-    for _ in 0..READS {
+    for _ in 0..READ_ATTEMPTS {
         let mut data = Vec::new();
-        let read = read(&segment.path, segment.end, pace, |piece| data.extend_from_slice(piece));
+        let read =
+            read_throttled(&segment.path, segment.end, throttle, |block| data.extend_from_slice(block));
         if !read.await? {
             return Ok(None);
         }
@@ -101,34 +112,38 @@ async fn damage_in(segment: &Segment, pace: &mut Pace) -> io::Result<Option<usiz
     Ok(damaged)
 }
 
-// ---- the rows' files ----
+// ---- SSTables ----
 
-/// Reads every file of rows; if one is damaged the node stops.
-pub(super) async fn tables(shared: &Arc<Shared>, pace: &mut Pace) {
-    let Some(tables) = list(shared).await else { return };
-    for (path, checksum) in tables {
-        let wrong = is_wrong(&path, checksum, pace).await.unwrap_or_else(|error| {
-            tracing::warn!(path = %path.display(), %error, "a file of rows cannot be read");
+/// Verifies every SSTable, and stops the node if one is damaged.
+pub(super) async fn scrub_sstables(shared: &Arc<StorageContext>, throttle: &mut ScrubThrottle) {
+    let Some(sstables) = list_sstables(shared).await else { return };
+    for (path, checksum) in sstables {
+        let wrong = has_wrong_checksum(&path, checksum, throttle).await.unwrap_or_else(|error| {
+            tracing::warn!(path = %path.display(), %error, "failed to read a row store file");
             false
         });
-        if wrong && list(shared).await.is_some_and(|tables| tables.contains(&(path.clone(), checksum))) {
+        if wrong
+            && list_sstables(shared)
+                .await
+                .is_some_and(|sstables| sstables.contains(&(path.clone(), checksum)))
+        {
             let finding = format!("the checksum of {} is wrong", path.display());
-            shared.scrub.finding(finding.clone(), &shared.counters.scrub_tables_damaged);
-            return repair::rows_damaged(shared, finding);
+            shared.scrub.record_finding(finding.clone(), &shared.counters.scrub_tables_damaged);
+            return damage::stop_for_damage(shared, finding);
         }
     }
 }
 
-async fn list(shared: &Arc<Shared>) -> Option<Vec<(PathBuf, u128)>> {
-    shared.reads.ask(|rows| rows.read(|store| Ok(store.tables()))).await?.ok()
+async fn list_sstables(shared: &Arc<StorageContext>) -> Option<Vec<(PathBuf, u128)>> {
+    shared.reads.execute(|rows| rows.read(|store| Ok(store.sstable_files()))).await?.ok()
 }
 
-/// Whether a file has another checksum than it should.
-async fn is_wrong(path: &Path, checksum: u128, pace: &mut Pace) -> io::Result<bool> {
-    for _ in 0..READS {
+/// Returns whether a file's checksum differs from the expected one.
+async fn has_wrong_checksum(path: &Path, checksum: u128, throttle: &mut ScrubThrottle) -> io::Result<bool> {
+    for _ in 0..READ_ATTEMPTS {
         let mut hasher = Xxh3Default::new();
-        let read = read(path, u64::MAX, pace, |piece| hasher.update(piece));
-        // Gone: compacted away meanwhile.
+        let read = read_throttled(path, u64::MAX, throttle, |block| hasher.update(block));
+        // A missing file has been removed by a compaction.
         if !read.await? || hasher.digest128() == checksum {
             return Ok(false);
         }

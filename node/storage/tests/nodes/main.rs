@@ -1,13 +1,13 @@
-//! Storage nodes in this process, over loopback: what they promise, and what they do with disks that are full,
-//! damaged or wrong.
+//! Integration tests of in-process storage nodes over loopback: durability of promises, and behaviour with
+//! full, damaged or mismatched disks.
 
-mod apart;
-mod bounds;
-mod full;
-mod promises;
+mod base_backups;
+mod disk_full;
+mod durability;
+mod harness;
+mod limits;
+mod mtls;
 mod purge;
 mod scrub;
-mod seeds;
-mod strangers;
+mod standalone_archive;
 mod tmpfs;
-mod world;

@@ -1,23 +1,25 @@
-//! Damage that a storage node finds by looking for it.
+//! Tests of corruption detection and repair by scrubbing.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use node_core::ids::{Height, Ver};
+use node_core::ids::{Height, KeyVersion};
 use node_core::wire::{Membership, RowVersion, Vote};
-use node_storage::{ScrubConfig, StorageError, StorageStatus, falsify};
+use node_storage::{ScrubConfig, StorageError, StorageStatus, corrupt_rows};
 
-use crate::world::{Client, Node, PATIENCE, at, flip, id, large, stop, txn, until, volume_with, writers};
+use crate::harness::{
+    TIMEOUT, TestClient, TestNode, at, flip_bit, id, large_txn, poll_until, stop, txn, volume_with, writers,
+};
 
-/// Fast enough for a test.
+/// A scrub configuration that is fast enough for tests.
 const FAST: ScrubConfig = ScrubConfig {
-    first: Duration::from_millis(100),
+    initial_delay: Duration::from_millis(100),
     period: Duration::from_millis(100),
     bytes_per_second: 1 << 30,
 };
 
-async fn another_pass(node: &mut Node) {
+async fn wait_for_full_pass(node: &mut TestNode) {
     let passes = node.status().counters.scrub_passes;
     node.wait_for("a whole pass", |status| status.counters.scrub_passes >= passes + 2).await;
 }
@@ -42,30 +44,30 @@ fn segments(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flipped_bit_in_the_accept_log_is_found_and_replaced_and_every_promise_survives_a_restart() {
+async fn corrupt_log_segment_is_replaced_and_promises_survive_restart() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (mut nodes, addresses) = volume_with(dir.path(), FAST).await;
-    let mut client = Client::writer(&nodes[2]).await;
+    let mut client = TestClient::writer(&nodes[2]).await;
     for seq in 1..=40 {
         assert_eq!(client.vote(&txn(seq, &format!("key {seq}"), None)).await, Vote::Accept);
     }
-    another_pass(&mut nodes[2]).await;
+    wait_for_full_pass(&mut nodes[2]).await;
     assert_eq!(nodes[2].status().counters.scrub_log_damaged, 0, "{:?}", nodes[2].status().scrub);
     let damaged = segments(dir.path()).pop().expect("a log");
-    // Within the first batch behind the header.
-    flip(&damaged, 64 + 24 + 9);
+    // This offset is inside the first batch after the header.
+    flip_bit(&damaged, 64 + 24 + 9);
     nodes[2].wait_for("finding it", |status| status.counters.scrub_log_damaged == 1).await;
     let finding = nodes[2].status().scrub.last_finding.expect("a finding");
     assert!(finding.contains("accept-"), "{finding}");
-    until("dropping the damaged segment", || (!damaged.exists()).then_some(())).await;
-    another_pass(&mut nodes[2]).await;
+    poll_until("dropping the damaged segment", || (!damaged.exists()).then_some(())).await;
+    wait_for_full_pass(&mut nodes[2]).await;
     assert_eq!(nodes[2].status().counters.scrub_log_damaged, 1);
     assert_eq!(client.vote(&txn(41, "key 41", None)).await, Vote::Accept);
 
     nodes.pop().expect("three nodes").stop().await;
-    let mut node = Node::start_with(dir.path(), 2, &addresses, FAST).await;
-    node.wait_for("being a member", |status| status.ready()).await;
-    let mut client = Client::connect(&node).await;
+    let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;
+    node.wait_for("being a member", |status| status.is_ready()).await;
+    let mut client = TestClient::connect(&node).await;
     for seq in 1..=41 {
         let rival = txn(100 + seq, &format!("key {seq}"), None);
         assert_eq!(client.vote(&rival).await, Vote::Locked { by: id(seq) });
@@ -74,68 +76,68 @@ async fn a_flipped_bit_in_the_accept_log_is_found_and_replaced_and_every_promise
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flipped_bit_in_a_file_of_rows_is_found_and_the_node_comes_back_with_a_copy_of_the_others_rows() {
+async fn corrupt_sstable_is_detected_and_rows_are_copied_from_peers() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (mut nodes, addresses) = volume_with(dir.path(), FAST).await;
-    let client = Client::writer(&nodes[2]).await;
+    let client = TestClient::writer(&nodes[2]).await;
     const COUNT: u64 = 240;
     for seq in 1..=COUNT {
-        client.decide(&large(seq, 100_000));
+        client.decide(&large_txn(seq, 100_000));
     }
     nodes[2].wait_for("rows", |status| status.applied == at(COUNT)).await;
-    // Rows that are still in memory have no file.
+    // Rows that are still in the memtable have no file to corrupt.
     let large_file = || {
         let mut found = Vec::new();
         files(&dir.path().join("node-2/rows/keyspaces"), &mut found);
         let large = |path: &PathBuf| std::fs::metadata(path).is_ok_and(|data| data.len() > 1 << 20);
         found.into_iter().find(large)
     };
-    until("a file of rows", large_file).await;
-    another_pass(&mut nodes[2]).await;
+    poll_until("a file of rows", large_file).await;
+    wait_for_full_pass(&mut nodes[2]).await;
     assert_eq!(nodes[2].status().counters.scrub_tables_damaged, 0);
     for node in &mut nodes[..2] {
         node.wait_for("the others' rows", |status| status.applied == at(COUNT)).await;
     }
-    // Looked for again: a compaction may have replaced the first one.
-    let table = until("a file of rows", large_file).await;
-    flip(&table, 500_000);
+    // Search for the file again, because a compaction may have replaced it.
+    let table = poll_until("a file of rows", large_file).await;
+    flip_bit(&table, 500_000);
     let node = nodes.pop().expect("three nodes");
-    let ended = tokio::time::timeout(PATIENCE, node.task).await.expect("it stops");
+    let ended = tokio::time::timeout(TIMEOUT, node.task).await.expect("it stops");
     let error = ended.expect("no panic").expect_err("it says why");
     assert!(matches!(error, StorageError::RowsDamaged { .. }), "{error:?}");
     let said = error.to_string();
-    // A compaction may come upon it before the scrub does, and says so in its own words.
+    // A compaction may hit the corruption before the scrubber does, and reports it with a different message.
     assert!(said.to_lowercase().contains("checksum") && said.contains("rebuilt from its peers"), "{said}");
 
-    // The others are there: it comes back with their rows.
-    let mut node = Node::start_with(dir.path(), 2, &addresses, FAST).await;
-    node.wait_for("being readmitted", StorageStatus::ready).await;
+    // The peers are available, so the node is readmitted with a copy of their rows.
+    let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;
+    node.wait_for("being readmitted", StorageStatus::is_ready).await;
     let counters = node.status().counters;
     assert_eq!(counters.readmissions, 1);
     assert!(counters.copied_bytes > COUNT * 100_000, "only {} bytes were copied", counters.copied_bytes);
-    another_pass(&mut node).await;
+    wait_for_full_pass(&mut node).await;
     assert_eq!(node.status().counters.scrub_tables_damaged, 0);
     node.stop().await;
-    let mut node = Node::start_with(dir.path(), 2, &addresses, FAST).await;
-    node.wait_for("being a member at once", StorageStatus::ready).await;
+    let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;
+    node.wait_for("being a member at once", StorageStatus::is_ready).await;
     assert_eq!(node.status().counters.readmissions, 0);
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_damaged_rows_does_not_vote_and_keeps_its_log_while_too_few_others_are_there() {
+async fn node_with_damaged_rows_keeps_its_log_and_waits_for_enough_peers() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (nodes, addresses) = volume_with(dir.path(), FAST).await;
     stop(nodes).await;
     std::fs::write(dir.path().join("node-2/rows.damaged"), "checksum of a file").expect("the mark");
     let log = segments(dir.path());
-    let mut node = Node::start_with(dir.path(), 2, &addresses, FAST).await;
+    let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;
     let lost = |membership| matches!(membership, Membership::Lost(volume) if volume != 0);
     node.wait_for("knowing it", |status| lost(status.membership)).await;
-    let mut client = Client::connect(&node).await;
+    let mut client = TestClient::connect(&node).await;
     let reason = client.refusal(&txn(500, "z", None)).await;
     assert!(reason.contains("rows are damaged") && reason.contains("checksum of"), "{reason}");
-    // The log is left as it was, and so is what the disk says about membership.
+    // The accept log and the membership file are unchanged.
     assert_eq!(segments(dir.path()), log);
     let volume = std::fs::read_to_string(dir.path().join("node-2/volume.json")).expect("a file");
     assert!(volume.contains("\"member\""), "{volume}");
@@ -143,7 +145,7 @@ async fn a_node_with_damaged_rows_does_not_vote_and_keeps_its_log_while_too_few_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_that_differ_from_what_most_nodes_have_are_repaired() {
+async fn rows_that_differ_from_the_majority_are_repaired() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (mut nodes, addresses) = volume_with(dir.path(), FAST).await;
     let mut clients = writers(&nodes).await;
@@ -158,7 +160,7 @@ async fn rows_that_differ_from_what_most_nodes_have_are_repaired() {
     }
     nodes.pop().expect("three nodes").stop().await;
     let wrong = |seq: u64, value: &'static str| RowVersion {
-        ver: Ver { height: Height(1), txn: id(seq) },
+        ver: KeyVersion { height: Height(1), txn: id(seq) },
         value: Some(Bytes::from(value)),
     };
     let rows = vec![
@@ -166,19 +168,19 @@ async fn rows_that_differ_from_what_most_nodes_have_are_repaired() {
         (Bytes::from("key 00100"), None),
         (Bytes::from("key 00100 and a half"), Some(wrong(100, "never written"))),
     ];
-    falsify(&dir.path().join("node-2/rows"), rows).expect("the node is stopped");
-    let mut node = Node::start_with(dir.path(), 2, &addresses, FAST).await;
+    corrupt_rows(&dir.path().join("node-2/rows"), rows).expect("the node is stopped");
+    let mut node = TestNode::start_with(dir.path(), 2, &addresses, FAST).await;
     node.wait_for("repairing them", |status| status.counters.scrub_rows_repaired == 3).await;
-    another_pass(&mut node).await;
+    wait_for_full_pass(&mut node).await;
     let StorageStatus { counters, scrub, .. } = node.status();
     assert_eq!((counters.scrub_rows_repaired, counters.scrub_ranges_wrong), (3, 1), "{counters:?}");
     assert!(scrub.last_finding.as_ref().is_some_and(|it| it.contains("key 00007")), "{scrub:?}");
-    let mut client = Client::connect(&node).await;
+    let mut client = TestClient::connect(&node).await;
     assert_eq!(client.rows(at(COUNT)).await, right);
-    // It is on the disk as well.
+    // The repair is durable on disk too.
     node.stop().await;
-    let node = Node::start(dir.path(), 2, &addresses).await;
-    let mut client = Client::connect(&node).await;
+    let node = TestNode::start(dir.path(), 2, &addresses).await;
+    let mut client = TestClient::connect(&node).await;
     assert_eq!(client.rows(at(COUNT)).await, right);
     node.stop().await;
     assert!(nodes.iter().all(|node| node.status().counters.scrub_ranges_wrong == 0));
@@ -186,7 +188,7 @@ async fn rows_that_differ_from_what_most_nodes_have_are_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rows_that_change_while_they_are_compared_are_not_taken_for_wrong() {
+async fn concurrent_writes_cause_no_false_scrub_findings() {
     let dir = tempfile::tempdir().expect("temp dir");
     let (mut nodes, _) = volume_with(dir.path(), FAST).await;
     let mut clients = writers(&nodes).await;
@@ -197,7 +199,8 @@ async fn rows_that_change_while_they_are_compared_are_not_taken_for_wrong() {
             seq += 1;
             let base = (round > 1).then(|| (round - 1, seq - 50));
             let change = txn(seq, &format!("key {key}"), base);
-            // Each node at another time: what is compared is never at one point by itself.
+            // Each node learns the decision at a different time, so the nodes are at different positions
+            // during comparisons.
             for client in &mut clients {
                 client.decide(&change);
                 if key % 10 == 0 {

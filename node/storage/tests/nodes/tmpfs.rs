@@ -1,4 +1,4 @@
-//! A small file system of its own for one storage node, so that it can really be full.
+//! A small dedicated file system for one storage node, so that tests can really fill its disk.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,21 +10,21 @@ pub(crate) struct Tmpfs {
 }
 
 impl Tmpfs {
-    /// Mounts one of this many MiB; `None`, with a word about why, where that is not possible.
+    /// Mounts a tmpfs of the given size. If that is impossible, prints the reason and returns `None`.
     pub(crate) fn mount(path: &Path, mebibytes: u32) -> Option<Tmpfs> {
         std::fs::create_dir_all(path).expect("a directory");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &format!("size={mebibytes}m"), "borealis-test"]).arg(path);
         let mounted = mount.output().map_err(|error| error.to_string()).and_then(|output| {
-            let said = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            if output.status.success() { Ok(()) } else { Err(said) }
+            let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+            if output.status.success() { Ok(()) } else { Err(stderr) }
         });
         mounted.inspect_err(|reason| println!("skipped: no tmpfs here: {reason}")).ok()?;
         Some(Tmpfs { path: path.to_owned() })
     }
     pub(crate) fn fill(&self) {
         let mut ballast = std::fs::File::create(self.path.join("ballast")).expect("a file");
-        // Ever smaller pieces: to the last page.
+        // Write ever smaller blocks, to fill the last page too.
         for piece in [1 << 20, 1 << 16, 1 << 12] {
             let zeros = vec![0u8; piece];
             while ballast.write_all(&zeros).is_ok() {}
@@ -37,7 +37,7 @@ impl Tmpfs {
 
 impl Drop for Tmpfs {
     fn drop(&mut self) {
-        // What still has files open there lets go of them as its node ends.
+        // Unmount lazily: a node that still has files open releases them when it exits.
         let unmounted = Command::new("umount").arg("-l").arg(&self.path).status();
         if !unmounted.is_ok_and(|status| status.success()) {
             eprintln!("{:?} stays mounted", self.path);

@@ -4,7 +4,7 @@ use super::*;
 
 const NAMES: &str = "borealis.dev/aws-instances";
 
-/// A cluster of two instances, of which the second one writes.
+/// Returns a cluster of two instances, the second of which is the writer.
 fn resource() -> AuroraCluster {
     let mut resource = AuroraCluster::new("shop", Default::default());
     resource.spec.instances = 2;
@@ -31,27 +31,36 @@ fn resource() -> AuroraCluster {
     resource
 }
 
-fn pods(change: impl Fn(&mut PodSeen)) -> BTreeMap<String, PodSeen> {
+fn pods(change: impl Fn(&mut ObservedPod)) -> BTreeMap<String, ObservedPod> {
     let pod = |name: &str| {
-        let mut pod =
-            PodSeen { uid: "1".into(), name: name.into(), alive: true, ready: true, ..PodSeen::default() };
+        let mut pod = ObservedPod {
+            uid: "1".into(),
+            name: name.into(),
+            alive: true,
+            ready: true,
+            ..ObservedPod::default()
+        };
         change(&mut pod);
         (pod.name.clone(), pod)
     };
     ["shop-0", "shop-1"].map(pod).into()
 }
 
-fn look(resource: &AuroraCluster, pods: &BTreeMap<String, PodSeen>, memory: &mut Memory) -> Cluster {
-    clusters(std::slice::from_ref(resource), pods, "prod", memory).remove(0)
+fn describe(
+    resource: &AuroraCluster,
+    pods: &BTreeMap<String, ObservedPod>,
+    view_state: &mut ViewState,
+) -> DbCluster {
+    describe_clusters(std::slice::from_ref(resource), pods, "prod", view_state).remove(0)
 }
 
-fn states(cluster: &Cluster) -> Vec<State> {
+fn states(cluster: &DbCluster) -> Vec<ResourceState> {
     std::iter::once(cluster.state).chain(cluster.instances.iter().map(|one| one.state)).collect()
 }
 
 #[test]
-fn instances_have_the_names_that_clients_gave_them_and_the_hosts_of_their_pods() {
-    let cluster = look(&resource(), &pods(|_| {}), &mut Memory::default());
+fn instances_have_rds_identifiers_and_pod_host_names() {
+    let cluster = describe(&resource(), &pods(|_| {}), &mut ViewState::default());
     assert_eq!(cluster.endpoint.as_deref(), Some("shop-cluster.prod.svc.cluster.local"));
     let [a, b] = &cluster.instances[..] else { panic!("there are two") };
     assert_eq!((a.name.as_str(), a.writer, a.zone), ("a", false, 2));
@@ -60,12 +69,12 @@ fn instances_have_the_names_that_clients_gave_them_and_the_hosts_of_their_pods()
 }
 
 #[test]
-fn a_custom_endpoint_listens_once_the_operator_has_made_it() {
-    let (mut resource, mut memory) = (resource(), Memory::default());
+fn custom_endpoint_is_listed_once_operator_has_created_it() {
+    let (mut resource, mut view_state) = (resource(), ViewState::default());
     resource.spec.endpoints.insert("reports".to_owned(), Default::default());
     let mut hosts = |generation| {
         resource.metadata.generation = Some(generation);
-        look(&resource, &pods(|_| {}), &mut memory).customs
+        describe(&resource, &pods(|_| {}), &mut view_state).custom_endpoints
     };
     assert!(hosts(2).is_empty(), "the status is about the generation before");
     let made = [("reports".to_owned(), "shop-custom-reports.prod.svc.cluster.local".to_owned())];
@@ -74,64 +83,68 @@ fn a_custom_endpoint_listens_once_the_operator_has_made_it() {
 }
 
 #[test]
-fn what_has_served_starts_again_and_what_has_not_is_new() {
-    let (resource, mut memory) = (resource(), Memory::default());
+fn unready_instance_is_rebooting_only_if_it_was_available() {
+    let (resource, mut view_state) = (resource(), ViewState::default());
     let first_ready = pods(|pod| pod.ready = pod.name == "shop-0");
-    use State::{Available, Creating, Rebooting};
-    assert_eq!(states(&look(&resource, &first_ready, &mut memory)), [Available, Available, Creating]);
+    use ResourceState::{Available, Creating, Rebooting};
+    assert_eq!(states(&describe(&resource, &first_ready, &mut view_state)), [Available, Available, Creating]);
     let deleting = pods(|pod| pod.deleting = true);
-    assert_eq!(states(&look(&resource, &deleting, &mut memory)), [Available, Rebooting, Creating]);
+    assert_eq!(states(&describe(&resource, &deleting, &mut view_state)), [Available, Rebooting, Creating]);
 }
 
 #[test]
-fn an_instance_becomes_available_once_there_is_a_writer_and_stays_so_without_one() {
-    use State::{Available, Creating, Rebooting};
-    let (with_writer, mut without, mut memory) = (resource(), resource(), Memory::default());
+fn instance_is_available_after_first_writer_and_during_failover() {
+    use ResourceState::{Available, Creating, Rebooting};
+    let (with_writer, mut without, mut view_state) = (resource(), resource(), ViewState::default());
     let status = without.status.as_mut().expect("it has one");
     status.instances[1].role = "reader".to_owned();
-    let mut seen = |resource, pods| states(&look(resource, &pods, &mut memory))[1..].to_vec();
-    assert_eq!(seen(&without, pods(|_| {})), [Creating, Creating]);
-    assert_eq!(seen(&with_writer, pods(|_| {})), [Available, Available]);
+    let mut observed = |resource, pods| states(&describe(resource, &pods, &mut view_state))[1..].to_vec();
+    assert_eq!(observed(&without, pods(|_| {})), [Creating, Creating]);
+    assert_eq!(observed(&with_writer, pods(|_| {})), [Available, Available]);
     let restarted = || pods(|pod| pod.uid = if pod.name == "shop-1" { "2" } else { "1" }.to_owned());
-    assert_eq!(seen(&without, restarted()), [Available, Rebooting]);
-    assert_eq!(seen(&with_writer, restarted()), [Available, Available]);
+    assert_eq!(observed(&without, restarted()), [Available, Rebooting]);
+    assert_eq!(observed(&with_writer, restarted()), [Available, Available]);
 }
 
 #[test]
-fn a_cluster_without_instances_is_there_and_one_that_is_hibernated_is_stopped() {
+fn empty_cluster_is_available_and_hibernated_cluster_is_stopped() {
     let mut resource = resource();
-    let seen = |resource: &AuroraCluster| states(&look(resource, &BTreeMap::new(), &mut Memory::default()));
+    let observed =
+        |resource: &AuroraCluster| states(&describe(resource, &BTreeMap::new(), &mut ViewState::default()));
     resource.spec.hibernated = true;
-    assert_eq!(seen(&resource), [State::Stopping; 3]);
+    assert_eq!(observed(&resource), [ResourceState::Stopping; 3]);
     resource.status.as_mut().expect("it has one").phase = "Hibernated".to_owned();
-    assert_eq!(seen(&resource), [State::Stopped; 3]);
+    assert_eq!(observed(&resource), [ResourceState::Stopped; 3]);
     resource.spec.hibernated = false;
-    assert_eq!(seen(&resource), [State::Starting, State::Creating, State::Creating]);
+    assert_eq!(
+        observed(&resource),
+        [ResourceState::Starting, ResourceState::Creating, ResourceState::Creating]
+    );
     resource.spec.hibernated = true;
     resource.metadata.annotations = Some([(NAMES.to_owned(), String::new())].into());
-    assert_eq!(seen(&resource), [State::Available]);
+    assert_eq!(observed(&resource), [ResourceState::Available]);
 }
 
 #[test]
-fn a_way_back_that_never_stops_the_cluster_has_failed() {
-    let (mut resource, mut memory) = (resource(), Memory::default());
+fn backtrack_that_never_stops_the_cluster_has_failed() {
+    let (mut resource, mut view_state) = (resource(), ViewState::default());
     let mut at = |stage: Option<BacktrackStage>| {
         let request = stage.map(|stage| RequestedBacktrack { stage, ..RequestedBacktrack::default() });
         resource.status.as_mut().expect("it has one").requested_backtrack = request;
-        let cluster = look(&resource, &pods(|_| {}), &mut memory);
+        let cluster = describe(&resource, &pods(|_| {}), &mut view_state);
         (cluster.state, cluster.backtrack_failed)
     };
     use BacktrackStage::{Preparing, Stopping};
-    assert_eq!(at(None), (State::Available, false));
-    assert_eq!(at(Some(Preparing)), (State::Backtracking, false));
-    assert_eq!(at(None), (State::Available, true));
-    assert_eq!(at(None), (State::Available, true), "until the next one");
-    assert_eq!(at(Some(Preparing)), (State::Backtracking, false));
-    assert_eq!(at(Some(Stopping)), (State::Backtracking, false));
-    assert_eq!(at(None), (State::Available, false));
-    // Its epochs begin anew, and it is not.
+    assert_eq!(at(None), (ResourceState::Available, false));
+    assert_eq!(at(Some(Preparing)), (ResourceState::Backtracking, false));
+    assert_eq!(at(None), (ResourceState::Available, true));
+    assert_eq!(at(None), (ResourceState::Available, true), "until the next one");
+    assert_eq!(at(Some(Preparing)), (ResourceState::Backtracking, false));
+    assert_eq!(at(Some(Stopping)), (ResourceState::Backtracking, false));
+    assert_eq!(at(None), (ResourceState::Available, false));
+    // A backtrack resets the epochs, but the cluster must not appear as newly created.
     let status = resource.status.as_mut().expect("it has one");
     (status.phase, status.epoch) = ("Creating".to_owned(), None);
-    let states = states(&look(&resource, &BTreeMap::new(), &mut memory));
-    assert_eq!(states, [State::Starting, State::Rebooting, State::Rebooting]);
+    let states = states(&describe(&resource, &BTreeMap::new(), &mut view_state));
+    assert_eq!(states, [ResourceState::Starting, ResourceState::Rebooting, ResourceState::Rebooting]);
 }

@@ -1,5 +1,5 @@
-//! The archive: one pod with a volume of its own that records what is written, so that the cluster can go back, and others can
-//! begin from any moment (`docs/rfcs/0013-archive.md`).
+//! Builds the archive: a single pod with its own volume that records the change log for backtracks, clones
+//! and point-in-time recovery (`docs/rfcs/0013-archive.md`).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,85 +10,96 @@ use crds::node_api::{ARCHIVE_PORT, HTTP_PORT};
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use super::{Kept, Object, Owner, Runs, copies, merged, metadata, object, peers, pod, service, store};
-use crate::children::Kind;
-use crate::context::Settings;
+use super::{
+    ActiveComponents, DesiredObject, OwnerCluster, PinnedState, merge_overrides, new_object, node_tls,
+    object_store, owned_metadata, pod, service, volume_snapshots,
+};
+use crate::children::ChildKind;
+use crate::context::OperatorSettings;
 
-/// Annotation of its StatefulSet: the size that it gives to a new volume, which Kubernetes lets nobody change.
+/// Annotation of the archive StatefulSet with the size in its immutable volume claim template.
 pub(crate) const ANNOTATION_SIZE: &str = "borealis.dev/volume-size";
 
-/// Where the archive finds the administrator's name and password.
-const ADMINISTRATOR: &str = "/etc/borealis/administrator";
+/// Directory in which the archive finds the administrator's credentials.
+const ADMIN_CREDENTIALS_DIR: &str = "/etc/borealis/administrator";
 
-/// More than this nobody may ask for.
-const LONGEST_WINDOW: Duration = Duration::from_hours(72);
+/// The largest backtrack window that a spec may set.
+const MAX_BACKTRACK_WINDOW: Duration = Duration::from_hours(72);
 
-/// What the archive is made of, if there is to be one.
+/// Builds the archive's Service and StatefulSet, if the cluster needs an archive.
 pub(super) fn objects(
-    want: &ValidatedCluster,
-    owner: &Owner,
-    settings: &Settings,
-    kept: &Kept,
-) -> Vec<Object> {
-    // A cluster on its way back comes from there, whatever its manifest says by now.
-    let needed = (kept.backtracks.is_some() || kept.recovers).then_some(LONGEST_WINDOW);
-    want.window()
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
+) -> Vec<DesiredObject> {
+    // A backtrack or restore in progress needs the archive, even if the spec no longer asks for one.
+    let needed = (pinned.backtrack_stage.is_some() || pinned.restoring).then_some(MAX_BACKTRACK_WINDOW);
+    desired
+        .window()
         .or(needed)
-        .map(|window| vec![service(want, owner), set(want, owner, settings, kept, window)])
+        .map(|window| vec![service(desired, owner), stateful_set(desired, owner, settings, pinned, window)])
         .unwrap_or_default()
 }
 
-/// By it those who begin from a moment find the archive.
-fn service(want: &ValidatedCluster, owner: &Owner) -> Object {
+/// Builds the headless Service through which bootstrapping storage nodes find the archive.
+fn service(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     let ports = json!([service::port("archive", ARCHIVE_PORT), service::port("http", HTTP_PORT)]);
-    let selector = want.name.archive_selector();
-    service::headless(want, owner, (ARCHIVE, selector), &want.name.archive(), ports)
+    let selector = desired.name.archive_selector();
+    service::headless_service(desired, owner, (ARCHIVE, selector), &desired.name.archive(), ports)
 }
 
-fn set(want: &ValidatedCluster, owner: &Owner, settings: &Settings, kept: &Kept, window: Duration) -> Object {
-    let size = kept.archive_size.as_ref().unwrap_or(&want.archive_size);
-    let mut metadata = metadata(owner, &want.name, &want.name.archive_set(), &[]);
+fn stateful_set(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
+    window: Duration,
+) -> DesiredObject {
+    let size = pinned.archive_size.as_ref().unwrap_or(&desired.archive_size);
+    let mut metadata = owned_metadata(owner, &desired.name, &desired.name.archive_set(), &[]);
     metadata["annotations"] = json!({ ANNOTATION_SIZE: size });
-    let claim = json!({ "metadata": { "name": "data" }, "spec": volume(want, size) });
+    let claim = json!({ "metadata": { "name": "data" }, "spec": claim_spec(desired, size) });
     let spec = json!({
         "spec": {
-            "replicas": i32::from(Runs::of(want, kept).archive),
-            "serviceName": want.name.archive(),
+            "replicas": i32::from(ActiveComponents::compute(desired, pinned).archive),
+            "serviceName": desired.name.archive(),
             "revisionHistoryLimit": 3,
-            "selector": { "matchLabels": want.name.archive_selector() },
-            "template": template(want, owner, settings, kept, window),
+            "selector": { "matchLabels": desired.name.archive_selector() },
+            "template": pod_template(desired, owner, settings, pinned, window),
             "volumeClaimTemplates": [claim],
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
         }
     });
-    object(Kind::StatefulSet, "apps/v1", metadata, spec)
+    new_object(ChildKind::StatefulSet, "apps/v1", metadata, spec)
 }
 
-/// What it asks of its volume.
-pub(super) fn volume(want: &ValidatedCluster, size: &str) -> Value {
+/// Builds the spec of the archive's PVC.
+pub(super) fn claim_spec(desired: &ValidatedCluster, size: &str) -> Value {
     let mut claim =
         json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } });
-    if let Some(class) = &want.storage_class {
+    if let Some(class) = &desired.storage_class {
         claim["storageClassName"] = json!(class);
     }
     claim
 }
 
-/// Its pod runs where storage nodes may, with their image, and shows the certificate of those who follow them. Nobody waits for
-/// it, so that a new operator may replace it at once.
-fn template(
-    want: &ValidatedCluster,
-    owner: &Owner,
-    settings: &Settings,
-    kept: &Kept,
+/// Builds the archive's pod template. It uses the storage pods' image and scheduling, and the instance
+/// certificate, because it follows the storage nodes as an instance does. No write waits for the archive, so
+/// a new operator may replace the pod immediately.
+fn pod_template(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
     window: Duration,
 ) -> Value {
     let at = |port| SocketAddr::new(settings.any_address, port).to_string();
-    let (cluster, mode) = (want.name.as_str(), want.mode.argument());
-    let (window, nodes) = (window.as_secs().to_string(), pod::peers(want));
+    let (cluster, mode) = (desired.name.as_str(), desired.mode.argument());
+    let (window, nodes) = (window.as_secs().to_string(), pod::storage_addresses(desired));
     let (listen, http) = (at(ARCHIVE_PORT), at(HTTP_PORT));
     let command = [
-        &[pod::PROGRAM, "archive", "--cluster", cluster, "--mode", mode, "--storage", &nodes][..],
+        &[pod::NODE_BINARY, "archive", "--cluster", cluster, "--mode", mode, "--storage", &nodes][..],
         &["--dir", "/data/archive", "--window-seconds", &window],
         &["--listen", &listen, "--http", &http],
     ]
@@ -99,46 +110,59 @@ fn template(
         "ports": [pod::port("archive", ARCHIVE_PORT), pod::port("http", HTTP_PORT)],
         "volumeMounts": [{ "name": "data", "mountPath": "/data" }, { "name": "tmp", "mountPath": "/tmp" }],
     });
-    let image = want.image.as_deref().unwrap_or(&settings.image);
-    let frame = pod::around(container, json!([pod::scratch("1Gi")]));
-    let mut template = pod::dress(frame, want, Component::Storage, (image, &settings.image_pull_policy));
-    let labels = merged(&want.storage_template.labels, want.name.archive_selector());
+    let image = desired.image.as_deref().unwrap_or(&settings.image);
+    let base_template = pod::common_pod_template(container, json!([pod::tmp_volume("1Gi")]));
+    let mut template = pod::apply_overrides(
+        base_template,
+        desired,
+        Component::Storage,
+        (image, &settings.image_pull_policy),
+    );
+    let labels = merge_overrides(&desired.storage_template.labels, desired.name.archive_selector());
     template["metadata"]["labels"] = json!(labels);
-    debug_assert_eq!(labels[LABEL_COMPONENT], ARCHIVE, "ours win");
-    admit(&mut template["spec"], want);
-    if let Some(backup) = &want.backup {
-        store::copy(&mut template["spec"], backup);
+    debug_assert_eq!(labels[LABEL_COMPONENT], ARCHIVE, "the operator's labels take precedence");
+    mount_admin_credentials(&mut template["spec"], desired);
+    if let Some(backup) = &desired.backup {
+        object_store::enable_backup(&mut template["spec"], backup);
     }
-    match want.recovers.as_ref().filter(|_| kept.recovers) {
-        Some(Source::Store(recovery)) => store::recover(&mut template["spec"], recovery, &owner.uid),
-        Some(Source::Volume(_)) => copies::begin(&mut template["spec"], cluster, kept, &owner.uid),
+    match desired.recovers.as_ref().filter(|_| pinned.restoring) {
+        Some(Source::Store(recovery)) => {
+            object_store::add_restore_container(&mut template["spec"], recovery, &owner.uid)
+        }
+        Some(Source::Volume(_)) => {
+            volume_snapshots::add_restore_container(&mut template["spec"], cluster, pinned, &owner.uid)
+        }
         None => {}
     }
-    // It is the only one.
+    // A single pod needs no spreading.
     if let Some(fields) = template["spec"].as_object_mut() {
         fields.remove("topologySpreadConstraints");
     }
-    peers::equip(&mut template["spec"], want, Component::Instance);
+    node_tls::configure_pod(&mut template["spec"], desired, Component::Instance);
     template
 }
 
-/// Lets the administrator order snapshots. It is said in the environment, which images of earlier releases read over.
-fn admit(pod: &mut Value, want: &ValidatedCluster) {
+/// Mounts the administrator's credentials, which authenticate snapshot requests. The path is passed in an
+/// environment variable, which older images ignore.
+fn mount_admin_credentials(pod: &mut Value, desired: &ValidatedCluster) {
     let file = |key: &str| json!({ "key": key, "path": key });
     let secret = json!({
-        "secretName": want.secret_name,
+        "secretName": desired.secret_name,
         "items": [file("username"), file("password")],
-        // The history does not wait for it.
+        // Archiving must not wait for the Secret.
         "optional": true,
     });
     let container = &mut pod["containers"][0];
-    store::extend(
+    object_store::extend_json_array(
         &mut container["env"],
-        vec![json!({ "name": "BOREALIS_ADMINISTRATOR", "value": ADMINISTRATOR })],
+        vec![json!({ "name": "BOREALIS_ADMINISTRATOR", "value": ADMIN_CREDENTIALS_DIR })],
     );
-    let mount = json!({ "name": "administrator", "mountPath": ADMINISTRATOR, "readOnly": true });
-    store::extend(&mut container["volumeMounts"], vec![mount]);
-    store::extend(&mut pod["volumes"], vec![json!({ "name": "administrator", "secret": secret })]);
+    let mount = json!({ "name": "administrator", "mountPath": ADMIN_CREDENTIALS_DIR, "readOnly": true });
+    object_store::extend_json_array(&mut container["volumeMounts"], vec![mount]);
+    object_store::extend_json_array(
+        &mut pod["volumes"],
+        vec![json!({ "name": "administrator", "secret": secret })],
+    );
 }
 
 #[cfg(test)]
@@ -149,35 +173,36 @@ mod tests {
     use crate::controller::build;
     use crate::controller::build::tests::{owner, settings, shop};
 
-    fn made(window: &str, kept: &Kept) -> Vec<Object> {
-        let want = shop(|spec| spec.backtrack_window = Some(window.to_owned()));
-        let all = build::objects(&want, &owner(), &settings(), kept).into_iter();
+    fn archive_objects(window: &str, pinned: &PinnedState) -> Vec<DesiredObject> {
+        let desired = shop(|spec| spec.backtrack_window = Some(window.to_owned()));
+        let all = build::desired_objects(&desired, &owner(), &settings(), pinned).into_iter();
         all.filter(|object| ["shop-archive", "shop-storage-log"].contains(&object.child.name.as_str()))
             .collect()
     }
 
     #[test]
-    fn there_is_an_archive_while_there_is_a_window_and_its_volume_stays_as_it_was_made() {
-        assert!(made("0", &Kept::default()).is_empty());
-        let on_its_way = Kept { backtracks: Some(BacktrackStage::Replacing), ..Kept::default() };
-        assert_eq!(made("0", &on_its_way).len(), 2);
-        let size = |kept: &Kept| {
-            let set = made("24h", kept).pop().expect("a set");
-            let claim = &set.body["spec"]["volumeClaimTemplates"][0];
+    fn archive_exists_with_backtrack_window_and_keeps_its_volume_size() {
+        assert!(archive_objects("0", &PinnedState::default()).is_empty());
+        let on_its_way =
+            PinnedState { backtrack_stage: Some(BacktrackStage::Replacing), ..PinnedState::default() };
+        assert_eq!(archive_objects("0", &on_its_way).len(), 2);
+        let size = |pinned: &PinnedState| {
+            let stateful_set = archive_objects("24h", pinned).pop().expect("a set");
+            let claim = &stateful_set.body["spec"]["volumeClaimTemplates"][0];
             claim["spec"]["resources"]["requests"]["storage"].as_str().map(str::to_owned)
         };
-        assert_eq!(size(&Kept::default()).as_deref(), Some("20Gi"));
-        let kept = Kept { archive_size: Some("7Gi".to_owned()), ..Kept::default() };
-        assert_eq!(size(&kept).as_deref(), Some("7Gi"));
+        assert_eq!(size(&PinnedState::default()).as_deref(), Some("20Gi"));
+        let pinned = PinnedState { archive_size: Some("7Gi".to_owned()), ..PinnedState::default() };
+        assert_eq!(size(&pinned).as_deref(), Some("7Gi"));
     }
 
     #[test]
-    fn its_pod_is_none_of_the_storage_nodes_though_it_is_made_like_them() {
-        let made = made("90m", &Kept::default());
-        let template = &made[1].body["spec"]["template"];
-        assert_eq!(template["metadata"]["labels"][LABEL_COMPONENT], json!("archive"));
+    fn archive_pod_is_not_selected_as_a_storage_node() {
+        let made = archive_objects("90m", &PinnedState::default());
+        let pod_template = &made[1].body["spec"]["template"];
+        assert_eq!(pod_template["metadata"]["labels"][LABEL_COMPONENT], json!("archive"));
         assert_eq!(made[0].body["spec"]["selector"], made[1].body["spec"]["selector"]["matchLabels"]);
-        let command = template["spec"]["containers"][0]["command"].to_string();
+        let command = pod_template["spec"]["containers"][0]["command"].to_string();
         assert!(command.contains(r#""--window-seconds","5400""#), "{command}");
     }
 }

@@ -1,5 +1,5 @@
-//! What pods are made of: the frame that this build gives them, and what the user says, which is put into a frame of any
-//! build.
+//! Builds pod templates: this build's base template, and the user's overrides, which can be applied to the
+//! base template of any build.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -12,67 +12,71 @@ use crds::scheduling::{LabelSelector, TopologySpreadConstraint};
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use super::frames::{ANNOTATION_REVISION, revision};
-use super::{merged, peers, store};
-use crate::context::Settings;
+use super::base_templates::{ANNOTATION_REVISION, pod_revision};
+use super::{merge_overrides, node_tls, object_store};
+use crate::context::OperatorSettings;
 
-/// Time between SIGTERM, on which a writer hands over, and SIGKILL.
+/// Time between SIGTERM, on which a writer steps down, and SIGKILL.
 const GRACE_SECONDS: u32 = 30;
-/// How long an instance that has stopped keeps its address: kube-proxy may follow a changed endpoint only after a second.
+/// How long a stopped instance keeps its address, because kube-proxy may take a second to apply an endpoint
+/// change.
 const LINGER_SECONDS: u32 = 2;
-/// User and group of the image.
-const USER: u32 = 65532;
-/// An instance's cache where no memory limit is set, in bytes.
-const CACHE_BYTES: u64 = 64 << 20;
-/// What statements of an instance may put into temporary files (`BYTES_MAX` of `node-sql`'s `spill`).
-const TEMPORARY_FILES: &str = "4Gi";
-/// The program in the image.
-pub(super) const PROGRAM: &str = "borealis-node";
-const CREDENTIALS: &str = "/etc/borealis/credentials";
-/// Name of the volume with them.
+/// User ID and group ID of the image.
+const RUN_AS_USER: u32 = 65532;
+/// Size of an instance's cache if it has no memory limit.
+const DEFAULT_CACHE_BYTES: u64 = 64 << 20;
+/// Size limit for an instance's temporary files. It matches `BYTES_MAX` in `node-sql`'s `spill`.
+const TEMP_VOLUME_SIZE: &str = "4Gi";
+/// Name of the node binary in the image.
+pub(super) const NODE_BINARY: &str = "borealis-node";
+const CREDENTIALS_DIR: &str = "/etc/borealis/credentials";
 const CREDENTIALS_VOLUME: &str = "credentials";
-/// The Secret with the key of the API of Amazon RDS, where that is served. Instances check tokens with it.
+/// The Secret with the RDS API's access key, if that API is installed. Instances use it to verify IAM
+/// authentication tokens.
 pub(crate) const API_KEY_SECRET: &str = "borealis-aws";
-/// Its parts: variables that AWS's clients read.
-pub(crate) const API_KEY: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
-const TOKEN_KEYS: &str = "/etc/borealis/iam";
-/// Name of the volume with it.
-const TOKEN_KEYS_VOLUME: &str = "iam";
-/// Variable with the promotion tiers.
-const TIERS: &str = "BOREALIS_TIERS";
-/// Option of an instance, given once for each parameter.
-pub(crate) const PARAMETER: &str = "--parameter";
-const CACHE: &str = "--cache-bytes";
+/// The keys of that Secret, named after the environment variables that AWS clients read.
+pub(crate) const API_KEY_FIELDS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+const IAM_KEYS_DIR: &str = "/etc/borealis/iam";
+const IAM_KEYS_VOLUME: &str = "iam";
+/// Environment variable with the promotion tiers.
+const ENV_TIERS: &str = "BOREALIS_TIERS";
+/// Instance option that is repeated for each server variable.
+pub(crate) const PARAMETER_FLAG: &str = "--parameter";
+const CACHE_FLAG: &str = "--cache-bytes";
 
-/// Everything that does not depend on what the user says of pods.
-pub(super) fn frame(want: &ValidatedCluster, part: Component, settings: &Settings) -> Value {
-    let (container, volumes) = match part {
-        Component::Instance => instance(want, settings.any_address),
-        Component::Storage => storage(want, settings.any_address),
+/// Builds the base pod template: everything that does not depend on the user's overrides.
+pub(super) fn base_template(
+    desired: &ValidatedCluster,
+    component: Component,
+    settings: &OperatorSettings,
+) -> Value {
+    let (container, volumes) = match component {
+        Component::Instance => instance_container(desired, settings.any_address),
+        Component::Storage => storage_container(desired, settings.any_address),
     };
-    let mut frame = around(container, volumes);
-    if part == Component::Instance {
-        // In the environment, which images of earlier releases read over.
-        let variable = json!({ "name": "BOREALIS_IAM_KEYS_DIR", "value": TOKEN_KEYS });
-        store::extend(&mut frame["spec"]["containers"][0]["env"], vec![variable]);
+    let mut template = common_pod_template(container, volumes);
+    if component == Component::Instance {
+        // Passed in an environment variable, which older images ignore.
+        let variable = json!({ "name": "BOREALIS_IAM_KEYS_DIR", "value": IAM_KEYS_DIR });
+        object_store::extend_json_array(&mut template["spec"]["containers"][0]["env"], vec![variable]);
     }
-    let selector = want.name.selector(part);
-    let spread = |topology: &str| {
+    let selector = desired.name.selector(component);
+    let constraint = |topology: &str| {
         json!({
             "topologyKey": topology,
             "maxSkew": 1,
-            // A cluster whose nodes have no zones must work too.
+            // Scheduling must also work if the Kubernetes nodes have no zone labels.
             "whenUnsatisfiable": "ScheduleAnyway",
             "labelSelector": { "matchLabels": selector },
         })
     };
-    let spreads = [spread("topology.kubernetes.io/zone"), spread("kubernetes.io/hostname")];
-    frame["spec"]["topologySpreadConstraints"] = json!(spreads);
-    frame
+    let spreads = [constraint("topology.kubernetes.io/zone"), constraint("kubernetes.io/hostname")];
+    template["spec"]["topologySpreadConstraints"] = json!(spreads);
+    template
 }
 
-/// What is the same for every container of ours.
-pub(super) fn around(container: Value, volumes: Value) -> Value {
+/// Wraps a container in the pod settings that all components share.
+pub(super) fn common_pod_template(container: Value, volumes: Value) -> Value {
     json!({
         "spec": {
             "automountServiceAccountToken": false,
@@ -80,22 +84,22 @@ pub(super) fn around(container: Value, volumes: Value) -> Value {
             "terminationGracePeriodSeconds": GRACE_SECONDS,
             "securityContext": {
                 "runAsNonRoot": true,
-                "runAsUser": USER,
-                "runAsGroup": USER,
-                "fsGroup": USER,
+                "runAsUser": RUN_AS_USER,
+                "runAsGroup": RUN_AS_USER,
+                "fsGroup": RUN_AS_USER,
                 "fsGroupChangePolicy": "OnRootMismatch",
                 "seccompProfile": { "type": "RuntimeDefault" },
             },
-            "containers": [guarded(container)],
+            "containers": [add_container_defaults(container)],
             "volumes": volumes,
         },
     })
 }
 
-fn storage(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
-    let (id, nodes) = ("--id-from-hostname", want.storage_nodes.to_string());
-    let mut command = begin(want, "storage", id);
-    command.extend(["--nodes".to_owned(), nodes, "--peers".to_owned(), peers(want)]);
+fn storage_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
+    let (id, nodes) = ("--id-from-hostname", desired.storage_nodes.to_string());
+    let mut command = base_command(desired, "storage", id);
+    command.extend(["--nodes".to_owned(), nodes, "--peers".to_owned(), storage_addresses(desired)]);
     command.extend(["--data-dir", "/data", "--listen"].map(str::to_owned));
     command.extend([SocketAddr::new(any, STORAGE_PORT).to_string(), "--http".to_owned()]);
     command.push(SocketAddr::new(any, HTTP_PORT).to_string());
@@ -105,26 +109,26 @@ fn storage(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
         "ports": [port("storage", STORAGE_PORT), port("http", HTTP_PORT)],
         "volumeMounts": [{ "name": "data", "mountPath": "/data" }, { "name": "tmp", "mountPath": "/tmp" }],
     });
-    (container, json!([scratch("1Gi")]))
+    (container, json!([tmp_volume("1Gi")]))
 }
 
-fn instance(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
-    let mut command = begin(want, "instance", "--name-from-hostname");
-    command.extend(["--storage".to_owned(), peers(want)]);
+fn instance_container(desired: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
+    let mut command = base_command(desired, "instance", "--name-from-hostname");
+    command.extend(["--storage".to_owned(), storage_addresses(desired)]);
     command.extend(["--listen".to_owned(), SocketAddr::new(any, MYSQL_PORT).to_string()]);
     command.extend(["--http".to_owned(), SocketAddr::new(any, HTTP_PORT).to_string()]);
-    command.extend([CACHE.to_owned(), CACHE_BYTES.to_string()]);
-    command.extend(["--user-file".to_owned(), format!("{CREDENTIALS}/username")]);
-    command.extend(["--password-file".to_owned(), format!("{CREDENTIALS}/password")]);
-    command.extend(["--tls-dir", CREDENTIALS, "--database", &want.database].map(str::to_owned));
+    command.extend([CACHE_FLAG.to_owned(), DEFAULT_CACHE_BYTES.to_string()]);
+    command.extend(["--user-file".to_owned(), format!("{CREDENTIALS_DIR}/username")]);
+    command.extend(["--password-file".to_owned(), format!("{CREDENTIALS_DIR}/password")]);
+    command.extend(["--tls-dir", CREDENTIALS_DIR, "--database", &desired.database].map(str::to_owned));
     command.extend(["--linger-seconds".to_owned(), LINGER_SECONDS.to_string()]);
     let container = json!({
         "name": "instance",
         "command": command,
         "ports": [port("mysql", MYSQL_PORT), port("http", HTTP_PORT)],
         "volumeMounts": [
-            { "name": CREDENTIALS_VOLUME, "mountPath": CREDENTIALS, "readOnly": true },
-            { "name": TOKEN_KEYS_VOLUME, "mountPath": TOKEN_KEYS, "readOnly": true },
+            { "name": CREDENTIALS_VOLUME, "mountPath": CREDENTIALS_DIR, "readOnly": true },
+            { "name": IAM_KEYS_VOLUME, "mountPath": IAM_KEYS_DIR, "readOnly": true },
             { "name": "tmp", "mountPath": "/tmp" },
         ],
     });
@@ -134,25 +138,25 @@ fn instance(want: &ValidatedCluster, any: IpAddr) -> (Value, Value) {
         "projected": {
             "sources": [
                 { "secret": { "items": [file("username"), file("password")] } },
-                // Somebody's own Secret may have none.
+                // A user-provided Secret may have no certificate.
                 { "secret": { "items": [file("tls.crt"), file("tls.key")], "optional": true } },
             ],
         },
     });
     let key = json!({
-        "name": TOKEN_KEYS_VOLUME,
-        "secret": { "secretName": API_KEY_SECRET, "items": API_KEY.map(file), "optional": true },
+        "name": IAM_KEYS_VOLUME,
+        "secret": { "secretName": API_KEY_SECRET, "items": API_KEY_FIELDS.map(file), "optional": true },
     });
-    (container, json!([credentials, key, scratch(TEMPORARY_FILES)]))
+    (container, json!([credentials, key, tmp_volume(TEMP_VOLUME_SIZE)]))
 }
 
-fn begin(want: &ValidatedCluster, role: &str, identity: &str) -> Vec<String> {
-    let (cluster, mode) = (want.name.as_str(), want.mode.argument());
-    [PROGRAM, role, identity, "--cluster", cluster, "--mode", mode].map(str::to_owned).to_vec()
+fn base_command(desired: &ValidatedCluster, role: &str, identity: &str) -> Vec<String> {
+    let (cluster, mode) = (desired.name.as_str(), desired.mode.argument());
+    [NODE_BINARY, role, identity, "--cluster", cluster, "--mode", mode].map(str::to_owned).to_vec()
 }
 
-/// Adds what both kinds of containers have.
-fn guarded(mut container: Value) -> Value {
+/// Adds the zone variable, the probes and the security context that all containers share.
+fn add_container_defaults(mut container: Value) -> Value {
     let probe = |path: &str, period: u32, failures: u32| {
         json!({
             "httpGet": { "path": path, "port": "http" },
@@ -163,7 +167,7 @@ fn guarded(mut container: Value) -> Value {
     };
     container["env"] = json!([zone_variable()]);
     container["readinessProbe"] = probe("/readyz", 2, 2);
-    // Whether the process answers at all: a node without a quorum is alive, and restarting it would not help.
+    // Liveness checks only that the process responds. Restarting a node that has no quorum would not help.
     container["livenessProbe"] = probe("/livez", 10, 6);
     container["securityContext"] = json!({
         "allowPrivilegeEscalation": false,
@@ -173,18 +177,19 @@ fn guarded(mut container: Value) -> Value {
     container
 }
 
-/// Puts what the user says into a frame, which may be that of an older build and have the user's former words in it.
-pub(crate) fn dress(
+/// Applies the user's overrides to a base template, which may come from an older build and contain earlier
+/// overrides.
+pub(crate) fn apply_overrides(
     mut template: Value,
-    want: &ValidatedCluster,
-    part: Component,
+    desired: &ValidatedCluster,
+    component: Component,
     (image, pull_policy): (&str, &str),
 ) -> Value {
-    let (theirs, cpu, memory) = match part {
-        Component::Instance => (&want.instance_template, "20m", "128Mi"),
-        Component::Storage => (&want.storage_template, "20m", "64Mi"),
+    let (overrides, cpu, memory) = match component {
+        Component::Instance => (&desired.instance_template, "20m", "128Mi"),
+        Component::Storage => (&desired.storage_template, "20m", "64Mi"),
     };
-    // A new field fails to compile here.
+    // Destructured exhaustively, so that a new field must be handled here.
     let PodTemplate {
         resources: amounts,
         node_selector,
@@ -196,32 +201,33 @@ pub(crate) fn dress(
         priority_class_name,
         image_pull_secrets,
         service_account_name,
-    } = theirs;
-    let mark = [(ANNOTATION_REVISION.to_owned(), revision(want, part, image))].into();
-    template["metadata"]["labels"] = json!(merged(labels, want.name.selector(part)));
-    template["metadata"]["annotations"] = json!(merged(annotations, mark));
+    } = overrides;
+    let revision_annotation =
+        [(ANNOTATION_REVISION.to_owned(), pod_revision(desired, component, image))].into();
+    template["metadata"]["labels"] = json!(merge_overrides(labels, desired.name.selector(component)));
+    template["metadata"]["annotations"] = json!(merge_overrides(annotations, revision_annotation));
     let pod = &mut template["spec"];
     pod["nodeSelector"] = json!(node_selector);
     pod["tolerations"] = json!(tolerations);
-    say(pod, "affinity", json!(affinity));
-    say(pod, "priorityClassName", json!(priority_class_name));
-    say(pod, "imagePullSecrets", json!(image_pull_secrets));
-    say(pod, "serviceAccountName", json!(service_account_name));
-    spread(pod, topology_spread_constraints, want.name.selector(part));
+    set_or_remove_field(pod, "affinity", json!(affinity));
+    set_or_remove_field(pod, "priorityClassName", json!(priority_class_name));
+    set_or_remove_field(pod, "imagePullSecrets", json!(image_pull_secrets));
+    set_or_remove_field(pod, "serviceAccountName", json!(service_account_name));
+    merge_spread_constraints(pod, topology_spread_constraints, desired.name.selector(component));
     let container = &mut pod["containers"][0];
     container["image"] = json!(image);
     container["imagePullPolicy"] = json!(pull_policy);
-    container["resources"] = resources(amounts, cpu, memory);
-    if part == Component::Instance {
-        configure(container, want);
-        use_secret(&mut pod["volumes"], &want.secret_name);
+    container["resources"] = resource_requirements(amounts, cpu, memory);
+    if component == Component::Instance {
+        apply_instance_settings(container, desired);
+        set_credentials_secret(&mut pod["volumes"], &desired.secret_name);
     }
-    peers::equip(pod, want, part);
+    node_tls::configure_pod(pod, desired, component);
     template
 }
 
-/// Sets a field, or takes what an older build has set away.
-fn say(pod: &mut Value, field: &str, value: Value) {
+/// Sets a field of the pod spec, or removes it if `value` is null or an empty list.
+fn set_or_remove_field(pod: &mut Value, field: &str, value: Value) {
     let Some(fields) = pod.as_object_mut() else { return };
     match &value {
         Value::Null => _ = fields.remove(field),
@@ -230,14 +236,18 @@ fn say(pod: &mut Value, field: &str, value: Value) {
     }
 }
 
-/// Puts the user's constraints in the place of those with the same keys.
-fn spread(pod: &mut Value, theirs: &[TopologySpreadConstraint], selector: BTreeMap<String, String>) {
-    if theirs.is_empty() {
+/// Adds the user's topology spread constraints, replacing the defaults with the same topology key.
+fn merge_spread_constraints(
+    pod: &mut Value,
+    overrides: &[TopologySpreadConstraint],
+    selector: BTreeMap<String, String>,
+) {
+    if overrides.is_empty() {
         return;
     }
     let mut all = pod["topologySpreadConstraints"].as_array().cloned().unwrap_or_default();
-    all.retain(|ours| theirs.iter().all(|one| ours["topologyKey"] != json!(one.topology_key)));
-    all.extend(theirs.iter().map(|one| {
+    all.retain(|ours| overrides.iter().all(|one| ours["topologyKey"] != json!(one.topology_key)));
+    all.extend(overrides.iter().map(|one| {
         let mut one = one.clone();
         let every_pod = || LabelSelector { labels: Some(selector.clone()), expressions: None };
         one.selector.get_or_insert_with(every_pod);
@@ -246,37 +256,39 @@ fn spread(pod: &mut Value, theirs: &[TopologySpreadConstraint], selector: BTreeM
     pod["topologySpreadConstraints"] = json!(all);
 }
 
-/// The cache's size, the parameters and the promotion tiers.
-fn configure(container: &mut Value, want: &ValidatedCluster) {
+/// Sets the cache size, server variables and promotion tiers on an instance container.
+fn apply_instance_settings(container: &mut Value, desired: &ValidatedCluster) {
     let mut command: Vec<String> = Vec::new();
     let mut old = container["command"].as_array().into_iter().flatten().filter_map(Value::as_str);
     while let Some(word) = old.next() {
         match word {
-            PARAMETER => _ = old.next(),
-            CACHE => {
+            PARAMETER_FLAG => _ = old.next(),
+            CACHE_FLAG => {
                 _ = old.next();
-                command
-                    .extend([CACHE.to_owned(), cache_bytes(&want.instance_template.resources).to_string()]);
+                command.extend([
+                    CACHE_FLAG.to_owned(),
+                    cache_bytes(&desired.instance_template.resources).to_string(),
+                ]);
             }
             word => command.push(word.to_owned()),
         }
     }
-    for (key, value) in &want.parameters {
-        command.extend([PARAMETER.to_owned(), format!("{key}={value}")]);
+    for (key, value) in &desired.parameters {
+        command.extend([PARAMETER_FLAG.to_owned(), format!("{key}={value}")]);
     }
     container["command"] = json!(command);
     let mut variables = container["env"].as_array().cloned().unwrap_or_default();
-    variables.retain(|variable| variable["name"] != TIERS);
-    if want.tiers().next().is_some() {
+    variables.retain(|variable| variable["name"] != ENV_TIERS);
+    if desired.tiers().next().is_some() {
         // All pods of a StatefulSet have one command line, so each picks its own tier from the list. The list does
         // not follow the number of instances: otherwise scaling would change the template.
-        let tiers = want.tiers().map(|(n, tier)| format!("{}={tier}", want.name.instance(n)));
-        variables.push(json!({ "name": TIERS, "value": tiers.collect::<Vec<_>>().join(",") }));
+        let tiers = desired.tiers().map(|(n, tier)| format!("{}={tier}", desired.name.instance(n)));
+        variables.push(json!({ "name": ENV_TIERS, "value": tiers.collect::<Vec<_>>().join(",") }));
     }
     container["env"] = json!(variables);
 }
 
-fn use_secret(volumes: &mut Value, name: &str) {
+fn set_credentials_secret(volumes: &mut Value, name: &str) {
     let volumes = volumes.as_array_mut().into_iter().flatten();
     for volume in volumes.filter(|volume| volume["name"] == CREDENTIALS_VOLUME) {
         if let Some(secret) = volume.get_mut("secret") {
@@ -289,20 +301,21 @@ fn use_secret(volumes: &mut Value, name: &str) {
     }
 }
 
-/// The values that a pod was started with, by parameter.
-pub(crate) fn parameters(command: &[String]) -> BTreeMap<String, String> {
-    let given = command.iter().zip(command.iter().skip(1)).filter(|(option, _)| *option == PARAMETER);
-    let pairs = given.filter_map(|(_, given)| given.split_once('='));
+/// Parses the server variables from a pod's command line.
+pub(crate) fn parse_parameters(command: &[String]) -> BTreeMap<String, String> {
+    let argument = command.iter().zip(command.iter().skip(1)).filter(|(option, _)| *option == PARAMETER_FLAG);
+    let pairs = argument.filter_map(|(_, argument)| argument.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// Kubernetes copies the zone of a pod's node to the pod's label (from 1.35 on); elsewhere this is empty.
+/// Returns the environment variable with the pod's zone. Kubernetes 1.35 and later copy the node's zone label
+/// to the pod; on older versions the variable is empty.
 fn zone_variable() -> Value {
     let path = "metadata.labels['topology.kubernetes.io/zone']";
     json!({ "name": "BOREALIS_ZONE", "valueFrom": { "fieldRef": { "fieldPath": path } } })
 }
 
-pub(super) fn scratch(size: &str) -> Value {
+pub(super) fn tmp_volume(size: &str) -> Value {
     json!({ "name": "tmp", "emptyDir": { "sizeLimit": size } })
 }
 
@@ -310,33 +323,35 @@ pub(super) fn port(name: &str, number: u16) -> Value {
     json!({ "name": name, "containerPort": number, "protocol": "TCP" })
 }
 
-/// Where the storage nodes are: names that a pod of the same namespace resolves at the first attempt.
-pub(super) fn peers(want: &ValidatedCluster) -> String {
-    let service = want.name.storage();
-    let host = |id| format!("{}.{service}:{STORAGE_PORT}", want.name.storage_node(id));
-    (0..want.storage_nodes).map(host).collect::<Vec<_>>().join(",")
+/// Returns the storage nodes' addresses, using DNS names that a pod in the same namespace resolves on the
+/// first attempt.
+pub(super) fn storage_addresses(desired: &ValidatedCluster) -> String {
+    let service = desired.name.storage();
+    let host = |id| format!("{}.{service}:{STORAGE_PORT}", desired.name.storage_node(id));
+    (0..desired.storage_nodes).map(host).collect::<Vec<_>>().join(",")
 }
 
-/// The user's resources; small requests where they name none.
-fn resources(theirs: &Resources, cpu: &str, memory: &str) -> Value {
-    let Resources { requests, limits } = theirs;
+/// Returns the user's resources, with a default request for CPU and memory if neither a request nor a limit
+/// is set.
+fn resource_requirements(overrides: &Resources, cpu: &str, memory: &str) -> Value {
+    let Resources { requests, limits } = overrides;
     let mut requests = requests.clone();
     for (resource, amount) in [("cpu", cpu), ("memory", memory)] {
         if !limits.contains_key(resource) {
             requests.entry(resource.to_owned()).or_insert_with(|| IntOrText::Text(amount.to_owned()));
         }
     }
-    json!({ "requests": as_text(&requests), "limits": as_text(limits) })
+    json!({ "requests": to_quantity_strings(&requests), "limits": to_quantity_strings(limits) })
 }
 
-fn as_text(amounts: &BTreeMap<String, IntOrText>) -> BTreeMap<&String, String> {
+fn to_quantity_strings(amounts: &BTreeMap<String, IntOrText>) -> BTreeMap<&String, String> {
     amounts.iter().map(|(resource, amount)| (resource, amount.to_string())).collect()
 }
 
-/// Half of the memory limit, where there is one.
-fn cache_bytes(theirs: &Resources) -> u64 {
-    let limit = theirs.limits.get("memory").and_then(|limit| units(&limit.to_string()));
-    limit.and_then(|limit| u64::try_from(limit / 2).ok()).unwrap_or(CACHE_BYTES)
+/// Returns an instance's cache size: half of its memory limit, or the default.
+fn cache_bytes(overrides: &Resources) -> u64 {
+    let limit = overrides.limits.get("memory").and_then(|limit| units(&limit.to_string()));
+    limit.and_then(|limit| u64::try_from(limit / 2).ok()).unwrap_or(DEFAULT_CACHE_BYTES)
 }
 
 #[cfg(test)]
@@ -344,20 +359,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cache_is_half_of_a_memory_limit() {
-        let mut theirs = Resources::default();
-        assert_eq!(cache_bytes(&theirs), CACHE_BYTES);
-        theirs.limits.insert("memory".to_owned(), IntOrText::Text("1Gi".to_owned()));
-        assert_eq!(cache_bytes(&theirs), 512 << 20);
-        theirs.limits.insert("memory".to_owned(), IntOrText::Int(1 << 30));
-        assert_eq!(cache_bytes(&theirs), 512 << 20);
+    fn cache_size_is_half_of_memory_limit() {
+        let mut overrides = Resources::default();
+        assert_eq!(cache_bytes(&overrides), DEFAULT_CACHE_BYTES);
+        overrides.limits.insert("memory".to_owned(), IntOrText::Text("1Gi".to_owned()));
+        assert_eq!(cache_bytes(&overrides), 512 << 20);
+        overrides.limits.insert("memory".to_owned(), IntOrText::Int(1 << 30));
+        assert_eq!(cache_bytes(&overrides), 512 << 20);
     }
 
     #[test]
-    fn a_limit_is_its_own_request() {
-        let mut theirs = Resources::default();
-        theirs.limits.insert("memory".to_owned(), IntOrText::Text("32Mi".to_owned()));
-        let built = resources(&theirs, "20m", "64Mi");
+    fn limit_suppresses_default_request() {
+        let mut overrides = Resources::default();
+        overrides.limits.insert("memory".to_owned(), IntOrText::Text("32Mi".to_owned()));
+        let built = resource_requirements(&overrides, "20m", "64Mi");
         assert_eq!(built["requests"], json!({ "cpu": "20m" }));
     }
 }

@@ -1,4 +1,4 @@
-//! The administrator's Secret, made only where there is none.
+//! Builds the administrator's credentials Secret, which is created only if it does not exist.
 
 use crds::certificates::{self, CertificateError, Certificates};
 use crds::cluster::AuroraCluster;
@@ -12,62 +12,66 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::{Object, Owner, metadata, object};
-use crate::children::Kind;
+use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
+use crate::children::ChildKind;
 
-/// Name of the administrator where nobody chooses another.
-pub(crate) const USER: &str = "admin";
+pub(crate) const DEFAULT_ADMIN_USER: &str = "admin";
 
-/// What is not in the specification.
+/// The contents of the credentials Secret that do not come from the spec.
 #[derive(Clone, Debug)]
-pub(crate) struct Credentials {
+pub(crate) struct GeneratedCredentials {
     pub(crate) user: String,
     pub(crate) password: String,
     pub(crate) certificates: Certificates,
 }
 
-impl Credentials {
-    /// With certificates for every endpoint that the cluster may have, whatever its number of instances.
+impl GeneratedCredentials {
+    /// Generates a server certificate that covers every endpoint the cluster can have, regardless of its
+    /// current number of instances.
     pub(crate) fn new(
-        want: &ValidatedCluster,
+        desired: &ValidatedCluster,
         namespace: &str,
         password: String,
-    ) -> Result<Credentials, CertificateError> {
-        let services = [want.name.cluster_endpoint(), want.name.reader_endpoint()];
-        let instances = (0..INSTANCES_MAX as u16).map(|ordinal| want.name.instance(ordinal));
+    ) -> Result<GeneratedCredentials, CertificateError> {
+        let services = [desired.name.cluster_endpoint(), desired.name.reader_endpoint()];
+        let instances = (0..INSTANCES_MAX as u16).map(|ordinal| desired.name.instance(ordinal));
         let names = services.into_iter().chain(instances).flat_map(|service| {
             let short = format!("{service}.{namespace}");
             [ClusterName::host(&service, namespace), format!("{short}.svc"), short, service]
         });
-        // Those that lead to some instances have names of their own.
+        // The wildcard covers custom endpoints.
         let names = names.chain([ClusterName::host("*", namespace)]);
-        // Through a port-forward.
+        // Clients that use a port-forward connect to localhost.
         let names = names.chain(["localhost".to_owned(), "127.0.0.1".to_owned()]).collect();
-        let certificates = certificates::issue(want.name.as_str(), names)?;
-        Ok(Credentials { user: USER.to_owned(), password, certificates })
+        let certificates = certificates::issue(desired.name.as_str(), names)?;
+        Ok(GeneratedCredentials { user: DEFAULT_ADMIN_USER.to_owned(), password, certificates })
     }
 }
 
-/// The name of a cluster's Secret.
-pub(crate) fn secret_of(cluster: &AuroraCluster) -> String {
+/// Returns the name of a cluster's credentials Secret.
+pub(crate) fn credentials_secret_name(cluster: &AuroraCluster) -> String {
     let named = cluster.spec.credentials.secret_name.clone();
     named.unwrap_or_else(|| format!("{}-admin", cluster.name_any()))
 }
 
-/// What it says under a key, if that is anything.
-pub(crate) fn read(secret: &Secret, key: &str) -> Option<String> {
+/// Returns the value of a key, or `None` if it is missing, empty or not UTF-8.
+pub(crate) fn read_secret_value(secret: &Secret, key: &str) -> Option<String> {
     String::from_utf8(secret.data.as_ref()?.get(key)?.0.clone()).ok().filter(|value| !value.is_empty())
 }
 
-/// The Secret, with everything that an application needs to connect.
-pub(crate) fn secret(want: &ValidatedCluster, owner: &Owner, made: &Credentials) -> Object {
-    let Credentials { user, password, certificates } = made;
-    let service = match want.mode {
-        Mode::SingleMaster => want.name.cluster_endpoint(),
-        Mode::MultiMaster => want.name.instance(0),
+/// Builds the Secret with everything that an application needs to connect.
+pub(crate) fn credentials_secret(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    credentials: &GeneratedCredentials,
+) -> DesiredObject {
+    let GeneratedCredentials { user, password, certificates } = credentials;
+    let service = match desired.mode {
+        Mode::SingleMaster => desired.name.cluster_endpoint(),
+        Mode::MultiMaster => desired.name.instance(0),
     };
     let host = ClusterName::host(&service, &owner.namespace);
-    let database = &want.database;
+    let database = &desired.database;
     let data = json!({
         "type": "Opaque",
         "stringData": {
@@ -76,19 +80,19 @@ pub(crate) fn secret(want: &ValidatedCluster, owner: &Owner, made: &Credentials)
             "host": host,
             "port": MYSQL_PORT.to_string(),
             "database": database,
-            "uri": uri(user, password, &host, database),
+            "uri": connection_uri(user, password, &host, database),
             "ca.crt": certificates.authority,
             "tls.crt": certificates.certificate,
             "tls.key": certificates.key,
         }
     });
-    object(Kind::Secret, "v1", metadata(owner, &want.name, &want.secret_name, &[]), data)
+    new_object(ChildKind::Secret, "v1", owned_metadata(owner, &desired.name, &desired.secret_name, &[]), data)
 }
 
-/// Where to connect, and as whom.
-pub(crate) fn uri(user: &str, password: &str, host: &str, database: &str) -> String {
-    // As in a form, but for the space: in the place of a password a plus sign is itself.
-    let encoded = |part: &str| byte_serialize(part.as_bytes()).collect::<String>().replace('+', "%20");
+/// Returns a `mysql://` connection URI.
+pub(crate) fn connection_uri(user: &str, password: &str, host: &str, database: &str) -> String {
+    // Use form encoding, except for spaces: in a URI's user info, `+` is a literal plus sign.
+    let encoded = |value: &str| byte_serialize(value.as_bytes()).collect::<String>().replace('+', "%20");
     let [user, password] = [user, password].map(encoded);
     format!("mysql://{user}:{password}@{host}:{MYSQL_PORT}/{database}")
 }

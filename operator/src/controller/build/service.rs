@@ -1,5 +1,5 @@
-//! Services: headless ones for peers, one for each instance, the two endpoints of single-master mode, and those that lead to some
-//! instances.
+//! Builds the Services: headless ones for the nodes, one per instance, the cluster and reader endpoints, and
+//! the custom endpoints.
 
 use std::collections::BTreeMap;
 
@@ -9,38 +9,43 @@ use crds::node_api::{HTTP_PORT, MYSQL_PORT, STORAGE_PORT};
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use super::beginning::LABEL_BACKTRACK;
-use super::{Kept, Object, Owner, metadata, object};
-use crate::children::Kind;
+use super::bootstrap::LABEL_BACKTRACK;
+use super::{DesiredObject, OwnerCluster, PinnedState, new_object, owned_metadata};
+use crate::children::ChildKind;
 
-/// By it instances and storage nodes find storage nodes, ready or not.
-pub(super) fn headless_storage(want: &ValidatedCluster, owner: &Owner, kept: &Kept) -> Object {
+/// Builds the headless Service through which nodes find the storage nodes, including those that are not
+/// ready.
+pub(super) fn headless_storage(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    pinned: &PinnedState,
+) -> DesiredObject {
     let ports = json!([port("storage", STORAGE_PORT), port("http", HTTP_PORT)]);
-    let mut selector = want.name.selector(Component::Storage);
-    selector.extend(kept.storage_fence.clone().map(|value| (LABEL_BACKTRACK.to_owned(), value)));
-    let part = (Component::Storage.label(), selector);
-    let mut service = headless(want, owner, part, &want.name.storage(), ports);
-    if kept.parked {
-        service.body["metadata"]["annotations"] = kept.storage.annotation();
+    let mut selector = desired.name.selector(Component::Storage);
+    selector.extend(pinned.storage_fence.clone().map(|value| (LABEL_BACKTRACK.to_owned(), value)));
+    let component = (Component::Storage.label(), selector);
+    let mut service = headless_service(desired, owner, component, &desired.name.storage(), ports);
+    if pinned.recreating_storage_set {
+        service.body["metadata"]["annotations"] = pinned.storage.annotation();
     }
     service
 }
 
-/// It gives instances' pods their host names; also what a ServiceMonitor selects.
-pub(super) fn headless_instances(want: &ValidatedCluster, owner: &Owner) -> Object {
+/// Builds the headless Service that gives instance pods their DNS names. A ServiceMonitor also selects it.
+pub(super) fn headless_instances(desired: &ValidatedCluster, owner: &OwnerCluster) -> DesiredObject {
     let ports = json!([port("mysql", MYSQL_PORT), port("http", HTTP_PORT)]);
-    let part = (Component::Instance.label(), want.name.selector(Component::Instance));
-    headless(want, owner, part, &want.name.instances(), ports)
+    let component = (Component::Instance.label(), desired.name.selector(Component::Instance));
+    headless_service(desired, owner, component, &desired.name.instances(), ports)
 }
 
-/// For the pods of a part, which has a label and a selector.
-pub(super) fn headless(
-    want: &ValidatedCluster,
-    owner: &Owner,
-    (part, selector): (&str, BTreeMap<String, String>),
+/// Builds a headless Service for the component with the given label and selector.
+pub(super) fn headless_service(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    (component, selector): (&str, BTreeMap<String, String>),
     name: &str,
     ports: Value,
-) -> Object {
+) -> DesiredObject {
     let spec = json!({
         "spec": {
             "clusterIP": "None",
@@ -49,47 +54,56 @@ pub(super) fn headless(
             "ports": ports,
         }
     });
-    let labels = [(crds::names::LABEL_COMPONENT, part)];
-    object(Kind::Service, "v1", metadata(owner, &want.name, name, &labels), spec)
+    let labels = [(crds::names::LABEL_COMPONENT, component)];
+    new_object(ChildKind::Service, "v1", owned_metadata(owner, &desired.name, name, &labels), spec)
 }
 
-/// An endpoint whose EndpointSlice the operator writes: it has no selector.
-pub(super) fn endpoint(want: &ValidatedCluster, owner: &Owner, name: String) -> Object {
-    let metadata = annotated(want, metadata(owner, &want.name, &name, &[]));
+/// Builds a Service without a selector, whose EndpointSlice the operator manages.
+pub(super) fn selectorless_service(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    name: String,
+) -> DesiredObject {
+    let metadata = with_service_annotations(desired, owned_metadata(owner, &desired.name, &name, &[]));
     let spec = json!({
-        "spec": { "type": service_type(want), "ports": [port("mysql", MYSQL_PORT)] }
+        "spec": { "type": service_type(desired), "ports": [port("mysql", MYSQL_PORT)] }
     });
-    object(Kind::Service, "v1", metadata, spec)
+    new_object(ChildKind::Service, "v1", metadata, spec)
 }
 
-/// An instance's own endpoint. In single-master mode it has no selector either: Kubernetes would change its
-/// slice as soon as a writer's pod is deleted, and kube-proxy then holds the next change, which is the new
-/// writer's, back for a second. In multi-master mode nothing is promoted, and it needs no operator.
-pub(super) fn instance(want: &ValidatedCluster, owner: &Owner, ordinal: u16) -> Object {
-    let name = want.name.instance(ordinal);
-    if want.mode == Mode::SingleMaster {
-        return endpoint(want, owner, name);
+/// Builds an instance endpoint. In single-master mode it has no selector: Kubernetes would otherwise update
+/// its EndpointSlice as soon as the writer's pod is deleted, and kube-proxy would then delay the switch to
+/// the new writer by a second. Multi-master mode has no promotion, so there it uses a selector and does not
+/// depend on the operator.
+pub(super) fn instance_service(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    ordinal: u16,
+) -> DesiredObject {
+    let name = desired.name.instance(ordinal);
+    if desired.mode == Mode::SingleMaster {
+        return selectorless_service(desired, owner, name);
     }
-    let mut selector = want.name.selector(Component::Instance);
+    let mut selector = desired.name.selector(Component::Instance);
     selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), name.clone());
-    let metadata = annotated(want, metadata(owner, &want.name, &name, &[]));
+    let metadata = with_service_annotations(desired, owned_metadata(owner, &desired.name, &name, &[]));
     let spec = json!({
         "spec": {
-            "type": service_type(want),
+            "type": service_type(desired),
             "selector": selector,
             "ports": [port("mysql", MYSQL_PORT)],
         }
     });
-    object(Kind::Service, "v1", metadata, spec)
+    new_object(ChildKind::Service, "v1", metadata, spec)
 }
 
-fn annotated(want: &ValidatedCluster, mut metadata: Value) -> Value {
-    metadata["annotations"] = json!(want.service.annotations);
+fn with_service_annotations(desired: &ValidatedCluster, mut metadata: Value) -> Value {
+    metadata["annotations"] = json!(desired.service.annotations);
     metadata
 }
 
-fn service_type(want: &ValidatedCluster) -> Value {
-    json!(want.service.service_type)
+fn service_type(desired: &ValidatedCluster) -> Value {
+    json!(desired.service.service_type)
 }
 
 pub(super) fn port(name: &str, number: u16) -> Value {

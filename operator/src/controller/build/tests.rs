@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::*;
-use crate::children::PodSeen;
+use crate::children::ObservedPod;
 
 pub(crate) fn shop(change: impl FnOnce(&mut AuroraClusterSpec)) -> ValidatedCluster {
     let mut spec = AuroraClusterSpec::default();
@@ -20,12 +20,12 @@ pub(crate) fn shop(change: impl FnOnce(&mut AuroraClusterSpec)) -> ValidatedClus
     validate_spec("shop", &spec).expect("the specification is allowed")
 }
 
-pub(crate) fn owner() -> Owner {
-    Owner { namespace: "prod".to_owned(), name: "shop".to_owned(), uid: "u-1".to_owned() }
+pub(crate) fn owner() -> OwnerCluster {
+    OwnerCluster { namespace: "prod".to_owned(), name: "shop".to_owned(), uid: "u-1".to_owned() }
 }
 
-pub(crate) fn settings() -> Settings {
-    Settings {
+pub(crate) fn settings() -> OperatorSettings {
+    OperatorSettings {
         image: "example.org/borealis:1".to_owned(),
         image_pull_policy: "IfNotPresent".to_owned(),
         watch_namespace: None,
@@ -34,80 +34,85 @@ pub(crate) fn settings() -> Settings {
     }
 }
 
-fn all(want: &ValidatedCluster) -> Vec<Object> {
-    let backend = Backend {
+fn all_objects(desired: &ValidatedCluster) -> Vec<DesiredObject> {
+    let backend = EndpointBackend {
         address: "10.0.0.7".parse().expect("it is an address"),
-        pod: PodSeen { name: "shop-0".to_owned(), node: Some("n".to_owned()), ..PodSeen::default() },
+        pod: ObservedPod { name: "shop-0".to_owned(), node: Some("n".to_owned()), ..ObservedPod::default() },
     };
-    let mut objects = objects(want, &owner(), &settings(), &Kept::default());
-    objects.push(slice(&want.name, &owner(), "shop-cluster", &[backend], Some(3), false));
+    let mut objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
+    objects.push(endpoint_slice(&desired.name, &owner(), "shop-cluster", &[backend], Some(3), false));
     let [authority, certificate, key] = ["ca", "crt", "key"].map(str::to_owned);
     let certificates = Certificates { authority, certificate, key };
-    objects.push(secret(
-        want,
+    objects.push(credentials_secret(
+        desired,
         &owner(),
-        &Credentials { user: "admin".to_owned(), password: "secret".to_owned(), certificates },
+        &GeneratedCredentials { user: "admin".to_owned(), password: "secret".to_owned(), certificates },
     ));
     objects
 }
 
-/// A misspelt field would be dropped by the Kubernetes type.
-fn survives<K: Serialize + DeserializeOwned>(body: &Value) {
+/// Asserts that `body` survives a round trip through its Kubernetes type, which would drop a misspelled
+/// field.
+fn assert_round_trips<K: Serialize + DeserializeOwned>(body: &Value) {
     let typed: K = serde_json::from_value(body.clone()).expect("the type takes it");
-    let again = serde_json::to_value(&typed).expect("it is plain data");
-    assert_covers("", &again, body);
+    let round_tripped = serde_json::to_value(&typed).expect("it is plain data");
+    assert_covers("", &round_tripped, body);
 }
 
-fn assert_covers(path: &str, type_gave: &Value, we_wrote: &Value) {
-    match we_wrote {
+fn assert_covers(path: &str, actual: &Value, expected: &Value) {
+    match expected {
         Value::Object(fields) => {
             for (name, value) in fields {
                 let empty = matches!(value, Value::Object(o) if o.is_empty())
                     || matches!(value, Value::Array(a) if a.is_empty());
                 if !empty {
-                    assert_covers(&format!("{path}.{name}"), &type_gave[name], value);
+                    assert_covers(&format!("{path}.{name}"), &actual[name], value);
                 }
             }
         }
         Value::Array(items) => {
             for (index, value) in items.iter().enumerate() {
-                assert_covers(&format!("{path}[{index}]"), &type_gave[index], value);
+                assert_covers(&format!("{path}[{index}]"), &actual[index], value);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            assert_eq!(type_gave, we_wrote, "{path}");
+            assert_eq!(actual, expected, "{path}");
         }
     }
 }
 
 #[test]
-fn every_object_survives_a_round_trip_through_its_kubernetes_type() {
-    let want = shop(|spec| {
+fn objects_round_trip_through_kubernetes_types() {
+    let desired = shop(|spec| {
         spec.storage.storage_class_name = Some("fast".to_owned());
         spec.parameters.insert("max_connections".to_owned(), IntOrText::Int(200));
         spec.instance_template.tolerations =
             vec![crds::cluster::Toleration { key: Some("db".to_owned()), ..Default::default() }];
         spec.instance_template.node_selector.insert("disk".to_owned(), "ssd".to_owned());
-        spec.storage_template = everything();
+        spec.storage_template = full_scheduling_template();
     });
-    let made = peers::PeerCertificates::new(&want.name, None, Timestamp::UNIX_EPOCH).expect("certificates");
-    let claim = copies::claim(&want, &owner(), "orders-monday-7", Some("monday"));
-    for object in all(&want).into_iter().chain(peers::secrets(&want, &owner(), &made)).chain([claim]) {
+    let made =
+        node_tls::PeerCertificates::new(&desired.name, None, Timestamp::UNIX_EPOCH).expect("certificates");
+    let claim =
+        volume_snapshots::restored_archive_claim(&desired, &owner(), "orders-monday-7", Some("monday"));
+    for object in
+        all_objects(&desired).into_iter().chain(node_tls::secrets(&desired, &owner(), &made)).chain([claim])
+    {
         match object.child.kind {
-            Kind::StatefulSet => survives::<StatefulSet>(&object.body),
-            Kind::Service => survives::<Service>(&object.body),
-            Kind::EndpointSlice => survives::<EndpointSlice>(&object.body),
-            Kind::PodDisruptionBudget => survives::<PodDisruptionBudget>(&object.body),
-            Kind::Secret => survives::<Secret>(&object.body),
-            Kind::PersistentVolumeClaim => survives::<PersistentVolumeClaim>(&object.body),
-            Kind::VolumeSnapshot => unreachable!("it is of an extension, and not the cluster's"),
+            ChildKind::StatefulSet => assert_round_trips::<StatefulSet>(&object.body),
+            ChildKind::Service => assert_round_trips::<Service>(&object.body),
+            ChildKind::EndpointSlice => assert_round_trips::<EndpointSlice>(&object.body),
+            ChildKind::PodDisruptionBudget => assert_round_trips::<PodDisruptionBudget>(&object.body),
+            ChildKind::Secret => assert_round_trips::<Secret>(&object.body),
+            ChildKind::PersistentVolumeClaim => assert_round_trips::<PersistentVolumeClaim>(&object.body),
+            ChildKind::VolumeSnapshot => unreachable!("it is of an extension, and not the cluster's"),
         }
     }
 }
 
-/// Every field that says where pods run, as a manifest has them.
-fn everything() -> PodTemplate {
-    let machines = json!({ "matchExpressions": [{ "key": "disk", "operator": "In", "values": ["ssd"] }] });
+/// Returns a pod template that sets every scheduling field.
+fn full_scheduling_template() -> PodTemplate {
+    let node_term = json!({ "matchExpressions": [{ "key": "disk", "operator": "In", "values": ["ssd"] }] });
     let pods = json!({
         "topologyKey": "kubernetes.io/hostname",
         "labelSelector": { "matchLabels": { "app": "noisy" } },
@@ -116,8 +121,8 @@ fn everything() -> PodTemplate {
     let template = json!({
         "affinity": {
             "nodeAffinity": {
-                "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [machines] },
-                "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 5, "preference": machines }],
+                "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [node_term] },
+                "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 5, "preference": node_term }],
             },
             "podAntiAffinity": {
                 "requiredDuringSchedulingIgnoredDuringExecution": [pods],
@@ -138,9 +143,9 @@ fn everything() -> PodTemplate {
 }
 
 #[test]
-fn pods_run_where_the_template_says() {
-    let want = shop(|spec| spec.storage_template = everything());
-    let pod = workload(&want, "shop-storage")["spec"]["template"]["spec"].clone();
+fn scheduling_overrides_are_applied() {
+    let desired = shop(|spec| spec.storage_template = full_scheduling_template());
+    let pod = workload(&desired, "shop-storage")["spec"]["template"]["spec"].clone();
     assert_eq!(
         (&pod["priorityClassName"], &pod["serviceAccountName"]),
         (&json!("databases"), &json!("shop"))
@@ -157,8 +162,8 @@ fn pods_run_where_the_template_says() {
 }
 
 #[test]
-fn every_object_is_owned_by_the_cluster_and_lies_in_its_namespace() {
-    for object in all(&shop(|_| {})) {
+fn objects_have_cluster_owner_and_namespace() {
+    for object in all_objects(&shop(|_| {})) {
         let metadata = &object.body["metadata"];
         assert_eq!(metadata["ownerReferences"][0]["uid"], "u-1", "{:?}", object.child);
         assert_eq!(metadata["namespace"], "prod");
@@ -166,14 +171,14 @@ fn every_object_is_owned_by_the_cluster_and_lies_in_its_namespace() {
     }
 }
 
-fn names(want: &ValidatedCluster, kind: Kind) -> Vec<String> {
-    let objects = objects(want, &owner(), &settings(), &Kept::default());
+fn names(desired: &ValidatedCluster, kind: ChildKind) -> Vec<String> {
+    let objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
     objects.into_iter().filter(|o| o.child.kind == kind).map(|o| o.child.name).collect()
 }
 
 #[test]
-fn single_master_has_aurora_s_three_kinds_of_endpoints() {
-    let services = names(&shop(|_| {}), Kind::Service);
+fn single_master_has_cluster_reader_and_instance_endpoints() {
+    let services = names(&shop(|_| {}), ChildKind::Service);
     let expected =
         ["shop-storage", "shop-instances", "shop-cluster", "shop-cluster-ro", "shop-0", "shop-1", "shop-2"];
     assert_eq!(services, expected);
@@ -181,13 +186,16 @@ fn single_master_has_aurora_s_three_kinds_of_endpoints() {
 
 #[test]
 fn multi_master_has_instance_endpoints_only() {
-    let want = shop(|spec| spec.mode = Mode::MultiMaster);
-    assert_eq!(names(&want, Kind::Service), ["shop-storage", "shop-instances", "shop-0", "shop-1", "shop-2"]);
+    let desired = shop(|spec| spec.mode = Mode::MultiMaster);
+    assert_eq!(
+        names(&desired, ChildKind::Service),
+        ["shop-storage", "shop-instances", "shop-0", "shop-1", "shop-2"]
+    );
 }
 
-fn workload(want: &ValidatedCluster, name: &str) -> Value {
-    let objects = objects(want, &owner(), &settings(), &Kept::default());
-    let found = objects.into_iter().find(|o| o.child.kind == Kind::StatefulSet && o.child.name == name);
+fn workload(desired: &ValidatedCluster, name: &str) -> Value {
+    let objects = desired_objects(desired, &owner(), &settings(), &PinnedState::default());
+    let found = objects.into_iter().find(|o| o.child.kind == ChildKind::StatefulSet && o.child.name == name);
     found.expect("there is such a StatefulSet").body
 }
 
@@ -198,10 +206,10 @@ fn command(body: &Value) -> String {
 }
 
 #[test]
-fn storage_nodes_know_their_peers_by_name() {
-    let want = shop(|spec| spec.storage.nodes = 3);
+fn storage_nodes_get_peer_dns_names() {
+    let desired = shop(|spec| spec.storage.nodes = 3);
     assert_eq!(
-        command(&workload(&want, "shop-storage")),
+        command(&workload(&desired, "shop-storage")),
         "borealis-node storage --id-from-hostname --cluster shop --mode single-master --nodes 3 \
          --peers shop-storage-0.shop-storage:7400,shop-storage-1.shop-storage:7400,shop-storage-2.shop-storage:7400 \
          --data-dir /data --listen 0.0.0.0:7400 --http 0.0.0.0:8080"
@@ -209,12 +217,12 @@ fn storage_nodes_know_their_peers_by_name() {
 }
 
 #[test]
-fn instances_get_their_parameters_and_read_their_password_from_a_file() {
-    let want = shop(|spec| {
+fn instances_get_parameters_and_password_file() {
+    let desired = shop(|spec| {
         spec.storage.nodes = 3;
         spec.parameters.insert("max_connections".to_owned(), IntOrText::Int(200));
     });
-    let command = command(&workload(&want, "shop"));
+    let command = command(&workload(&desired, "shop"));
     assert!(command.contains("--parameter max_connections=200"), "{command}");
     assert!(command.contains("--password-file /etc/borealis/credentials/password"), "{command}");
     assert!(
@@ -223,24 +231,24 @@ fn instances_get_their_parameters_and_read_their_password_from_a_file() {
 }
 
 #[test]
-fn each_instance_finds_its_promotion_tier_in_the_list() {
-    let want = shop(|spec| _ = spec.promotion_tiers.insert("shop-2".to_owned(), 0));
-    let body = workload(&want, "shop");
+fn promotion_tiers_are_passed_as_a_list() {
+    let desired = shop(|spec| _ = spec.promotion_tiers.insert("shop-2".to_owned(), 0));
+    let body = workload(&desired, "shop");
     let variables = &body["spec"]["template"]["spec"]["containers"][0]["env"];
     assert_eq!(variables[2], json!({ "name": "BOREALIS_TIERS", "value": "shop-2=0" }));
 }
 
 #[test]
-fn scaling_changes_nothing_in_the_pods_that_stay() {
+fn scaling_does_not_change_pod_template() {
     for mode in [Mode::SingleMaster, Mode::MultiMaster] {
         let template = |instances| {
-            let want = shop(|spec| {
+            let desired = shop(|spec| {
                 (spec.mode, spec.instances) = (mode, instances);
                 if mode == Mode::SingleMaster {
                     spec.promotion_tiers.insert("shop-2".to_owned(), 0);
                 }
             });
-            workload(&want, "shop")["spec"]["template"].clone()
+            workload(&desired, "shop")["spec"]["template"].clone()
         };
         assert_eq!(template(2), template(4));
     }
@@ -261,28 +269,28 @@ fn pods_meet_the_restricted_security_standard() {
 }
 
 #[test]
-fn the_users_labels_cannot_replace_those_that_select_the_pods() {
-    let want = shop(|spec| {
+fn user_labels_cannot_override_selector_labels() {
+    let desired = shop(|spec| {
         let labels = &mut spec.instance_template.labels;
         labels.insert("team".to_owned(), "web".to_owned());
         labels.insert("app.kubernetes.io/instance".to_owned(), "other".to_owned());
     });
-    let body = workload(&want, "shop");
+    let body = workload(&desired, "shop");
     let labels = &body["spec"]["template"]["metadata"]["labels"];
     assert_eq!((&labels["team"], &labels["app.kubernetes.io/instance"]), (&json!("web"), &json!("shop")));
 }
 
 #[test]
-fn a_drain_leaves_a_write_quorum_of_storage_nodes() {
+fn disruption_budget_preserves_write_quorum() {
     for (nodes, spare) in [(6, 2), (3, 1)] {
-        let want = shop(|spec| spec.storage.nodes = nodes);
-        let budget = budget::storage(&want, &owner());
+        let desired = shop(|spec| spec.storage.nodes = nodes);
+        let budget = disruption_budget::storage_budget(&desired, &owner());
         assert_eq!(budget.body["spec"]["maxUnavailable"], spare);
     }
 }
 
 #[test]
-fn the_same_cluster_gives_the_same_fingerprints() {
-    let hashes = || all(&shop(|_| {})).iter().map(Object::hash).collect::<Vec<_>>();
+fn object_hashes_are_deterministic() {
+    let hashes = || all_objects(&shop(|_| {})).iter().map(DesiredObject::hash).collect::<Vec<_>>();
     assert_eq!(hashes(), hashes());
 }

@@ -1,31 +1,38 @@
-//! StatefulSets: the storage nodes with their volumes, and the instances. What their pods are made of is in `pod`.
+//! Builds the StatefulSets of the storage nodes and the instances. The pod templates come from `pod`.
 
 use crds::names::Component;
 use crds::validate::ValidatedCluster;
 use serde_json::{Value, json};
 
-use super::frames::Frames;
-use super::{Kept, Object, Owner, Runs, beginning, metadata, object, pod};
-use crate::children::Kind;
-use crate::context::Settings;
+use super::base_templates::BaseTemplates;
+use super::{
+    ActiveComponents, DesiredObject, OwnerCluster, PinnedState, bootstrap, new_object, owned_metadata, pod,
+};
+use crate::children::ChildKind;
+use crate::context::OperatorSettings;
 
-/// The storage nodes.
-pub(super) fn storage(want: &ValidatedCluster, owner: &Owner, settings: &Settings, kept: &Kept) -> Object {
-    let name = want.name.storage();
+/// Builds the storage StatefulSet with its volume claim template.
+pub(super) fn storage_stateful_set(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
+) -> DesiredObject {
+    let name = desired.name.storage();
     let mut claim = json!({
         "metadata": { "name": "data" },
         "spec": {
             "accessModes": ["ReadWriteOnce"],
-            "resources": { "requests": { "storage": kept.volume_size.as_ref().unwrap_or(&want.storage_size) } },
+            "resources": { "requests": { "storage": pinned.volume_size.as_ref().unwrap_or(&desired.storage_size) } },
         },
     });
-    if let Some(class) = &want.storage_class {
+    if let Some(class) = &desired.storage_class {
         claim["spec"]["storageClassName"] = json!(class);
     }
-    let mut set = set(want, owner, settings, Component::Storage, kept.storage.clone());
-    beginning::equip(&mut set.body["spec"]["template"], kept.beginning.as_ref());
-    let runs = Runs::of(want, kept).storage;
-    set.body["spec"]["replicas"] = json!(if runs { want.storage_nodes } else { 0 });
+    let mut set = stateful_set(desired, owner, settings, Component::Storage, pinned.storage.clone());
+    bootstrap::add_bootstrap_container(&mut set.body["spec"]["template"], pinned.bootstrap.as_ref());
+    let is_active = ActiveComponents::compute(desired, pinned).storage;
+    set.body["spec"]["replicas"] = json!(if is_active { desired.storage_nodes } else { 0 });
     set.body["spec"]["serviceName"] = json!(name);
     set.body["spec"]["volumeClaimTemplates"] = json!([claim]);
     set.body["spec"]["persistentVolumeClaimRetentionPolicy"] =
@@ -33,39 +40,57 @@ pub(super) fn storage(want: &ValidatedCluster, owner: &Owner, settings: &Setting
     set
 }
 
-/// The instances.
-pub(super) fn instances(want: &ValidatedCluster, owner: &Owner, settings: &Settings, kept: &Kept) -> Object {
-    let mut set = set(want, owner, settings, Component::Instance, kept.instances.clone());
-    let runs = Runs::of(want, kept).instances;
-    set.body["spec"]["replicas"] = json!(if runs { want.instances } else { 0 });
-    set.body["spec"]["serviceName"] = json!(want.name.instances());
+pub(super) fn instance_stateful_set(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    pinned: &PinnedState,
+) -> DesiredObject {
+    let mut set = stateful_set(desired, owner, settings, Component::Instance, pinned.instances.clone());
+    let is_active = ActiveComponents::compute(desired, pinned).instances;
+    set.body["spec"]["replicas"] = json!(if is_active { desired.instances } else { 0 });
+    set.body["spec"]["serviceName"] = json!(desired.name.instances());
     set
 }
 
-/// Name of the StatefulSet that a part's pods belong to.
-pub(crate) fn set_name(want: &ValidatedCluster, part: Component) -> String {
-    match part {
-        Component::Instance => want.name.as_str().to_owned(),
-        Component::Storage => want.name.storage(),
+/// Returns the name of a component's StatefulSet.
+pub(crate) fn stateful_set_name(desired: &ValidatedCluster, component: Component) -> String {
+    match component {
+        Component::Instance => desired.name.as_str().to_owned(),
+        Component::Storage => desired.name.storage(),
     }
 }
 
-fn set(want: &ValidatedCluster, owner: &Owner, settings: &Settings, part: Component, kept: Frames) -> Object {
-    let image = want.image.as_deref().unwrap_or(&settings.image);
-    let frames = kept.with(image, &settings.image, || pod::frame(want, part, settings));
-    let mut metadata = metadata(owner, &want.name, &set_name(want, part), &[]);
-    metadata["annotations"] = frames.annotation();
-    let template: Value = pod::dress(frames.frame(), want, part, (image, &settings.image_pull_policy));
+fn stateful_set(
+    desired: &ValidatedCluster,
+    owner: &OwnerCluster,
+    settings: &OperatorSettings,
+    component: Component,
+    pinned: BaseTemplates,
+) -> DesiredObject {
+    let image = desired.image.as_deref().unwrap_or(&settings.image);
+    let base_templates =
+        pinned.with_image(image, &settings.image, || pod::base_template(desired, component, settings));
+    let mut metadata = owned_metadata(owner, &desired.name, &stateful_set_name(desired, component), &[]);
+    metadata["annotations"] = base_templates.annotation();
+    let template: Value = pod::apply_overrides(
+        base_templates.current_template(),
+        desired,
+        component,
+        (image, &settings.image_pull_policy),
+    );
     let spec = json!({
         "spec": {
-            // All start at once: none waits for another to become ready, least of all after a total loss.
+            // Start all pods in parallel: none may wait for another to become ready, especially after a full
+            // outage.
             "podManagementPolicy": "Parallel",
-            // Whoever replaces them has to know who writes, and who has what: `plan::rollout`.
+            // The operator replaces pods itself (`plan::rollout`), because the order depends on the writer
+            // and on storage catch-up.
             "updateStrategy": { "type": "OnDelete" },
             "revisionHistoryLimit": 3,
-            "selector": { "matchLabels": want.name.selector(part) },
+            "selector": { "matchLabels": desired.name.selector(component) },
             "template": template,
         }
     });
-    object(Kind::StatefulSet, "apps/v1", metadata, spec)
+    new_object(ChildKind::StatefulSet, "apps/v1", metadata, spec)
 }

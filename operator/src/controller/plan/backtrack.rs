@@ -1,17 +1,17 @@
-//! The way back in place, step by step. How far it is stands in the status, and what there is to be follows from that: so an
-//! operator that ends on the way is followed by one that goes on.
+//! Plans an in-place backtrack, stage by stage. The stage is stored in the status and the desired objects
+//! follow from it, so another operator replica can continue after a crash.
 //!
 //! ```text
-//! Preparing   the archive makes the moment, while the cluster serves: what cannot be reached ends here, and nothing has changed
-//! Stopping    instances end
-//! Recording   the archive records the last that they wrote: it can be gone back to as well
-//! Replacing   storage nodes end
-//! Beginning   they start again, each from the moment; then the instances do
+//! Preparing   the archive builds the restore point while the cluster serves; an unreachable target is rejected here
+//! Stopping    the instances shut down
+//! Recording   the archive records their last writes, so that the backtrack can be reversed
+//! Replacing   the storage nodes shut down
+//! Beginning   the storage nodes restart from the restore point; then the instances start
 //! ```
 //!
-//! No disk changes before `Beginning`, so a backtrack that gets stuck earlier is abandoned and the cluster starts again. From
-//! `Beginning` on it finishes with a write quorum, and stays in `status.incompleteBacktrack` until every node votes again
-//! (`docs/rfcs/0012-seeds.md`).
+//! No disk changes before `Beginning`, so a backtrack that gets stuck earlier is abandoned and the cluster
+//! restarts. From `Beginning` on it completes with a write quorum, and stays in `status.incompleteBacktrack`
+//! until every node votes again (`docs/rfcs/0012-seeds.md`).
 
 use crds::conditions::{EventReason, Phase};
 use crds::names::ANNOTATION_BACKTRACK_TO;
@@ -21,260 +21,321 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
 use super::requests::acknowledge;
-use super::snapshots::kept;
-use super::{Plan, Step};
-use crate::children::PodSeen;
-use crate::controller::build::beginning::{Beginning, LABEL_BACKTRACK, LABEL_VOLUME_FORMED};
-use crate::controller::build::budget::{storage_to_spare, write_quorum};
-use crate::controller::observe::{Observed, StorageSeen};
-use crate::controller::status::Note;
+use super::snapshots::archived_snapshots;
+use super::{PlanStep, ReconcilePlan};
+use crate::children::ObservedPod;
+use crate::controller::build::bootstrap::{DiskBootstrap, LABEL_BACKTRACK, LABEL_VOLUME_FORMED};
+use crate::controller::build::disruption_budget::{max_unavailable_storage_nodes, write_quorum};
+use crate::controller::observe::{ObservedCluster, ObservedStorageNode};
+use crate::controller::status::ClusterEvent;
 
-/// How long the last that was written is waited for. Without it there is a way back still, though none forwards to the end.
-const LAST_MOMENT: SignedDuration = SignedDuration::from_secs(20);
+/// How long to wait for the archive to record the last writes. After that the backtrack proceeds, but cannot
+/// be reversed all the way.
+const RECORDING_TIMEOUT: SignedDuration = SignedDuration::from_secs(20);
 /// How long a missing pod may take to return before the request is refused. The cluster serves meanwhile.
 const PREPARING_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 /// How long pods may take to terminate: twice their grace period, and longer than DNS caches their addresses.
 const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
-/// How long a quorum of storage nodes waits for the others.
-const BEGINNING_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+/// How long a quorum of storage nodes waits for the remaining nodes.
+const BOOTSTRAP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// What to do next, and how far it is then.
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> (Vec<Step>, Option<RequestedBacktrack>) {
-    let handled = || acknowledge(seen, ANNOTATION_BACKTRACK_TO);
-    match (&seen.backtrack_to, &seen.status.requested_backtrack) {
-        (None, None) => (replace_late_pods(seen), None),
-        (Some(to), None) => match begin(want, seen, to) {
-            // Once it is in the status, the annotation is acknowledged.
+/// Returns the next steps and the next state of the backtrack.
+pub(super) fn steps(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> (Vec<PlanStep>, Option<RequestedBacktrack>) {
+    let handled = || acknowledge(observed, ANNOTATION_BACKTRACK_TO);
+    match (&observed.backtrack_to, &observed.status.requested_backtrack) {
+        (None, None) => (replace_late_pods(observed), None),
+        (Some(to), None) => match start_backtrack(desired, observed, to) {
+            // The annotation is acknowledged only after the request has been stored in the status.
             Ok(request) => (vec![], Some(request)),
-            Err(why) => (vec![handled(), refuse(why)], None),
+            Err(cause) => (vec![handled(), rejection_event(cause)], None),
         },
-        (asked, Some(request)) => {
-            let taken = asked.as_ref().filter(|to| **to == request.to).map(|_| handled());
-            let (steps, next) = go_on(want, seen, request);
-            (taken.into_iter().chain(steps).collect(), next)
+        (requested, Some(request)) => {
+            let acknowledgement = requested.as_ref().filter(|to| **to == request.to).map(|_| handled());
+            let (steps, next) = advance_backtrack(desired, observed, request);
+            (acknowledgement.into_iter().chain(steps).collect(), next)
         }
     }
 }
 
-pub(crate) fn refuse(why: String) -> Step {
-    let text = format!("{why}; nothing has changed");
-    Step::Tell(Note { kind: EventType::Warning, reason: EventReason::BacktrackRefused, text })
-}
-
-fn begin(want: &ValidatedCluster, seen: &Observed, to: &str) -> Result<RequestedBacktrack, String> {
-    want.window().ok_or("there is no backtrackWindow: the history is not kept")?;
-    if want.hibernated {
-        return Err("the cluster is hibernated".to_owned());
-    }
-    // A resource that is created again from its manifest has lost the record of what was handled, but still has its volumes.
-    let starts = seen.kept.is_new()
-        || seen.status.phase.is_empty()
-        || seen.status.phase == Phase::Creating.to_string();
-    if starts && seen.manifest.present.contains_key(ANNOTATION_BACKTRACK_TO) {
-        return Err(format!("the manifest requests a backtrack to {to} while the cluster is still starting"));
-    }
-    let snapshot = kept(seen).unwrap_or_default().iter().find(|snapshot| snapshot.name == to);
-    let moment = match snapshot {
-        Some(snapshot) => i64::try_from(snapshot.time).ok(),
-        None => to.parse().ok().map(|time: Timestamp| time.as_millisecond()),
-    };
-    if moment.is_none() && kept(seen).is_none() && seen.status.snapshots.iter().any(|one| one.name == to) {
-        return Err(format!("cannot look up the snapshot {to}: the archive does not answer"));
-    }
-    let moment = moment
-        .ok_or_else(|| format!("{to:?} is neither a snapshot nor a time, such as 2026-12-24T08:30:00Z"))?;
-    Ok(RequestedBacktrack {
-        to: to.to_owned(),
-        moment,
-        stage: BacktrackStage::Preparing,
-        since: seen.now.to_string(),
+pub(crate) fn rejection_event(cause: String) -> PlanStep {
+    let text = format!("{cause}; no data was changed");
+    PlanStep::EmitEvent(ClusterEvent {
+        kind: EventType::Warning,
+        reason: EventReason::BacktrackRefused,
+        message: text,
     })
 }
 
-fn go_on(
-    want: &ValidatedCluster,
-    seen: &Observed,
+fn start_backtrack(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    to: &str,
+) -> Result<RequestedBacktrack, String> {
+    desired.window().ok_or("backtrack is not enabled: spec.backtrackWindow is not set")?;
+    if desired.hibernated {
+        return Err("cannot backtrack a hibernated cluster".to_owned());
+    }
+    // A resource that is recreated from its manifest has lost its record of handled requests, but still has
+    // its volumes.
+    let starts = observed.pinned.is_new_cluster()
+        || observed.status.phase.is_empty()
+        || observed.status.phase == Phase::Creating.to_string();
+    if starts && observed.manifest.present.contains_key(ANNOTATION_BACKTRACK_TO) {
+        return Err(format!("the manifest requests a backtrack to {to} while the cluster is still starting"));
+    }
+    let snapshot =
+        archived_snapshots(observed).unwrap_or_default().iter().find(|snapshot| snapshot.name == to);
+    let target_time = match snapshot {
+        Some(snapshot) => i64::try_from(snapshot.time).ok(),
+        None => to.parse().ok().map(|time: Timestamp| time.as_millisecond()),
+    };
+    if target_time.is_none()
+        && archived_snapshots(observed).is_none()
+        && observed.status.snapshots.iter().any(|one| one.name == to)
+    {
+        return Err(format!("cannot look up snapshot {to}: the archive is not responding"));
+    }
+    let target_time = target_time.ok_or_else(|| {
+        format!(
+            "backtrack target {to:?} is neither a snapshot name nor a UTC time such as 2026-12-24T08:30:00Z"
+        )
+    })?;
+    Ok(RequestedBacktrack {
+        to: to.to_owned(),
+        moment: target_time,
+        stage: BacktrackStage::Preparing,
+        since: observed.now.to_string(),
+    })
+}
+
+fn advance_backtrack(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
     request: &RequestedBacktrack,
-) -> (Vec<Step>, Option<RequestedBacktrack>) {
-    let now = |stage| Some(RequestedBacktrack { stage, since: seen.now.to_string(), ..request.clone() });
+) -> (Vec<PlanStep>, Option<RequestedBacktrack>) {
+    let enter =
+        |stage| Some(RequestedBacktrack { stage, since: observed.now.to_string(), ..request.clone() });
     let same = || Some(request.clone());
     let since: Option<Timestamp> = request.since.parse().ok();
-    let exceeds = |timeout| since.is_none_or(|since| seen.now.duration_since(since) > timeout);
-    let awaited = awaited(seen, request.stage);
-    let give_up = |problem: &str| {
-        let why = format!("cannot backtrack to {}: {problem}: {}", request.to, describe(&awaited));
-        (vec![refuse(why)], None)
+    let exceeds = |timeout| since.is_none_or(|since| observed.now.duration_since(since) > timeout);
+    let awaited = awaited_pods(observed, request.stage);
+    let abandon = |problem: &str| {
+        let cause = format!("cannot backtrack to {}: {problem}: {}", request.to, describe_pods(&awaited));
+        (vec![rejection_event(cause)], None)
     };
     match request.stage {
-        // What becomes of it says the archive.
+        // The archive's response decides the next stage when the step is applied.
         BacktrackStage::Preparing if awaited.is_empty() => {
-            let address = seen.archive.as_ref().and_then(|archive| archive.pod.address);
-            let moment = u64::try_from(request.moment).unwrap_or_default();
-            (address.map(|archive| Step::Prepare { archive, moment }).into_iter().collect(), same())
+            let address = observed.archive.as_ref().and_then(|archive| archive.pod.address);
+            let target_time = u64::try_from(request.moment).unwrap_or_default();
+            (
+                address
+                    .map(|archive| PlanStep::PrepareRestorePoint { archive, target_time })
+                    .into_iter()
+                    .collect(),
+                same(),
+            )
         }
         BacktrackStage::Preparing => {
-            let unschedulable = |pod: &PodSeen| pod.address.is_none() && pod.trouble.is_some();
+            let unschedulable = |pod: &ObservedPod| pod.address.is_none() && pod.failure.is_some();
             if exceeds(PREPARING_TIMEOUT) || awaited.iter().any(|(_, pod)| pod.is_some_and(unschedulable)) {
-                return give_up("bring back or replace these pods first");
+                return abandon("restore or replace these unavailable pods first");
             }
             (vec![], same())
         }
-        BacktrackStage::Stopping if seen.kept.no_instance => (vec![], now(BacktrackStage::Recording)),
-        // An instance that may still run must not meet the new volume.
-        BacktrackStage::Stopping if exceeds(TERMINATION_TIMEOUT) => give_up("these pods did not terminate"),
+        BacktrackStage::Stopping if observed.pinned.no_instance_pods => {
+            (vec![], enter(BacktrackStage::Recording))
+        }
+        // An instance that may still be running must not connect to the new volume.
+        BacktrackStage::Stopping if exceeds(TERMINATION_TIMEOUT) => abandon("these pods did not terminate"),
         BacktrackStage::Stopping => (vec![], same()),
         BacktrackStage::Recording => {
-            let latest = seen.archive.as_ref().and_then(|archive| archive.says()?.latest_restorable_time);
+            let latest =
+                observed.archive.as_ref().and_then(|archive| archive.live_status()?.latest_restorable_time);
             let latest = latest.and_then(|latest| i64::try_from(latest).ok());
             let recorded = since.is_none_or(|since| latest.is_some_and(|at| at > since.as_millisecond()));
-            (vec![], if recorded || exceeds(LAST_MOMENT) { now(BacktrackStage::Replacing) } else { same() })
+            (
+                vec![],
+                if recorded || exceeds(RECORDING_TIMEOUT) {
+                    enter(BacktrackStage::Replacing)
+                } else {
+                    same()
+                },
+            )
         }
-        BacktrackStage::Replacing if awaited.is_empty() => (vec![], now(BacktrackStage::Beginning)),
+        BacktrackStage::Replacing if awaited.is_empty() => (vec![], enter(BacktrackStage::Beginning)),
         BacktrackStage::Replacing if !exceeds(TERMINATION_TIMEOUT) => (vec![], same()),
-        BacktrackStage::Replacing if quorum_can_begin(want, seen) => (vec![], now(BacktrackStage::Beginning)),
-        BacktrackStage::Replacing => give_up("these pods do not respond"),
+        BacktrackStage::Replacing if can_proceed_with_quorum(desired, observed) => {
+            (vec![], enter(BacktrackStage::Beginning))
+        }
+        BacktrackStage::Replacing => abandon("these pods are not responding"),
         BacktrackStage::Beginning => {
-            let quorum =
-                seen.storage.iter().filter(|node| has_begun(node)).count() >= write_quorum(want).into();
-            let without = match describe(&awaited) {
-                _ if seen.storage.iter().all(has_begun) => String::new(),
-                missing if quorum && exceeds(BEGINNING_TIMEOUT) => format!(" without {missing}"),
+            let quorum = observed.storage.iter().filter(|node| has_joined_new_volume(node)).count()
+                >= write_quorum(desired).into();
+            let without = match describe_pods(&awaited) {
+                _ if observed.storage.iter().all(has_joined_new_volume) => String::new(),
+                missing if quorum && exceeds(BOOTSTRAP_TIMEOUT) => format!(" without {missing}"),
                 _ => return (vec![], same()),
             };
-            let text = format!("the cluster has gone back to {}{without}", request.to);
-            (vec![Step::Tell(Note { kind: EventType::Normal, reason: EventReason::Backtracked, text })], None)
+            let text = format!("backtracked the cluster to {}{without}", request.to);
+            (
+                vec![PlanStep::EmitEvent(ClusterEvent {
+                    kind: EventType::Normal,
+                    reason: EventReason::Backtracked,
+                    message: text,
+                })],
+                None,
+            )
         }
     }
 }
 
-/// A terminating pod may still vote in the old volume.
-fn has_begun(node: &StorageSeen) -> bool {
-    node.votes() && node.pod.as_ref().is_some_and(|pod| !pod.deleting)
+/// Returns whether a storage node votes in the new volume. A terminating pod may still be voting in the old
+/// one.
+fn has_joined_new_volume(node: &ObservedStorageNode) -> bool {
+    node.is_voting() && node.pod.as_ref().is_some_and(|pod| !pod.deleting)
 }
 
-fn archive_answers(seen: &Observed) -> bool {
-    seen.archive.as_ref().is_some_and(|archive| !archive.pod.deleting && archive.says().is_some())
+fn is_archive_reachable(observed: &ObservedCluster) -> bool {
+    observed.archive.as_ref().is_some_and(|archive| !archive.pod.deleting && archive.live_status().is_some())
 }
 
-/// Whether the backtrack can go on although some storage pods are stuck terminating.
-fn quorum_can_begin(want: &ValidatedCluster, seen: &Observed) -> bool {
-    let left: Vec<&PodSeen> = seen.storage.iter().filter_map(|node| node.pod.as_ref()).collect();
-    // The image of an earlier release forms a volume only from all disks.
-    let is_own_image = seen.status.upgrade_available.is_none();
+/// Returns whether the backtrack can proceed although some storage pods are stuck terminating.
+fn can_proceed_with_quorum(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+    let remaining: Vec<&ObservedPod> = observed.storage.iter().filter_map(|node| node.pod.as_ref()).collect();
+    // Older images need all disks to form a volume.
+    let is_own_image = observed.status.upgrade_available.is_none();
     is_own_image
-        && archive_answers(seen)
-        && left.len() <= storage_to_spare(want).into()
-        && left.iter().all(|pod| pod.deleting)
+        && is_archive_reachable(observed)
+        && remaining.len() <= max_unavailable_storage_nodes(desired).into()
+        && remaining.iter().all(|pod| pod.deleting)
 }
 
-/// The pods that a stage is waiting for, by name.
-fn awaited(seen: &Observed, stage: BacktrackStage) -> Vec<(String, Option<&PodSeen>)> {
-    let storage = seen.storage.iter().filter(|node| match stage {
-        // A node need not vote: a backtrack also recovers from lost or full disks.
+/// Returns the pods that a stage is waiting for, with their names.
+fn awaited_pods(observed: &ObservedCluster, stage: BacktrackStage) -> Vec<(String, Option<&ObservedPod>)> {
+    let storage = observed.storage.iter().filter(|node| match stage {
+        // A node need not be voting, because a backtrack also recovers from lost or full disks.
         BacktrackStage::Preparing => {
-            node.says().is_none() || node.pod.as_ref().is_none_or(|pod| pod.deleting)
+            node.live_status().is_none() || node.pod.as_ref().is_none_or(|pod| pod.deleting)
         }
         BacktrackStage::Stopping | BacktrackStage::Recording => false,
         BacktrackStage::Replacing => node.pod.is_some(),
-        BacktrackStage::Beginning => !has_begun(node),
+        BacktrackStage::Beginning => !has_joined_new_volume(node),
     });
-    let instances = seen.instances.iter().filter(|instance| match (stage, &instance.pod) {
-        // Its machine is probably unreachable, so it would not terminate. One that crashes would.
+    let instances = observed.instances.iter().filter(|instance| match (stage, &instance.pod) {
+        // The pod's Kubernetes node is probably unreachable, so the pod would not terminate. A crashing pod
+        // would.
         (BacktrackStage::Preparing, Some(pod)) => {
-            pod.address.is_some() && pod.trouble.is_none() && instance.says().is_none()
+            pod.address.is_some() && pod.failure.is_none() && instance.live_status().is_none()
         }
         (BacktrackStage::Stopping, Some(_)) => true,
         _ => false,
     });
     let needs_archive = match stage {
         BacktrackStage::Stopping => false,
-        BacktrackStage::Beginning => !seen.storage.iter().any(has_begun),
+        BacktrackStage::Beginning => !observed.storage.iter().any(has_joined_new_volume),
         BacktrackStage::Preparing | BacktrackStage::Recording | BacktrackStage::Replacing => true,
     };
-    let archive = (needs_archive && !archive_answers(seen))
-        .then(|| ("the archive".to_owned(), seen.archive.as_ref().map(|archive| &archive.pod)));
+    let archive = (needs_archive && !is_archive_reachable(observed))
+        .then(|| ("the archive".to_owned(), observed.archive.as_ref().map(|archive| &archive.pod)));
     let storage = storage.map(|node| (node.name.clone(), node.pod.as_ref()));
     storage.chain(instances.map(|one| (one.name.clone(), one.pod.as_ref()))).chain(archive).collect()
 }
 
-fn describe(pods: &[(String, Option<&PodSeen>)]) -> String {
-    let each = pods.iter().map(|(name, pod)| match pod.and_then(|pod| pod.trouble.as_ref()) {
-        Some(trouble) => format!("{name} ({trouble})"),
+fn describe_pods(pods: &[(String, Option<&ObservedPod>)]) -> String {
+    let each = pods.iter().map(|(name, pod)| match pod.and_then(|pod| pod.failure.as_ref()) {
+        Some(failure) => format!("{name} ({failure})"),
         None => name.clone(),
     });
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// What the backtrack is doing and which pods it is waiting for, for a condition.
-pub(crate) fn progress(seen: &Observed, request: &RequestedBacktrack) -> String {
-    let text = format!("the cluster goes back to {} ({:?})", request.to, request.stage);
-    match awaited(seen, request.stage).as_slice() {
+/// Returns the condition message with the backtrack's stage and the pods that it is waiting for.
+pub(crate) fn progress_message(observed: &ObservedCluster, request: &RequestedBacktrack) -> String {
+    let text = format!("backtracking to {} (stage {:?})", request.to, request.stage);
+    match awaited_pods(observed, request.stage).as_slice() {
         [] => text,
-        pods => format!("{text}; waiting for {}", describe(pods)),
+        pods => format!("{text}; waiting for {}", describe_pods(pods)),
     }
 }
 
-/// The backtrack that some storage node has missed. `next`: what this pass has made of the request.
-pub(crate) fn incomplete(seen: &Observed, next: Option<&RequestedBacktrack>) -> Option<RequestedBacktrack> {
-    let finished =
-        under_way(seen).filter(|request| request.stage == BacktrackStage::Beginning && next.is_none());
-    let last = finished.or(seen.status.incomplete_backtrack.as_ref());
-    last.filter(|_| !seen.storage.iter().all(has_begun)).cloned()
+/// Returns the backtrack that some storage node has missed. `next` is the request's state after this
+/// reconciliation.
+pub(crate) fn incomplete_backtrack(
+    observed: &ObservedCluster,
+    next: Option<&RequestedBacktrack>,
+) -> Option<RequestedBacktrack> {
+    let finished = active_backtrack(observed)
+        .filter(|request| request.stage == BacktrackStage::Beginning && next.is_none());
+    let last = finished.or(observed.status.incomplete_backtrack.as_ref());
+    last.filter(|_| !observed.storage.iter().all(has_joined_new_volume)).cloned()
 }
 
-/// The backtrack that every disk must have gone through before its storage node may start.
-pub(crate) fn required(seen: &Observed) -> Option<&RequestedBacktrack> {
-    let running = under_way(seen).filter(|request| request.stage == BacktrackStage::Beginning);
-    running.or(seen.status.incomplete_backtrack.as_ref())
+/// Returns the backtrack that must be applied to every disk before its storage node may start.
+pub(crate) fn required_backtrack(observed: &ObservedCluster) -> Option<&RequestedBacktrack> {
+    let running = active_backtrack(observed).filter(|request| request.stage == BacktrackStage::Beginning);
+    running.or(observed.status.incomplete_backtrack.as_ref())
 }
 
-/// A pod from before the volume formed would ask the archive for a moment that may have expired by now.
-fn replace_late_pods(seen: &Observed) -> Vec<Step> {
-    let late = seen.storage.iter().filter(|node| seen.status.incomplete_backtrack.is_some() && !node.votes());
+/// Replaces failing pods created before the new volume formed, because the restore point that they request
+/// may have expired.
+fn replace_late_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
+    let late = observed
+        .storage
+        .iter()
+        .filter(|node| observed.status.incomplete_backtrack.is_some() && !node.is_voting());
     late.filter_map(|node| node.pod.as_ref())
-        .filter(|pod| !pod.deleting && pod.trouble.is_some() && !pod.labels.contains_key(LABEL_VOLUME_FORMED))
-        .map(|pod| Step::Replace { pod: pod.name.clone(), uid: pod.uid.clone() })
+        .filter(|pod| !pod.deleting && pod.failure.is_some() && !pod.labels.contains_key(LABEL_VOLUME_FORMED))
+        .map(|pod| PlanStep::EvictPod { pod: pod.name.clone(), uid: pod.uid.clone() })
         .collect()
 }
 
-/// Takes over the backtrack that a deleted resource of this name has left on its claims, before any pod is created.
-pub(crate) fn resume(want: &ValidatedCluster, seen: &Observed) -> Option<Plan> {
-    if !seen.kept.is_new() || seen.status.requested_backtrack.is_some() {
+/// Resumes the backtrack that a deleted resource of the same name recorded on its PVCs, before any pod is
+/// created.
+pub(crate) fn resume(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ReconcilePlan> {
+    if !observed.pinned.is_new_cluster() || observed.status.requested_backtrack.is_some() {
         return None;
     }
-    let mut claims = seen.claims.iter().flatten().filter(|claim| claim.is_usable_by(&want.name));
-    let request = claims.find_map(|claim| claim.backtrack())?;
-    let (steps, _) = steps(want, seen);
-    Some(Plan { steps, requested_backtrack: Some(request), ..super::endpoints(want, seen) })
+    let mut claims = observed.claims.iter().flatten().filter(|claim| claim.is_usable_by(&desired.name));
+    let request = claims.find_map(|claim| claim.incomplete_backtrack())?;
+    let (steps, _) = steps(desired, observed);
+    Some(ReconcilePlan { steps, requested_backtrack: Some(request), ..super::endpoints(desired, observed) })
 }
 
-/// The value of [`LABEL_BACKTRACK`] that the storage Service must select, so that no client finds a node of the old volume.
-pub(crate) fn fence(want: &ValidatedCluster, seen: &Observed) -> Option<String> {
-    if under_way(seen).is_some_and(|request| request.stage == BacktrackStage::Replacing) {
+/// Returns the value of [`LABEL_BACKTRACK`] that the storage Service must select, so that no client finds a
+/// node of the old volume.
+pub(crate) fn storage_fence_label(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
+    if active_backtrack(observed).is_some_and(|request| request.stage == BacktrackStage::Replacing) {
         return Some("none".to_owned());
     }
-    let label = beginning(want, seen)?.label();
-    let is_old = |pod: &PodSeen| pod.deleting && pod.labels.get(LABEL_BACKTRACK) != Some(&label);
-    seen.storage.iter().filter_map(|node| node.pod.as_ref()).any(is_old).then_some(label)
+    let label = disk_bootstrap(desired, observed)?.backtrack_label();
+    let is_old = |pod: &ObservedPod| pod.deleting && pod.labels.get(LABEL_BACKTRACK) != Some(&label);
+    observed.storage.iter().filter_map(|node| node.pod.as_ref()).any(is_old).then_some(label)
 }
 
-/// What the cluster is on the way to, once its instances have to end for it.
-pub(crate) fn under_way(seen: &Observed) -> Option<&RequestedBacktrack> {
-    seen.status.requested_backtrack.as_ref().filter(|request| request.stage != BacktrackStage::Preparing)
+/// Returns the requested backtrack once it has passed `Preparing`, when the instances must stop.
+pub(crate) fn active_backtrack(observed: &ObservedCluster) -> Option<&RequestedBacktrack> {
+    observed.status.requested_backtrack.as_ref().filter(|request| request.stage != BacktrackStage::Preparing)
 }
 
-/// What disks begin from, from the last stage on until all of them have.
-pub(crate) fn beginning(want: &ValidatedCluster, seen: &Observed) -> Option<Beginning> {
-    let request = required(seen)?;
-    let moment = u64::try_from(request.moment).ok()?;
-    Some(Beginning {
-        cluster: want.name.clone(),
-        between_nodes: want.between_nodes.unwrap_or_default(),
-        moment,
-        // The same moment may be gone back to again.
-        name: format!("back to {moment} since {}", request.since),
-        replaces: true,
-        formed: seen.status.incomplete_backtrack.as_ref() == Some(request),
+/// Returns the restore point for the disks, from the last stage until all disks have been initialized.
+pub(crate) fn disk_bootstrap(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<DiskBootstrap> {
+    let request = required_backtrack(observed)?;
+    let target_time = u64::try_from(request.moment).ok()?;
+    Some(DiskBootstrap {
+        cluster: desired.name.clone(),
+        between_nodes: desired.between_nodes.unwrap_or_default(),
+        target_time,
+        // Include the stage's start time, because the same target may be requested again.
+        name: format!("back to {target_time} since {}", request.since),
+        replaces_data: true,
+        volume_formed: observed.status.incomplete_backtrack.as_ref() == Some(request),
     })
 }
 

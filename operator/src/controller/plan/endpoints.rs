@@ -1,5 +1,5 @@
-//! Where the reader endpoint and the instances' own lead in single-master mode, and the pods' role labels. In
-//! multi-master mode Kubernetes itself leads the instances' Services to their pods.
+//! Plans the EndpointSlices of the reader, instance and custom endpoints, and the pods' role labels. In
+//! multi-master mode the instance Services have selectors, so Kubernetes manages their slices.
 
 use crds::cluster::Mode;
 use crds::conditions::ConditionType;
@@ -9,180 +9,207 @@ use crds::node_api::Role;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::{Step, is_stale};
-use crate::children::{ChildRef, Kind, PodSeen};
-use crate::controller::build::{ANNOTATION_WRITER, Backend, slice};
-use crate::controller::observe::{InstanceSeen, Observed};
+use super::{PlanStep, needs_apply};
+use crate::children::{ChildKind, ChildRef, ObservedPod};
+use crate::controller::build::{ANNOTATION_WRITER, EndpointBackend, endpoint_slice};
+use crate::controller::observe::{ObservedCluster, ObservedInstance};
 
-/// Value of the role label.
-const WRITER: &str = "writer";
-const READER: &str = "reader";
+/// Values of the role label.
+const ROLE_WRITER: &str = "writer";
+const ROLE_READER: &str = "reader";
 
-/// How long after the loss of a writer a new one is expected any moment.
-const PROMOTION: SignedDuration = SignedDuration::from_secs(5);
+/// How long after the loss of a writer a promotion is considered imminent.
+const PROMOTION_GRACE: SignedDuration = SignedDuration::from_secs(5);
 
-/// What the cluster endpoint leads to now.
+/// The writer that the cluster endpoint currently points to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Published {
+struct PublishedWriter {
     epoch: u64,
     writer: String,
 }
 
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
-    match want.mode {
-        Mode::SingleMaster => single_master(want, seen),
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+    match desired.mode {
+        Mode::SingleMaster => single_master_steps(desired, observed),
         Mode::MultiMaster => {
-            let mut steps = other_slices(want, seen, None);
-            steps.extend(labels(seen, |_| Some(WRITER)));
+            let mut steps = secondary_slice_steps(desired, observed, None);
+            steps.extend(role_label_steps(observed, |_| Some(ROLE_WRITER)));
             steps
         }
     }
 }
 
-fn single_master(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
-    let published = published(want, seen);
-    // A stale writer is refused, not trusted: storage refuses its writes as well.
-    let writer = seen.writer(want).filter(|(_, epoch)| *epoch >= published.epoch);
+fn single_master_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+    let published = published_writer(desired, observed);
+    // Ignore a writer with an older epoch than the published one; storage rejects its writes too.
+    let writer = observed.writer(desired).filter(|(_, epoch)| *epoch >= published.epoch);
     let Some((writer, epoch)) = writer else {
-        return if awaits_writer(seen) { vec![] } else { other_slices(want, seen, None) };
+        return if is_promotion_expected(observed) {
+            vec![]
+        } else {
+            secondary_slice_steps(desired, observed, None)
+        };
     };
-    let identity = writer.pod.as_ref().and_then(Backend::of).map(|backend| backend.identity());
-    if identity.is_none_or(|writer| published != Published { epoch, writer }) {
-        // The change of its slice will be the next thing that is seen.
+    let identity = writer.pod.as_ref().and_then(EndpointBackend::from_pod).map(|backend| backend.identity());
+    if identity.is_none_or(|writer| published != PublishedWriter { epoch, writer }) {
+        // Wait for the publisher. Its update of the cluster endpoint triggers the next reconciliation.
         return vec![];
     }
-    let mut steps = other_slices(want, seen, Some(writer));
-    steps.extend(labels(seen, |instance| match role(instance, &writer.name) {
-        Some(Role::Writer) => Some(WRITER),
-        Some(Role::Reader) => Some(READER),
+    let mut steps = secondary_slice_steps(desired, observed, Some(writer));
+    steps.extend(role_label_steps(observed, |instance| match role(instance, &writer.name) {
+        Some(Role::Writer) => Some(ROLE_WRITER),
+        Some(Role::Reader) => Some(ROLE_READER),
         None => None,
     }));
     steps
 }
 
-/// Whether a new writer may be expected any moment.
-fn awaits_writer(seen: &Observed) -> bool {
+/// Returns whether the writer was lost so recently that a promotion is imminent.
+fn is_promotion_expected(observed: &ObservedCluster) -> bool {
     let kind = ConditionType::WriterAvailable.to_string();
-    let Some(condition) = seen.status.conditions.iter().find(|c| c.condition_type == kind) else {
+    let Some(condition) = observed.status.conditions.iter().find(|c| c.condition_type == kind) else {
         return false;
     };
     let since: Option<Timestamp> = condition.last_transition_time.parse().ok();
-    condition.status == "True" || since.is_some_and(|since| seen.now.duration_since(since) < PROMOTION)
+    condition.status == "True"
+        || since.is_some_and(|since| observed.now.duration_since(since) < PROMOTION_GRACE)
 }
 
-/// Names of the EndpointSlices that the operator writes.
-pub(super) fn slices(want: &ValidatedCluster) -> Vec<String> {
-    let mut slices: Vec<String> =
-        want.endpoints.iter().map(|custom| want.name.custom_endpoint(&custom.name)).collect();
-    if want.mode == Mode::SingleMaster {
-        slices.extend([want.name.cluster_endpoint(), want.name.reader_endpoint()]);
-        slices.extend((0..want.instances).map(|ordinal| want.name.instance(ordinal)));
+/// Returns the names of the EndpointSlices that the operator manages.
+pub(super) fn managed_slice_names(desired: &ValidatedCluster) -> Vec<String> {
+    let mut names: Vec<String> =
+        desired.endpoints.iter().map(|custom| desired.name.custom_endpoint(&custom.name)).collect();
+    if desired.mode == Mode::SingleMaster {
+        names.extend([desired.name.cluster_endpoint(), desired.name.reader_endpoint()]);
+        names.extend((0..desired.instances).map(|ordinal| desired.name.instance(ordinal)));
     }
-    slices
+    names
 }
 
-/// The reader endpoint, the instances' own, and those that lead to some of them; in multi-master mode these alone. Unchanged
-/// while nothing is known, be it that the whole cluster is down or that this operator is cut off from it.
-fn other_slices(want: &ValidatedCluster, seen: &Observed, writer: Option<&InstanceSeen>) -> Vec<Step> {
-    if !seen.reaches_any_instance() {
+/// Plans the slices of all endpoints except the cluster endpoint; in multi-master mode only those of custom
+/// endpoints. They stay unchanged while no instance is reachable, because the operator itself may be
+/// partitioned.
+fn secondary_slice_steps(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    writer: Option<&ObservedInstance>,
+) -> Vec<PlanStep> {
+    if !observed.reaches_any_instance() {
         return vec![];
     }
     let mut steps = vec![];
-    if want.mode == Mode::SingleMaster {
-        let own = seen.instances.iter().filter(|instance| instance.ordinal < want.instances);
-        steps.extend(reader_slice(want, seen, writer));
-        steps.extend(own.filter_map(|instance| instance_slice(want, seen, instance, writer)));
+    if desired.mode == Mode::SingleMaster {
+        let own = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
+        steps.extend(reader_slice(desired, observed, writer));
+        steps.extend(own.filter_map(|instance| instance_slice(desired, observed, instance, writer)));
     }
-    steps.extend(want.endpoints.iter().filter_map(|custom| custom_slice(want, seen, custom, writer)));
+    steps.extend(
+        desired.endpoints.iter().filter_map(|custom| custom_slice(desired, observed, custom, writer)),
+    );
     steps
 }
 
-/// Has a Service lead there, if it does not yet.
-fn publish(want: &ValidatedCluster, seen: &Observed, service: &str, backends: &[Backend]) -> Option<Step> {
-    let object = slice(&want.name, &seen.owner, service, backends, None, is_six(seen)?);
-    is_stale(seen, &object).then_some(Step::Apply(object))
+/// Returns the step that points a Service at `backends`, unless it already points there.
+fn apply_slice_if_changed(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    service: &str,
+    backends: &[EndpointBackend],
+) -> Option<PlanStep> {
+    let object =
+        endpoint_slice(&desired.name, &observed.owner, service, backends, None, uses_ipv6(observed)?);
+    needs_apply(observed, &object).then_some(PlanStep::Apply(object))
 }
 
-/// Leads to those of its instances that serve.
+/// Plans a custom endpoint's slice, which contains the ready instances that the endpoint includes.
 fn custom_slice(
-    want: &ValidatedCluster,
-    seen: &Observed,
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
     custom: &CustomEndpoint,
-    writer: Option<&InstanceSeen>,
-) -> Option<Step> {
-    let chosen = seen.instances.iter().filter(|instance| {
+    writer: Option<&ObservedInstance>,
+) -> Option<PlanStep> {
+    let chosen = observed.instances.iter().filter(|instance| {
         let writes = writer.is_some_and(|writer| writer.name == instance.name);
-        instance.ordinal < want.instances && custom.has(instance.ordinal, writes) && instance.ready()
+        instance.ordinal < desired.instances && custom.has(instance.ordinal, writes) && instance.is_ready()
     });
-    let backends: Vec<Backend> = chosen.filter_map(|instance| Backend::of(instance.pod.as_ref()?)).collect();
-    let service = want.name.custom_endpoint(&custom.name);
-    publish(want, seen, &service, &backends)
+    let backends: Vec<EndpointBackend> =
+        chosen.filter_map(|instance| EndpointBackend::from_pod(instance.pod.as_ref()?)).collect();
+    let service = desired.name.custom_endpoint(&custom.name);
+    apply_slice_if_changed(desired, observed, &service, &backends)
 }
 
-/// An instance's own endpoint: its pod, while it serves. A writer that is being deleted serves until another
-/// has taken over.
+/// Plans an instance endpoint's slice, which contains the pod while it is ready. A terminating writer stays
+/// in it until another instance is promoted.
 fn instance_slice(
-    want: &ValidatedCluster,
-    seen: &Observed,
-    instance: &InstanceSeen,
-    writer: Option<&InstanceSeen>,
-) -> Option<Step> {
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    instance: &ObservedInstance,
+    writer: Option<&ObservedInstance>,
+) -> Option<PlanStep> {
     let is_writer = writer.is_some_and(|writer| writer.name == instance.name);
-    let serves = |pod: &&PodSeen| {
-        let ready = pod.ready || instance.says().is_some_and(|status| status.ready);
+    let serves = |pod: &&ObservedPod| {
+        let ready = pod.ready || instance.live_status().is_some_and(|status| status.ready);
         is_writer || (pod.alive && !pod.deleting && ready)
     };
     let pod = instance.pod.as_ref().filter(serves);
-    let backends: Vec<Backend> = pod.and_then(Backend::of).into_iter().collect();
-    publish(want, seen, &instance.name, &backends)
+    let backends: Vec<EndpointBackend> = pod.and_then(EndpointBackend::from_pod).into_iter().collect();
+    apply_slice_if_changed(desired, observed, &instance.name, &backends)
 }
 
-/// The role that an instance's label shall tell: none while it is not known.
-fn role(instance: &InstanceSeen, writer: &str) -> Option<Role> {
+/// Returns the role for an instance's label, or `None` if it is unknown.
+fn role(instance: &ObservedInstance, writer: &str) -> Option<Role> {
     if instance.name == writer {
         return Some(Role::Writer);
     }
-    instance.says().filter(|status| status.role == Role::Reader).map(|_| Role::Reader)
+    instance.live_status().filter(|status| status.role == Role::Reader).map(|_| Role::Reader)
 }
 
-fn labels(seen: &Observed, wanted: impl Fn(&InstanceSeen) -> Option<&'static str>) -> Vec<Step> {
-    let living = seen.instances.iter().filter(|i| i.pod.as_ref().is_some_and(|pod| pod.alive));
-    let changed = living.filter(|instance| wanted(instance) != current_label(instance));
-    changed.map(|i| Step::Label { pod: i.name.clone(), role: wanted(i) }).collect()
+fn role_label_steps(
+    observed: &ObservedCluster,
+    desired_label: impl Fn(&ObservedInstance) -> Option<&'static str>,
+) -> Vec<PlanStep> {
+    let running = observed.instances.iter().filter(|i| i.pod.as_ref().is_some_and(|pod| pod.alive));
+    let changed = running.filter(|instance| desired_label(instance) != current_label(instance));
+    changed.map(|i| PlanStep::SetRoleLabel { pod: i.name.clone(), role: desired_label(i) }).collect()
 }
 
-fn current_label(instance: &InstanceSeen) -> Option<&'static str> {
-    [WRITER, READER].into_iter().find(|role| has_label(instance, role))
+fn current_label(instance: &ObservedInstance) -> Option<&'static str> {
+    [ROLE_WRITER, ROLE_READER].into_iter().find(|role| has_label(instance, role))
 }
 
-fn has_label(instance: &InstanceSeen, role: &str) -> bool {
+fn has_label(instance: &ObservedInstance, role: &str) -> bool {
     instance.pod.as_ref().is_some_and(|pod| pod.labels.get(LABEL_ROLE).is_some_and(|label| label == role))
 }
 
-fn published(want: &ValidatedCluster, seen: &Observed) -> Published {
-    let child = ChildRef { kind: Kind::EndpointSlice, name: want.name.cluster_endpoint() };
-    let Some(slice) = seen.children.get(&child) else { return Published::default() };
-    Published {
+fn published_writer(desired: &ValidatedCluster, observed: &ObservedCluster) -> PublishedWriter {
+    let child = ChildRef { kind: ChildKind::EndpointSlice, name: desired.name.cluster_endpoint() };
+    let Some(slice) = observed.children.get(&child) else { return PublishedWriter::default() };
+    PublishedWriter {
         epoch: slice.labels.get(LABEL_EPOCH).and_then(|epoch| epoch.parse().ok()).unwrap_or_default(),
         writer: slice.annotations.get(ANNOTATION_WRITER).cloned().unwrap_or_default(),
     }
 }
 
-/// Whether the pods' addresses are of IPv6; `None` while no pod has one.
-fn is_six(seen: &Observed) -> Option<bool> {
-    seen.instances.iter().find_map(|instance| Some(instance.pod.as_ref()?.address?.is_ipv6()))
+/// Returns whether the pods have IPv6 addresses, or `None` if no pod has an address yet.
+fn uses_ipv6(observed: &ObservedCluster) -> Option<bool> {
+    observed.instances.iter().find_map(|instance| Some(instance.pod.as_ref()?.address?.is_ipv6()))
 }
 
-/// The reader endpoint: the replicas that serve; the writer where there are none.
-fn reader_slice(want: &ValidatedCluster, seen: &Observed, writer: Option<&InstanceSeen>) -> Option<Step> {
-    let is_writer = |instance: &InstanceSeen| writer.is_some_and(|writer| writer.name == instance.name);
-    let replicas = seen.instances.iter().filter(|instance| {
-        let reads = instance.says().is_some_and(|status| status.ready && status.role == Role::Reader);
+/// Plans the reader endpoint's slice: the ready replicas, or the writer if there are none.
+fn reader_slice(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    writer: Option<&ObservedInstance>,
+) -> Option<PlanStep> {
+    let is_writer = |instance: &ObservedInstance| writer.is_some_and(|writer| writer.name == instance.name);
+    let replicas = observed.instances.iter().filter(|instance| {
+        let reads = instance.live_status().is_some_and(|status| status.ready && status.role == Role::Reader);
         reads && !is_writer(instance) && instance.pod.as_ref().is_some_and(|pod| !pod.deleting)
     });
-    let mut backends: Vec<Backend> = replicas.filter_map(|i| Backend::of(i.pod.as_ref()?)).collect();
+    let mut backends: Vec<EndpointBackend> =
+        replicas.filter_map(|i| EndpointBackend::from_pod(i.pod.as_ref()?)).collect();
     if backends.is_empty() {
-        backends.push(Backend::of(writer?.pod.as_ref()?)?);
+        backends.push(EndpointBackend::from_pod(writer?.pod.as_ref()?)?);
     }
-    publish(want, seen, &want.name.reader_endpoint(), &backends)
+    apply_slice_if_changed(desired, observed, &desired.name.reader_endpoint(), &backends)
 }

@@ -1,5 +1,6 @@
-//! A failover that was asked for, by the user's annotation or by a rollout: the writer is asked to resign; the data plane
-//! does the rest. It has a deadline: after it the request is dropped and the cluster goes on with whoever writes.
+//! Plans a switchover that an annotation or a rolling update has requested. The operator only asks the writer
+//! to step down; the data plane elects the new one. If that does not happen by the deadline, the request is
+//! dropped.
 
 use crds::cluster::Mode;
 use crds::conditions::EventReason;
@@ -10,89 +11,109 @@ use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::runtime::events::EventType;
 
-use super::Step;
+use super::PlanStep;
 use super::requests::acknowledge;
-use crate::controller::observe::Observed;
-use crate::controller::status::Note;
+use crate::controller::observe::ObservedCluster;
+use crate::controller::status::ClusterEvent;
 
-/// How long a failover that was asked for may take, beside what it is to last (`spec.realism`).
-const DEADLINE: SignedDuration = SignedDuration::from_secs(15);
+/// Timeout for a requested failover, in addition to any delay that `spec.realism` simulates.
+const FAILOVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
-/// What to do about the annotation, and what remains of the request.
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> (Vec<Step>, Option<RequestedFailover>) {
-    match (&seen.failover_to, &seen.status.requested_failover) {
-        (Some(to), None) => begin(want, seen, to),
-        (_, Some(request)) => follow(want, seen, request),
+/// Returns the steps for the failover annotation, and the next state of the request.
+pub(super) fn steps(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+    match (&observed.failover_to, &observed.status.requested_failover) {
+        (Some(to), None) => start_failover(desired, observed, to),
+        (_, Some(request)) => track_failover(desired, observed, request),
         (None, None) => (vec![], None),
     }
 }
 
-fn begin(want: &ValidatedCluster, seen: &Observed, to: &str) -> (Vec<Step>, Option<RequestedFailover>) {
-    let handled = acknowledge(seen, ANNOTATION_FAILOVER_TO);
-    match hand_over(want, seen, to) {
+fn start_failover(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    to: &str,
+) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+    let handled = acknowledge(observed, ANNOTATION_FAILOVER_TO);
+    match plan_switchover(desired, observed, to) {
         Ok((steps, request)) => ([handled].into_iter().chain(steps).collect(), Some(request)),
-        Err(why) => {
-            let note = Note { kind: EventType::Warning, reason: EventReason::FailoverRefused, text: why };
-            (vec![handled, Step::Tell(note)], None)
+        Err(cause) => {
+            let event = ClusterEvent {
+                kind: EventType::Warning,
+                reason: EventReason::FailoverRefused,
+                message: cause,
+            };
+            (vec![handled, PlanStep::EmitEvent(event)], None)
         }
     }
 }
 
-/// Has the writer hand over to the instance of that name; empty: to the best one. An error says why it cannot.
-pub(super) fn hand_over(
-    want: &ValidatedCluster,
-    seen: &Observed,
+/// Plans a switchover to the instance `to`, or to the best candidate if `to` is empty. The error explains why
+/// that is impossible.
+pub(super) fn plan_switchover(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
     to: &str,
-) -> Result<(Vec<Step>, RequestedFailover), String> {
-    if want.mode == Mode::MultiMaster {
-        return Err("in mode MultiMaster every instance writes: there is nothing to fail over".to_owned());
+) -> Result<(Vec<PlanStep>, RequestedFailover), String> {
+    if desired.mode == Mode::MultiMaster {
+        return Err("cannot fail over in MultiMaster mode: every instance is already a writer".to_owned());
     }
-    let (writer, epoch) = seen.writer(want).ok_or("there is no writer that could hand over")?;
+    let (writer, epoch) =
+        observed.writer(desired).ok_or("cannot fail over: the cluster currently has no writer")?;
     if writer.name == to {
-        return Err(format!("{to} is the writer already"));
+        return Err(format!("cannot fail over to {to}: it is already the writer"));
     }
-    let ready = |i: &&crate::controller::observe::InstanceSeen| i.says().is_some_and(|status| status.ready);
-    let mut others = seen.instances.iter().filter(|i| i.name != writer.name).filter(ready);
+    let ready = |i: &&crate::controller::observe::ObservedInstance| {
+        i.live_status().is_some_and(|status| status.ready)
+    };
+    let mut others = observed.instances.iter().filter(|i| i.name != writer.name).filter(ready);
     if !others.any(|other| to.is_empty() || other.name == to) {
-        let whom = if to.is_empty() { "a replica" } else { to };
-        return Err(format!("{whom} is not there or not ready to take over"));
+        let candidate = if to.is_empty() { "a replica to promote" } else { to };
+        return Err(format!("cannot fail over: {candidate} does not exist or is not ready"));
     }
-    let address =
-        writer.pod.as_ref().and_then(|pod| pod.address).ok_or("the writer's address is not known")?;
+    let address = writer
+        .pod
+        .as_ref()
+        .and_then(|pod| pod.address)
+        .ok_or("cannot fail over: the writer's pod has no IP address")?;
     let target = (!to.is_empty()).then(|| to.to_owned());
     let text = match &target {
-        Some(target) => format!("asked {} to hand over to {target}", writer.name),
-        None => format!("asked {} to hand over", writer.name),
+        Some(target) => format!("requested a failover from {} to {target}", writer.name),
+        None => format!("requested a failover from {} to the best replica", writer.name),
     };
-    let note = Note { kind: EventType::Normal, reason: EventReason::FailoverRequested, text };
+    let event =
+        ClusterEvent { kind: EventType::Normal, reason: EventReason::FailoverRequested, message: text };
     let request = RequestedFailover {
         to: to.to_owned(),
         from_epoch: i64::try_from(epoch).unwrap_or(i64::MAX),
-        deadline: (seen.now + DEADLINE + slowest_failover(&want.parameters)).to_string(),
+        deadline: (observed.now + FAILOVER_TIMEOUT + slowest_failover(&desired.parameters)).to_string(),
     };
-    let rest = seen.instances.iter().filter(|i| target.is_some() && i.name != writer.name);
+    let rest = observed.instances.iter().filter(|i| target.is_some() && i.name != writer.name);
     let others = rest.filter_map(|i| i.pod.as_ref()?.address).collect();
-    let resign = Step::Resign { writer: address, epoch, others, to: target };
-    Ok((vec![Step::Tell(note), resign], request))
+    let resign = PlanStep::StepDown { writer: address, epoch, others, to: target };
+    Ok((vec![PlanStep::EmitEvent(event), resign], request))
 }
 
-fn follow(
-    want: &ValidatedCluster,
-    seen: &Observed,
+fn track_failover(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
     request: &RequestedFailover,
-) -> (Vec<Step>, Option<RequestedFailover>) {
-    let moved = seen
-        .writer(want)
+) -> (Vec<PlanStep>, Option<RequestedFailover>) {
+    let promoted = observed
+        .writer(desired)
         .is_some_and(|(_, epoch)| i64::try_from(epoch).unwrap_or(i64::MAX) > request.from_epoch);
-    if moved {
-        // The new writer's own Event says the rest.
+    if promoted {
+        // The `WriterPromoted` event reports the success.
         return (vec![], None);
     }
     let deadline: Option<Timestamp> = request.deadline.parse().ok();
-    if deadline.is_some_and(|deadline| seen.now < deadline) {
+    if deadline.is_some_and(|deadline| observed.now < deadline) {
         return (vec![], Some(request.clone()));
     }
-    let text = "no other instance took over in time; the cluster goes on as it was".to_owned();
-    let note = Note { kind: EventType::Warning, reason: EventReason::FailoverTimedOut, text };
-    (vec![Step::Tell(note)], None)
+    let text = "the requested failover timed out: no other instance was promoted".to_owned();
+    let event =
+        ClusterEvent { kind: EventType::Warning, reason: EventReason::FailoverTimedOut, message: text };
+    (vec![PlanStep::EmitEvent(event)], None)
 }

@@ -1,12 +1,11 @@
-//! Replaces pods that are not made as specified, in the order that costs least: storage nodes, then replicas; then the
-//! writer hands over to an instance that is new, and is replaced last. An upgrade is one failover.
+//! Plans a rolling update in the least disruptive order: storage nodes, then replicas, then a switchover to
+//! an updated instance, and finally the old writer. An upgrade therefore causes one failover.
 //!
 //! Invariants:
-//! - A pod that serves is replaced only while every other pod of the cluster serves, whatever the reason is for which one
-//!   does not; and of storage nodes each knows by then what the others knew when it started. So one that does not come up
-//!   stops the rollout.
-//! - A pod that is out of date and does not serve is replaced before all others: it takes nothing away, and a corrected
-//!   image gets to where the wrong one does not start.
+//! - A healthy pod is replaced only while all other pods are healthy, and every storage node has caught up
+//!   with what its peers had when it started. A pod that fails to start therefore halts the rollout.
+//! - An outdated pod that is unhealthy is replaced first. This costs no availability, and lets a corrected
+//!   image reach the pod that the wrong image broke.
 
 use crds::cluster::Mode;
 use crds::names::Component;
@@ -14,182 +13,205 @@ use crds::status::RequestedFailover;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::SignedDuration;
 
-use super::{Step, failover, settings, volumes};
-use crate::children::PodSeen;
-use crate::controller::build::Frames;
-use crate::controller::build::frames::revision;
-use crate::controller::observe::{InstanceSeen, Observed, StorageSeen};
+use super::{PlanStep, failover, settings, volumes};
+use crate::children::ObservedPod;
+use crate::controller::build::BaseTemplates;
+use crate::controller::build::base_templates::pod_revision;
+use crate::controller::observe::{ObservedCluster, ObservedInstance, ObservedStorageNode};
 
-/// How long no pod has come or gone when the writer hands over. kube-proxy changes its rules once a second at most: clients
-/// would be led to the old writer until a second after the last other change, and that is told in whole seconds.
-const CALM: SignedDuration = SignedDuration::from_secs(3);
+/// How long no pod's readiness may have changed before the switchover. kube-proxy syncs at most once a
+/// second, so a recent change would delay the switch to the new writer, and readiness times have one-second
+/// precision.
+const QUIET_PERIOD: SignedDuration = SignedDuration::from_secs(3);
 
-/// How far the pods are made as specified, while they are not.
+/// The progress of a rolling update.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Rollout {
+pub(crate) struct RolloutProgress {
     pub(crate) updated: usize,
     pub(crate) pods: usize,
-    /// What is going on, or what is waited for.
-    pub(crate) now: String,
-    /// It does not go on by itself.
+    /// What the rollout is doing or waiting for.
+    pub(crate) message: String,
+    /// Whether the rollout needs user intervention to continue.
     pub(crate) stalled: bool,
 }
 
-/// One pod that there should be.
-struct Member<'a> {
+/// The rollout's view of one desired pod.
+struct RolloutPod<'a> {
     name: &'a str,
-    pod: Option<&'a PodSeen>,
-    /// Made as specified.
-    current: bool,
-    /// It does its part for the cluster.
-    serves: bool,
-    writes: bool,
+    pod: Option<&'a ObservedPod>,
+    /// Whether the pod matches the spec.
+    up_to_date: bool,
+    /// Whether the pod is ready and, for a storage node, voting and caught up.
+    is_healthy: bool,
+    is_writer: bool,
 }
 
-enum Next<'a> {
-    Replace(&'a PodSeen),
-    HandOver { to: &'a str },
+enum RolloutAction<'a> {
+    Replace(&'a ObservedPod),
+    Switchover { to: &'a str },
     Wait(String),
     Stall(String),
 }
 
-/// What to do next, what becomes of a failover, and how far it is; `None`: all is as specified.
+/// Returns the next steps, the next state of the failover request, and the progress, which is `None` if all
+/// pods are up to date.
 pub(super) fn steps(
-    want: &ValidatedCluster,
-    seen: &Observed,
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
     failover: Option<RequestedFailover>,
-) -> (Vec<Step>, Option<RequestedFailover>, Option<Rollout>) {
-    if want.hibernated {
+) -> (Vec<PlanStep>, Option<RequestedFailover>, Option<RolloutProgress>) {
+    if desired.hibernated {
         return (vec![], failover, None);
     }
-    let members: Vec<Member> = storage(want, seen).chain(instances(want, seen)).collect();
-    let serving = members.iter().all(|member| member.serves);
-    let begun = seen.status.updating.is_some();
-    // The last one that was replaced still has to come up.
-    if members.iter().all(|member| member.current) && (serving || !begun) {
+    let members: Vec<RolloutPod> =
+        storage_pods(desired, observed).chain(instance_pods(desired, observed)).collect();
+    let serving = members.iter().all(|member| member.is_healthy);
+    let in_progress = observed.status.updating.is_some();
+    // A rollout in progress continues until the last replaced pod is healthy.
+    if members.iter().all(|member| member.up_to_date) && (serving || !in_progress) {
         return (vec![], failover, None);
     }
-    let (pods, updated) = (members.len(), members.iter().filter(|one| one.current && one.serves).count());
-    let rollout = |now: String, stalled| Some(Rollout { updated, pods, now, stalled });
-    match next(want, seen, &members, failover.is_some()) {
-        Next::Replace(pod) => {
+    let (pods, updated) =
+        (members.len(), members.iter().filter(|one| one.up_to_date && one.is_healthy).count());
+    let rollout = |message: String, stalled| Some(RolloutProgress { updated, pods, message, stalled });
+    match next_action(desired, observed, &members, failover.is_some()) {
+        RolloutAction::Replace(pod) => {
             let (name, uid) = (pod.name.clone(), pod.uid.clone());
-            let now = format!("{name} is being replaced");
-            (vec![Step::Replace { pod: name, uid }], failover, rollout(now, false))
+            let message = format!("replacing pod {name}");
+            (vec![PlanStep::EvictPod { pod: name, uid }], failover, rollout(message, false))
         }
-        Next::HandOver { to } => match failover::hand_over(want, seen, to) {
-            Ok((steps, request)) => (steps, Some(request), rollout(format!("{to} takes over"), false)),
-            Err(why) => (vec![], failover, rollout(why, false)),
+        RolloutAction::Switchover { to } => match failover::plan_switchover(desired, observed, to) {
+            Ok((steps, request)) => (steps, Some(request), rollout(format!("failing over to {to}"), false)),
+            Err(cause) => (vec![], failover, rollout(cause, false)),
         },
-        Next::Wait(what) => (vec![], failover, rollout(what, false)),
-        Next::Stall(why) => (vec![], failover, rollout(why, true)),
+        RolloutAction::Wait(reason) => (vec![], failover, rollout(reason, false)),
+        RolloutAction::Stall(cause) => (vec![], failover, rollout(cause, true)),
     }
 }
 
-fn next<'a>(
-    want: &ValidatedCluster,
-    seen: &'a Observed,
-    members: &'a [Member<'a>],
-    fails_over: bool,
-) -> Next<'a> {
-    if seen.kept.parked {
-        // A pod that goes now would come back only once its StatefulSet does.
-        return Next::Wait("waiting for the StatefulSet of the storage nodes".to_owned());
+fn next_action<'a>(
+    desired: &ValidatedCluster,
+    observed: &'a ObservedCluster,
+    members: &'a [RolloutPod<'a>],
+    failover_pending: bool,
+) -> RolloutAction<'a> {
+    if observed.pinned.recreating_storage_set {
+        // A pod deleted now would not be recreated until its StatefulSet is.
+        return RolloutAction::Wait("waiting for the storage StatefulSet to be recreated".to_owned());
     }
-    let replaceable = |member: &&Member| !member.current && member.pod.is_some_and(|pod| !pod.deleting);
-    let down = |member: &&Member| !member.serves && member.pod.is_some_and(|pod| !pod.ready);
+    let replaceable =
+        |member: &&RolloutPod| !member.up_to_date && member.pod.is_some_and(|pod| !pod.deleting);
+    let down = |member: &&RolloutPod| !member.is_healthy && member.pod.is_some_and(|pod| !pod.ready);
     if let Some(pod) = members.iter().filter(replaceable).find(down).and_then(|member| member.pod) {
-        return Next::Replace(pod);
+        return RolloutAction::Replace(pod);
     }
-    if let Some(away) = members.iter().find(|member| !member.serves) {
-        // What troubles a pod that goes is over with it.
-        let trouble = away.pod.filter(|pod| !pod.deleting).and_then(|pod| pod.trouble.as_ref());
-        return match trouble {
-            Some(trouble) => Next::Stall(format!("{} does not come up: {trouble}", away.name)),
-            None => Next::Wait(format!("waiting for {}", away.name)),
+    if let Some(unhealthy) = members.iter().find(|member| !member.is_healthy) {
+        // Ignore the failure of a pod that is already terminating.
+        let failure = unhealthy.pod.filter(|pod| !pod.deleting).and_then(|pod| pod.failure.as_ref());
+        return match failure {
+            Some(failure) => RolloutAction::Stall(format!("{} fails to start: {failure}", unhealthy.name)),
+            None => RolloutAction::Wait(format!("waiting for {} to become ready", unhealthy.name)),
         };
     }
-    if fails_over {
-        return Next::Wait("waiting for the new writer".to_owned());
+    if failover_pending {
+        return RolloutAction::Wait("waiting for the new writer".to_owned());
     }
-    if want.mode == Mode::SingleMaster && seen.writer(want).is_none() {
-        return Next::Wait("waiting for a writer".to_owned());
+    if desired.mode == Mode::SingleMaster && observed.writer(desired).is_none() {
+        return RolloutAction::Wait("waiting for a writer to be elected".to_owned());
     }
-    let alone = want.mode == Mode::MultiMaster || want.instances == 1;
+    let needs_no_switchover = desired.mode == Mode::MultiMaster || desired.instances == 1;
     let mut outdated = members.iter().filter(replaceable);
-    if let Some(pod) = outdated.find(|member| alone || !member.writes).and_then(|member| member.pod) {
-        let stores = seen.storage.iter().any(|node| node.name == pod.name);
-        return match stores && !storage_is_found(want, seen, members) {
-            true => Next::Wait("waiting until the instances are connected to all storage nodes".to_owned()),
-            false => Next::Replace(pod),
+    if let Some(pod) =
+        outdated.find(|member| needs_no_switchover || !member.is_writer).and_then(|member| member.pod)
+    {
+        let is_storage_node = observed.storage.iter().any(|node| node.name == pod.name);
+        return match is_storage_node && !instances_reach_all_storage(desired, observed, members) {
+            true => RolloutAction::Wait(
+                "waiting until the instances are connected to all storage nodes".to_owned(),
+            ),
+            false => RolloutAction::Replace(pod),
         };
     }
-    // Only the writer is left, and all others serve.
-    let mut heirs: Vec<&InstanceSeen> =
-        seen.instances.iter().filter(|one| one.ordinal < want.instances).collect();
-    heirs.retain(|one| {
-        members.iter().any(|member| member.name == one.name && member.current && !member.writes)
+    // Only the writer is outdated, and all other pods are healthy.
+    let mut successors: Vec<&ObservedInstance> =
+        observed.instances.iter().filter(|one| one.ordinal < desired.instances).collect();
+    successors.retain(|one| {
+        members.iter().any(|member| member.name == one.name && member.up_to_date && !member.is_writer)
     });
-    match heirs.into_iter().min_by_key(|one| (want.tier(one.ordinal), one.ordinal)) {
-        Some(_) if !is_calm(seen, members) => {
-            Next::Wait("waiting until the endpoints are followed".to_owned())
+    match successors.into_iter().min_by_key(|one| (desired.tier(one.ordinal), one.ordinal)) {
+        Some(_) if !is_readiness_stable(observed, members) => {
+            RolloutAction::Wait("waiting for endpoint changes to propagate before the failover".to_owned())
         }
-        Some(heir) => Next::HandOver { to: &heir.name },
-        None => Next::Wait("waiting for a replica".to_owned()),
+        Some(successor) => RolloutAction::Switchover { to: &successor.name },
+        None => RolloutAction::Wait("waiting for an updated replica to fail over to".to_owned()),
     }
 }
 
-/// The storage node that came back last counts for an instance's quorum once that is connected to it: of three, writes need two.
-fn storage_is_found(want: &ValidatedCluster, seen: &Observed, members: &[Member]) -> bool {
-    let mut there = seen.instances.iter().filter(|instance| instance.ordinal < want.instances);
-    there.all(|instance| match instance.says().and_then(|status| status.storage_nodes) {
-        Some(found) => usize::from(found) >= seen.storage.len(),
-        None => is_calm(seen, members),
+/// Returns whether every instance is connected to all storage nodes. A restarted node counts toward an
+/// instance's quorum only after the instance has reconnected, and writes need two of three nodes.
+fn instances_reach_all_storage(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    members: &[RolloutPod],
+) -> bool {
+    let mut existing = observed.instances.iter().filter(|instance| instance.ordinal < desired.instances);
+    existing.all(|instance| match instance.live_status().and_then(|status| status.storage_nodes) {
+        Some(found) => usize::from(found) >= observed.storage.len(),
+        None => is_readiness_stable(observed, members),
     })
 }
 
-fn is_calm(seen: &Observed, members: &[Member]) -> bool {
+fn is_readiness_stable(observed: &ObservedCluster, members: &[RolloutPod]) -> bool {
     let mut changes = members.iter().filter_map(|member| member.pod?.ready_changed);
-    changes.all(|at| seen.now.duration_since(at) >= CALM)
+    changes.all(|at| observed.now.duration_since(at) >= QUIET_PERIOD)
 }
 
-/// The last first, as Kubernetes does.
-fn storage<'a>(want: &'a ValidatedCluster, seen: &'a Observed) -> impl Iterator<Item = Member<'a>> {
-    let wanted = wanted(want, Component::Storage);
-    seen.storage.iter().rev().map(move |node: &StorageSeen| Member {
+/// Returns the storage pods in descending ordinal order, which is how Kubernetes updates a StatefulSet.
+fn storage_pods<'a>(
+    desired: &'a ValidatedCluster,
+    observed: &'a ObservedCluster,
+) -> impl Iterator<Item = RolloutPod<'a>> {
+    let target_revision = desired_revision(desired, Component::Storage);
+    observed.storage.iter().rev().map(move |node: &ObservedStorageNode| RolloutPod {
         name: &node.name,
         pod: node.pod.as_ref(),
-        current: is_current(node.pod.as_ref(), &seen.kept.storage, &wanted)
-            && !volumes::needs_pod(seen, node),
-        serves: node.pod.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
-            && node.votes()
-            && node.node.caught_up(),
-        writes: false,
+        up_to_date: is_up_to_date(node.pod.as_ref(), &observed.pinned.storage, &target_revision)
+            && !volumes::needs_pod_restart(observed, node),
+        is_healthy: node.pod.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
+            && node.is_voting()
+            && node.node.has_caught_up(),
+        is_writer: false,
     })
 }
 
-fn instances<'a>(want: &'a ValidatedCluster, seen: &'a Observed) -> impl Iterator<Item = Member<'a>> {
-    let wanted = wanted(want, Component::Instance);
-    let writer = seen.writer(want).map(|(writer, _)| writer.ordinal);
-    let there = seen.instances.iter().rev().filter(|instance| instance.ordinal < want.instances);
-    there.map(move |instance| Member {
+fn instance_pods<'a>(
+    desired: &'a ValidatedCluster,
+    observed: &'a ObservedCluster,
+) -> impl Iterator<Item = RolloutPod<'a>> {
+    let target_revision = desired_revision(desired, Component::Instance);
+    let writer = observed.writer(desired).map(|(writer, _)| writer.ordinal);
+    let existing = observed.instances.iter().rev().filter(|instance| instance.ordinal < desired.instances);
+    existing.map(move |instance| RolloutPod {
         name: &instance.name,
         pod: instance.pod.as_ref(),
-        current: is_current(instance.pod.as_ref(), &seen.kept.instances, &wanted)
-            && settings::in_force(want, seen, instance),
-        serves: instance.ready(),
-        writes: writer == Some(instance.ordinal),
+        up_to_date: is_up_to_date(instance.pod.as_ref(), &observed.pinned.instances, &target_revision)
+            && settings::needs_no_restart(desired, observed, instance),
+        is_healthy: instance.is_ready(),
+        is_writer: writer == Some(instance.ordinal),
     })
 }
 
-fn wanted(want: &ValidatedCluster, part: Component) -> String {
-    revision(want, part, want.image.as_deref().unwrap_or_default())
+fn desired_revision(desired: &ValidatedCluster, component: Component) -> String {
+    pod_revision(desired, component, desired.image.as_deref().unwrap_or_default())
 }
 
-/// A pod that is not there will be made as specified.
-fn is_current(pod: Option<&PodSeen>, kept: &Frames, wanted: &str) -> bool {
-    let made_as = |pod: &PodSeen| pod.revision.as_deref().or(kept.unmarked.as_deref()) == Some(wanted);
-    pod.is_none_or(made_as)
+/// Returns whether a pod has the desired revision. A missing pod counts as up to date, because it will be
+/// created from the current template.
+fn is_up_to_date(pod: Option<&ObservedPod>, pinned: &BaseTemplates, target_revision: &str) -> bool {
+    let matches = |pod: &ObservedPod| {
+        pod.revision.as_deref().or(pinned.legacy_revision.as_deref()) == Some(target_revision)
+    };
+    pod.is_none_or(matches)
 }
 
 #[cfg(test)]

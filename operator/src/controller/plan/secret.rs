@@ -1,28 +1,29 @@
-//! A Secret that has changed: the kubelet writes its files anew within a minute or two, and at once where a pod has changed
-//! as well. The instances follow the files.
+//! Propagates a changed credentials Secret to the instances, which reload the mounted files. The kubelet
+//! normally updates those files within a minute or two, but does so immediately if the pod changes too.
 
-use super::Step;
-use crate::controller::observe::Observed;
+use super::PlanStep;
+use crate::controller::observe::ObservedCluster;
 
-pub(super) fn steps(seen: &Observed) -> Vec<Step> {
-    if !seen.secret_changed {
+pub(super) fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
+    if !observed.secret_changed {
         return vec![];
     }
-    let living = seen.instances.iter().filter(|instance| instance.pod.as_ref().is_some_and(|pod| pod.alive));
-    living.map(|instance| Step::Refresh { pod: instance.name.clone() }).collect()
+    let running =
+        observed.instances.iter().filter(|instance| instance.pod.as_ref().is_some_and(|pod| pod.alive));
+    running.map(|instance| PlanStep::RefreshPod { pod: instance.name.clone() }).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::plan::tests::seen;
+    use crate::controller::plan::tests::observed_cluster;
 
     #[test]
-    fn a_changed_secret_is_written_anew_in_every_pod_that_uses_it() {
-        let mut seen = seen("Wr-");
-        assert_eq!(steps(&seen), []);
-        seen.secret_changed = true;
-        let refresh = |pod: &str| Step::Refresh { pod: pod.to_owned() };
-        assert_eq!(steps(&seen), [refresh("shop-0"), refresh("shop-1")]);
+    fn changed_secret_refreshes_every_instance_pod() {
+        let mut observed = observed_cluster("Wr-");
+        assert_eq!(steps(&observed), []);
+        observed.secret_changed = true;
+        let refresh = |pod: &str| PlanStep::RefreshPod { pod: pod.to_owned() };
+        assert_eq!(steps(&observed), [refresh("shop-0"), refresh("shop-1")]);
     }
 }

@@ -1,56 +1,68 @@
-//! What running instances are told to go by: the server's parameters and their promotion tiers. An instance takes most of
-//! it without a restart; what it cannot take is left to the rollout.
+//! Sends server variables and promotion tiers to running instances. Most settings apply without a restart;
+//! the rollout restarts instances for the others.
 
 use std::collections::BTreeMap;
 
 use crds::node_api::Settings;
 use crds::validate::ValidatedCluster;
 
-use super::Step;
-use crate::controller::observe::{InstanceSeen, Observed};
+use super::PlanStep;
+use crate::controller::observe::{ObservedCluster, ObservedInstance};
 
-/// What an instance shall go by.
-fn wanted(want: &ValidatedCluster, ordinal: u16) -> Settings {
-    Settings { parameters: want.parameters.clone(), tier: want.tier(ordinal) }
+/// Returns the settings that the instance with this ordinal should have.
+fn desired_settings(desired: &ValidatedCluster, ordinal: u16) -> Settings {
+    Settings { parameters: desired.parameters.clone(), tier: desired.tier(ordinal) }
 }
 
-/// Tells those who go by something else.
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
-    let outdated = |instance: &InstanceSeen| {
-        let settings = wanted(want, instance.ordinal);
-        let status = instance.says().filter(|status| status.ready)?;
+/// Plans a settings update for each ready instance whose settings differ from the spec.
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+    let outdated = |instance: &ObservedInstance| {
+        let settings = desired_settings(desired, instance.ordinal);
+        let status = instance.live_status().filter(|status| status.ready)?;
         let differs = status.settings.as_ref()?.told != settings;
         let address = instance.pod.as_ref()?.address.filter(|_| differs)?;
-        Some(Step::Configure { instance: address, settings })
+        Some(PlanStep::SendSettings { instance: address, settings })
     };
-    seen.instances.iter().filter_map(outdated).collect()
+    observed.instances.iter().filter_map(outdated).collect()
 }
 
-/// Whether an instance goes by what is specified, or can be told to.
-pub(super) fn in_force(want: &ValidatedCluster, seen: &Observed, instance: &InstanceSeen) -> bool {
+/// Returns whether an instance has the desired settings, or can apply them without a restart.
+pub(super) fn needs_no_restart(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    instance: &ObservedInstance,
+) -> bool {
     let Some(pod) = &instance.pod else { return true };
-    let begun_so = || pod.parameters == accepted(want, seen);
-    match instance.says().map(|status| (status.tier, &status.settings)) {
-        Some((_, Some(now))) => now.told != wanted(want, instance.ordinal) || now.at_restart.is_empty(),
-        // An older release learns it at its start only.
-        Some((tier, None)) => begun_so() && tier == want.tier(instance.ordinal),
-        // What it was started with may be why it does not come up.
-        None => pod.trouble.is_none() || begun_so(),
+    let started_with_parameters = || pod.parameters == accepted_parameters(desired, observed);
+    match instance.live_status().map(|status| (status.tier, &status.settings)) {
+        Some((_, Some(current))) => {
+            current.told != desired_settings(desired, instance.ordinal) || current.at_restart.is_empty()
+        }
+        // Older releases read their settings only at startup.
+        Some((tier, None)) => started_with_parameters() && tier == desired.tier(instance.ordinal),
+        // The parameters that the pod was started with may be why it fails to start.
+        None => pod.failure.is_none() || started_with_parameters(),
     }
 }
 
-/// The parameters without those that an instance has refused: no server would start with them.
-pub(crate) fn accepted(want: &ValidatedCluster, seen: &Observed) -> BTreeMap<String, String> {
-    let refused = refused(want, seen);
-    let all = want.parameters.clone().into_iter();
-    all.filter(|(name, _)| !refused.contains_key(name)).collect()
+/// Returns the spec's parameters without the rejected ones, which would prevent an instance from starting.
+pub(crate) fn accepted_parameters(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> BTreeMap<String, String> {
+    let rejected = rejected_parameters(desired, observed);
+    let all = desired.parameters.clone().into_iter();
+    all.filter(|(name, _)| !rejected.contains_key(name)).collect()
 }
 
-/// Parameters that no server would start with, and why.
-pub(crate) fn refused(want: &ValidatedCluster, seen: &Observed) -> BTreeMap<String, String> {
-    let said = seen.instances.iter().filter_map(|instance| instance.says()?.settings.as_ref());
-    let now = said.filter(|settings| settings.told.parameters == want.parameters);
-    now.flat_map(|settings| settings.refused.clone()).collect()
+/// Returns the parameters that an instance has rejected, each with the reason.
+pub(crate) fn rejected_parameters(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> BTreeMap<String, String> {
+    let reported = observed.instances.iter().filter_map(|instance| instance.live_status()?.settings.as_ref());
+    let current = reported.filter(|settings| settings.told.parameters == desired.parameters);
+    current.flat_map(|settings| settings.refused.clone()).collect()
 }
 
 #[cfg(test)]
@@ -58,63 +70,65 @@ mod tests {
     use crds::node_api::{NodeStatus, SettingsStatus};
 
     use super::*;
-    use crate::controller::plan::tests::{seen, specified};
+    use crate::controller::plan::tests::{default_spec, observed_cluster};
 
-    fn going_by(change: impl Fn(&mut SettingsStatus)) -> Observed {
-        let mut seen = seen("Wrr");
-        for instance in &mut seen.instances {
+    fn cluster_with_settings(change: impl Fn(&mut SettingsStatus)) -> ObservedCluster {
+        let mut observed = observed_cluster("Wrr");
+        for instance in &mut observed.instances {
             if let Some(NodeStatus::Instance(status)) = &mut instance.node.status {
-                let told = Settings { parameters: BTreeMap::new(), tier: 1 };
-                let mut now = SettingsStatus { told, ..SettingsStatus::default() };
-                change(&mut now);
-                status.settings = Some(now);
+                let reported = Settings { parameters: BTreeMap::new(), tier: 1 };
+                let mut current = SettingsStatus { told: reported, ..SettingsStatus::default() };
+                change(&mut current);
+                status.settings = Some(current);
             }
         }
-        seen
+        observed
     }
 
     fn with_parameter(name: &str) -> ValidatedCluster {
-        let mut want = specified();
-        want.parameters.insert(name.to_owned(), "300".to_owned());
-        want
+        let mut desired = default_spec();
+        desired.parameters.insert(name.to_owned(), "300".to_owned());
+        desired
     }
 
-    fn all_in_force(want: &ValidatedCluster, seen: &Observed) -> bool {
-        seen.instances.iter().all(|instance| in_force(want, seen, instance))
-    }
-
-    #[test]
-    fn a_changed_parameter_is_told_to_every_instance_and_replaces_none() {
-        let (want, seen) = (with_parameter("max_connections"), going_by(|_| {}));
-        assert_eq!(steps(&want, &seen).len(), 3);
-        assert!(all_in_force(&want, &seen));
-        assert!(steps(&specified(), &seen).is_empty());
+    fn none_needs_restart(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+        observed.instances.iter().all(|instance| needs_no_restart(desired, observed, instance))
     }
 
     #[test]
-    fn a_parameter_that_counts_from_the_next_start_on_needs_one() {
-        let want = with_parameter("port");
-        let seen = going_by(|now| {
-            now.told.parameters.clone_from(&want.parameters);
-            now.at_restart.insert("port".to_owned());
+    fn changed_parameter_is_sent_to_all_instances_without_restart() {
+        let (desired, observed) = (with_parameter("max_connections"), cluster_with_settings(|_| {}));
+        assert_eq!(steps(&desired, &observed).len(), 3);
+        assert!(none_needs_restart(&desired, &observed));
+        assert!(steps(&default_spec(), &observed).is_empty());
+    }
+
+    #[test]
+    fn static_parameter_requires_restart() {
+        let desired = with_parameter("port");
+        let observed = cluster_with_settings(|current| {
+            current.told.parameters.clone_from(&desired.parameters);
+            current.at_restart.insert("port".to_owned());
         });
-        assert!(steps(&want, &seen).is_empty() && !all_in_force(&want, &seen));
+        assert!(steps(&desired, &observed).is_empty() && !none_needs_restart(&desired, &observed));
     }
 
     #[test]
-    fn a_refused_parameter_restarts_nothing_and_no_pod_is_started_with_it() {
-        let want = with_parameter("nonsense");
-        let seen = going_by(|now| {
-            now.told.parameters.clone_from(&want.parameters);
-            now.refused.insert("nonsense".to_owned(), "unknown".to_owned());
+    fn rejected_parameter_causes_no_restart_and_is_omitted_from_pods() {
+        let desired = with_parameter("nonsense");
+        let observed = cluster_with_settings(|current| {
+            current.told.parameters.clone_from(&desired.parameters);
+            current.refused.insert("nonsense".to_owned(), "unknown".to_owned());
         });
-        assert!(all_in_force(&want, &seen) && accepted(&want, &seen).is_empty());
+        assert!(
+            none_needs_restart(&desired, &observed) && accepted_parameters(&desired, &observed).is_empty()
+        );
     }
 
     #[test]
-    fn an_older_release_has_to_be_started_with_it() {
-        let seen = seen("Wrr");
-        assert!(!all_in_force(&with_parameter("max_connections"), &seen));
-        assert!(steps(&with_parameter("max_connections"), &seen).is_empty());
+    fn older_release_needs_restart_for_new_parameter() {
+        let observed = observed_cluster("Wrr");
+        assert!(!none_needs_restart(&with_parameter("max_connections"), &observed));
+        assert!(steps(&with_parameter("max_connections"), &observed).is_empty());
     }
 }

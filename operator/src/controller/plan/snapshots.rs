@@ -1,123 +1,145 @@
-//! Which snapshots are to be made and which go: by name, as somebody has asked for, and by the schedule. What there is says the
-//! archive. What was asked for by name is made once: one that is gone by now is not made again of other rows.
+//! Plans the creation and deletion of manual and scheduled snapshots. The archive reports which snapshots
+//! exist. A manual snapshot is created only once: after it is deleted, it is not recreated with different
+//! data.
 
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
 use crds::node_api::SnapshotStatus;
 use crds::snapshots::{Due, is_name, scheduled_at};
 use crds::validate::ValidatedCluster;
 
-use super::Step;
+use super::PlanStep;
 use super::requests::{acknowledge, is_handled};
-use crate::controller::build::{self, Object};
-use crate::controller::observe::Observed;
-use crate::controller::storage_copies::{CopySeen, name as copy_name};
+use crate::controller::build::{self, DesiredObject};
+use crate::controller::observe::ObservedCluster;
+use crate::controller::volume_snapshots::{ObservedVolumeSnapshot, volume_snapshot_name as copy_name};
 
-/// What the archive keeps, if it keeps any and says so now.
-pub(crate) fn kept(seen: &Observed) -> Option<&[SnapshotStatus]> {
-    seen.archive.as_ref()?.says()?.snapshots.as_deref()
+/// Returns the archive's snapshots, if it is reachable and supports snapshots.
+pub(crate) fn archived_snapshots(observed: &ObservedCluster) -> Option<&[SnapshotStatus]> {
+    observed.archive.as_ref()?.live_status()?.snapshots.as_deref()
 }
 
-/// The name that somebody asks for, or why no snapshot can have it.
-pub(crate) fn asked(seen: &Observed) -> Option<Result<&str, String>> {
-    let name = seen.snapshot.as_deref().filter(|name| !name.is_empty())?;
+/// Returns the snapshot name in the annotation, or an error message if the name is invalid.
+pub(crate) fn requested_snapshot(observed: &ObservedCluster) -> Option<Result<&str, String>> {
+    let name = observed.snapshot.as_deref().filter(|name| !name.is_empty())?;
     Some(match (is_name(name), scheduled_at(name)) {
         (false, _) => Err(format!(
-            "{name:?} cannot be a snapshot's name: use up to 63 letters, digits, dots, hyphens and underscores, beginning with a \
-             letter or a digit"
+            "invalid snapshot name {name:?}: use up to 63 letters, digits, dots, hyphens and underscores, starting with a letter or digit"
         )),
-        (true, Some(_)) => Err(format!("{name} is a name for snapshots of the schedule: choose another one")),
+        (true, Some(_)) => {
+            Err(format!("the name {name} is reserved for scheduled snapshots: choose another name"))
+        }
         (true, None) => Ok(name),
     })
 }
 
-/// The name that was asked for, once it has been made.
-pub(crate) fn made(seen: &Observed) -> Option<&str> {
-    let there = |name: &str| kept(seen).is_some_and(|kept| kept.iter().any(|one| one.name == name));
-    let before = seen.status.snapshot_made.as_deref();
-    asked(seen)?
+/// Returns the requested snapshot's name once the snapshot has been created.
+pub(crate) fn created_snapshot(observed: &ObservedCluster) -> Option<&str> {
+    let exists = |name: &str| {
+        archived_snapshots(observed).is_some_and(|archived| archived.iter().any(|one| one.name == name))
+    };
+    let before = observed.status.snapshot_made.as_deref();
+    requested_snapshot(observed)?
         .ok()
-        .filter(|name| before == Some(name) || there(name) || is_handled(seen, ANNOTATION_SNAPSHOT))
+        .filter(|name| before == Some(name) || exists(name) || is_handled(observed, ANNOTATION_SNAPSHOT))
 }
 
-/// The name that was asked for, until it has been made.
-fn named(seen: &Observed) -> Option<String> {
-    asked(seen).and_then(Result::ok).filter(|_| made(seen).is_none()).map(str::to_owned)
+/// Returns the requested snapshot's name until the snapshot has been created.
+fn pending_snapshot(observed: &ObservedCluster) -> Option<String> {
+    requested_snapshot(observed)
+        .and_then(Result::ok)
+        .filter(|_| created_snapshot(observed).is_none())
+        .map(str::to_owned)
 }
 
-/// Names of those that are to be made now.
-pub(crate) fn missing(want: &ValidatedCluster, seen: &Observed) -> Vec<String> {
-    named(seen).into_iter().chain(due(want, seen).make).collect()
+/// Returns the names of the manual and scheduled snapshots that are due now.
+pub(crate) fn snapshots_to_create(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<String> {
+    pending_snapshot(observed).into_iter().chain(scheduled_changes(desired, observed).make).collect()
 }
 
-fn due(want: &ValidatedCluster, seen: &Observed) -> Due {
-    let names = kept(seen).unwrap_or_default().iter().map(|one| one.name.as_str());
-    want.snapshots.as_ref().map(|schedule| schedule.due(names, seen.now)).unwrap_or_default()
+fn scheduled_changes(desired: &ValidatedCluster, observed: &ObservedCluster) -> Due {
+    let names = archived_snapshots(observed).unwrap_or_default().iter().map(|one| one.name.as_str());
+    desired.snapshots.as_ref().map(|schedule| schedule.due(names, observed.now)).unwrap_or_default()
 }
 
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
-    let address = seen.archive.as_ref().and_then(|archive| archive.pod.address);
-    let (Some(archive), Some(kept)) = (address, kept(seen)) else { return vec![] };
-    // On its way back the archive has enough to do, and the cluster is neither here nor there.
-    if seen.status.requested_backtrack.is_some() {
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+    let address = observed.archive.as_ref().and_then(|archive| archive.pod.address);
+    let (Some(archive), Some(archived)) = (address, archived_snapshots(observed)) else { return vec![] };
+    // Defer snapshots during a backtrack: the archive is busy, and the cluster's data is in transition.
+    if observed.status.requested_backtrack.is_some() {
         return vec![];
     }
-    let Due { make, remove } = due(want, seen);
-    let leaves = |one: &&SnapshotStatus| {
-        seen.delete_snapshot.as_ref() == Some(&one.name) || remove.contains(&one.name)
+    let Due { make, remove } = scheduled_changes(desired, observed);
+    let should_delete = |one: &&SnapshotStatus| {
+        observed.delete_snapshot.as_ref() == Some(&one.name) || remove.contains(&one.name)
     };
-    let forget = |one: &SnapshotStatus| Step::Forget {
+    let delete_step = |one: &SnapshotStatus| PlanStep::DeleteSnapshot {
         archive,
         name: one.name.clone(),
-        copy: may_have_copy(want, seen, one).then(|| copy_name(want, &one.name, one.time)),
+        volume_snapshot: may_have_volume_snapshot(desired, observed, one)
+            .then(|| copy_name(desired, &one.name, one.time)),
     };
-    let mut steps: Vec<Step> = kept.iter().filter(leaves).map(forget).collect();
-    // The annotation goes last: whoever finds a snapshot in the status without it takes it to be there.
-    let told = seen.status.snapshots.iter().map(|one| &one.name);
-    let mut there = kept.iter().map(|one| &one.name).chain(told);
-    if seen.delete_snapshot.as_ref().is_some_and(|name| there.all(|one| one != name)) {
-        steps.push(acknowledge(seen, ANNOTATION_DELETE_SNAPSHOT));
+    let mut steps: Vec<PlanStep> = archived.iter().filter(should_delete).map(delete_step).collect();
+    // Acknowledge the deletion last, because clients assume that a snapshot in the status exists unless the
+    // annotation names it.
+    let reported = observed.status.snapshots.iter().map(|one| &one.name);
+    let mut existing = archived.iter().map(|one| &one.name).chain(reported);
+    if observed.delete_snapshot.as_ref().is_some_and(|name| existing.all(|one| one != name)) {
+        steps.push(acknowledge(observed, ANNOTATION_DELETE_SNAPSHOT));
     }
-    let in_manifest = seen.manifest.present.contains_key(ANNOTATION_SNAPSHOT);
-    if in_manifest && made(seen).is_some() && !is_handled(seen, ANNOTATION_SNAPSHOT) {
-        steps.push(acknowledge(seen, ANNOTATION_SNAPSHOT));
+    let in_manifest = observed.manifest.present.contains_key(ANNOTATION_SNAPSHOT);
+    if in_manifest && created_snapshot(observed).is_some() && !is_handled(observed, ANNOTATION_SNAPSHOT) {
+        steps.push(acknowledge(observed, ANNOTATION_SNAPSHOT));
     }
-    steps.extend(named(seen).into_iter().chain(make).map(|name| Step::Snapshot { archive, name }));
-    steps.extend(next_copy(want, seen, leaves).map(Step::Copy));
+    steps.extend(
+        pending_snapshot(observed)
+            .into_iter()
+            .chain(make)
+            .map(|name| PlanStep::CreateSnapshot { archive, name }),
+    );
+    steps.extend(next_volume_snapshot(desired, observed, should_delete).map(PlanStep::CreateVolumeSnapshot));
     steps
 }
 
-fn may_have_copy(want: &ValidatedCluster, seen: &Observed, one: &SnapshotStatus) -> bool {
-    let mut told = seen.status.snapshots.iter().filter(|told| told.name == one.name);
-    want.volume_snapshots.is_some() || told.any(|told| told.volume_snapshot.is_some())
+fn may_have_volume_snapshot(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    one: &SnapshotStatus,
+) -> bool {
+    let mut reported = observed.status.snapshots.iter().filter(|reported| reported.name == one.name);
+    desired.volume_snapshots.is_some() || reported.any(|reported| reported.volume_snapshot.is_some())
 }
 
-/// Snapshots that the volumes' storage is yet to keep, the newest first, with what it says of each.
-pub(crate) fn uncopied<'a>(
-    want: &ValidatedCluster,
-    seen: &'a Observed,
-) -> Vec<(&'a SnapshotStatus, Option<&'a CopySeen>)> {
-    let Some(copies) = &seen.copies else { return vec![] };
-    let all = kept(seen).unwrap_or_default().iter().rev();
-    let told = all.map(|one| (one, copies.all.get(&copy_name(want, &one.name, one.time))));
-    told.filter(|(_, copy)| copy.is_none_or(|copy| !copy.ready)).collect()
+/// Returns the snapshots that have no ready VolumeSnapshot, newest first, each with its VolumeSnapshot if one
+/// exists.
+pub(crate) fn pending_volume_snapshots<'a>(
+    desired: &ValidatedCluster,
+    observed: &'a ObservedCluster,
+) -> Vec<(&'a SnapshotStatus, Option<&'a ObservedVolumeSnapshot>)> {
+    let Some(volume_snapshots) = &observed.volume_snapshots else { return vec![] };
+    let all = archived_snapshots(observed).unwrap_or_default().iter().rev();
+    let reported =
+        all.map(|one| (one, volume_snapshots.by_name.get(&copy_name(desired, &one.name, one.time))));
+    reported.filter(|(_, copy)| copy.is_none_or(|copy| !copy.ready)).collect()
 }
 
-/// Whether it is at work on one, or is about to be.
-pub(crate) fn is_copying(want: &ValidatedCluster, seen: &Observed) -> bool {
-    seen.copies.as_ref().is_some_and(|copies| copies.hidden.is_none()) && !uncopied(want, seen).is_empty()
+/// Returns whether a VolumeSnapshot is being created or is about to be.
+pub(crate) fn has_pending_volume_snapshot(desired: &ValidatedCluster, observed: &ObservedCluster) -> bool {
+    observed.volume_snapshots.as_ref().is_some_and(|volume_snapshots| volume_snapshots.read_error.is_none())
+        && !pending_volume_snapshots(desired, observed).is_empty()
 }
 
-/// One at a time: each of them has the whole volume.
-fn next_copy(
-    want: &ValidatedCluster,
-    seen: &Observed,
-    leaves: impl Fn(&&SnapshotStatus) -> bool,
-) -> Option<Object> {
-    let uncopied = uncopied(want, seen);
-    let under_way = uncopied.iter().any(|(_, copy)| copy.is_some_and(|copy| copy.trouble.is_none()));
-    let mut next = uncopied.into_iter().filter(|(one, copy)| copy.is_none() && !leaves(one));
-    let (next, _) = next.next().filter(|_| !under_way && is_copying(want, seen))?;
-    Some(build::copies::volume_snapshot(want, &seen.owner, next))
+/// Returns the next VolumeSnapshot to create. They are created one at a time, because each covers the whole
+/// volume.
+fn next_volume_snapshot(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    should_delete: impl Fn(&&SnapshotStatus) -> bool,
+) -> Option<DesiredObject> {
+    let pending = pending_volume_snapshots(desired, observed);
+    let in_progress = pending.iter().any(|(_, copy)| copy.is_some_and(|copy| copy.failure.is_none()));
+    let mut next = pending.into_iter().filter(|(one, copy)| copy.is_none() && !should_delete(one));
+    let (next, _) = next.next().filter(|_| !in_progress && has_pending_volume_snapshot(desired, observed))?;
+    Some(build::volume_snapshots::volume_snapshot(desired, &observed.owner, next))
 }
 
 #[cfg(test)]
@@ -128,44 +150,47 @@ pub(crate) mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::children::PodSeen;
-    use crate::controller::apply::Done;
+    use crate::children::ObservedPod;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
-    use crate::controller::observe::ArchiveSeen;
-    use crate::controller::plan::tests::seen;
-    use crate::controller::status::next;
-    use crate::controller::storage_copies::Copies;
-    use crate::nodes::NodeSeen;
+    use crate::controller::observe::ObservedArchive;
+    use crate::controller::plan::tests::observed_cluster;
+    use crate::controller::status::next_status;
+    use crate::controller::volume_snapshots::ObservedVolumeSnapshots;
+    use crate::node_status::ObservedNode;
 
-    /// The operator's clock there stands at 2023-11-14T22:13:20Z.
-    pub(crate) fn with(names: Option<&[&str]>) -> Observed {
+    /// Returns a cluster whose archive has these snapshots. The current time is 2023-11-14T22:13:20Z.
+    pub(crate) fn cluster_with_snapshots(names: Option<&[&str]>) -> ObservedCluster {
         let status = |name: &&str| SnapshotStatus { name: (*name).to_owned(), time: 7_001, bytes: 1 << 20 };
         let snapshots = names.map(|names| names.iter().map(status).collect());
         let status = ArchiveStatus { snapshots, ..ArchiveStatus::default() };
-        let pod = PodSeen { address: "10.0.0.9".parse().ok(), ..PodSeen::default() };
-        let node = NodeSeen::heard(Some(NodeStatus::Archive(status)), true);
-        Observed { archive: Some(ArchiveSeen { pod, node }), ..seen("Wrr") }
+        let pod = ObservedPod { address: "10.0.0.9".parse().ok(), ..ObservedPod::default() };
+        let node = ObservedNode::with_status(Some(NodeStatus::Archive(status)), true);
+        ObservedCluster { archive: Some(ObservedArchive { pod, node }), ..observed_cluster("Wrr") }
     }
 
-    fn done(want: &ValidatedCluster, seen: &Observed) -> String {
-        let words = steps(want, seen).into_iter().map(|step| match step {
-            Step::Snapshot { name, .. } => format!("+{name}"),
-            Step::Forget { name, copy, .. } => {
+    fn summarize_steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> String {
+        let words = steps(desired, observed).into_iter().map(|step| match step {
+            PlanStep::CreateSnapshot { name, .. } => format!("+{name}"),
+            PlanStep::DeleteSnapshot { name, volume_snapshot: copy, .. } => {
                 format!("-{name}{}", copy.map(|copy| format!(" with {copy}")).unwrap_or_default())
             }
-            Step::Copy(object) => format!("copy {}", object.child.name),
-            Step::Take(annotation) => format!("take {annotation}"),
+            PlanStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
+            PlanStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
             other => panic!("{other:?}"),
         });
         words.collect::<Vec<_>>().join(", ")
     }
 
     #[test]
-    fn what_somebody_asks_for_by_name_is_made_once_and_goes_when_he_says_so() {
-        let want = shop(|_| {});
-        let asks = |snapshot: Option<&str>, delete: Option<&str>, there: Option<&[&str]>| {
+    fn manual_snapshot_is_created_once_and_deleted_on_request() {
+        let desired = shop(|_| {});
+        let asks = |snapshot: Option<&str>, delete: Option<&str>, existing: Option<&[&str]>| {
             let (snapshot, delete_snapshot) = (snapshot.map(str::to_owned), delete.map(str::to_owned));
-            done(&want, &Observed { snapshot, delete_snapshot, ..with(there) })
+            summarize_steps(
+                &desired,
+                &ObservedCluster { snapshot, delete_snapshot, ..cluster_with_snapshots(existing) },
+            )
         };
         assert_eq!(asks(Some("monday"), None, Some(&[])), "+monday");
         assert_eq!(asks(Some("monday"), None, Some(&["monday"])), "");
@@ -173,61 +198,79 @@ pub(crate) mod tests {
         for wrong in ["a/b", "", "scheduled-2023-11-14-03-00"] {
             assert_eq!(asks(Some(wrong), None, Some(&[])), "", "{wrong}");
         }
-        let (there, taken): (Option<&[&str]>, _) =
+        let (existing, taken): (Option<&[&str]>, _) =
             (Some(&["monday"]), format!("take {ANNOTATION_DELETE_SNAPSHOT}"));
-        assert_eq!(asks(Some("monday"), Some("monday"), there), "-monday");
-        assert_eq!(asks(None, Some("tuesday"), there), taken);
-        let mut gone = Observed { snapshot: Some("monday".to_owned()), ..with(there) };
-        gone.status = next(&want, &gone, &Done::default(), "");
-        gone.archive = with(Some(&[])).archive;
-        assert_eq!(done(&want, &gone), "", "its rows would be others");
+        assert_eq!(asks(Some("monday"), Some("monday"), existing), "-monday");
+        assert_eq!(asks(None, Some("tuesday"), existing), taken);
+        let mut gone =
+            ObservedCluster { snapshot: Some("monday".to_owned()), ..cluster_with_snapshots(existing) };
+        gone.status = next_status(&desired, &gone, &ReconcileOutcome::default(), "");
+        gone.archive = cluster_with_snapshots(Some(&[])).archive;
+        assert_eq!(summarize_steps(&desired, &gone), "", "its rows would be others");
         gone.delete_snapshot = Some("monday".to_owned());
-        assert_eq!(done(&want, &gone), "", "the status has it still");
-        gone.status = next(&want, &gone, &Done::default(), "");
-        assert_eq!(done(&want, &gone), taken);
+        assert_eq!(summarize_steps(&desired, &gone), "", "the status has it still");
+        gone.status = next_status(&desired, &gone, &ReconcileOutcome::default(), "");
+        assert_eq!(summarize_steps(&desired, &gone), taken);
     }
 
     #[test]
-    fn the_volumes_storage_keeps_one_after_the_other_and_loses_it_first() {
-        let want = shop(|spec| {
+    fn volume_snapshots_are_created_serially_and_deleted_first() {
+        let desired = shop(|spec| {
             spec.backup = Some(serde_json::from_value(json!({ "volumeSnapshots": {} })).expect("it is one"));
         });
-        let mut seen = with(Some(&["monday", "Tuesday"]));
-        assert_eq!(done(&want, &seen), "", "nobody has looked yet");
-        let mut says = |copies: &[(&str, bool, Option<&str>)], hidden: Option<&str>| {
-            let row = |(name, ready, trouble): &(&str, bool, Option<&str>)| {
-                ((*name).to_owned(), CopySeen { ready: *ready, trouble: trouble.map(str::to_owned) })
+        let mut observed = cluster_with_snapshots(Some(&["monday", "Tuesday"]));
+        assert_eq!(summarize_steps(&desired, &observed), "", "VolumeSnapshots have not been listed yet");
+        let mut live_status = |volume_snapshots: &[(&str, bool, Option<&str>)], read_error: Option<&str>| {
+            let row = |(name, ready, failure): &(&str, bool, Option<&str>)| {
+                (
+                    (*name).to_owned(),
+                    ObservedVolumeSnapshot { ready: *ready, failure: failure.map(str::to_owned) },
+                )
             };
-            let hidden = hidden.map(str::to_owned);
-            seen.copies = Some(Copies { all: copies.iter().map(row).collect(), hidden });
-            done(&want, &seen)
+            let read_error = read_error.map(str::to_owned);
+            observed.volume_snapshots = Some(ObservedVolumeSnapshots {
+                by_name: volume_snapshots.iter().map(row).collect(),
+                read_error,
+            });
+            summarize_steps(&desired, &observed)
         };
         let (monday, tuesday) = ("shop-monday-7001", "shop-tuesday-7001");
-        assert_eq!(says(&[], None), format!("copy {tuesday}"));
-        assert_eq!(says(&[(tuesday, false, None)], None), "");
-        assert_eq!(says(&[(tuesday, false, Some("no room"))], None), format!("copy {monday}"));
-        assert_eq!(says(&[(tuesday, true, None)], None), format!("copy {monday}"));
-        assert_eq!(says(&[], Some("there is no such API")), "");
-        assert_eq!(says(&[(monday, true, None), (tuesday, true, None)], None), "");
-        seen.delete_snapshot = Some("monday".to_owned());
-        assert_eq!(done(&want, &seen), format!("-monday with {monday}"));
-        assert_eq!(done(&shop(|_| {}), &seen), "-monday", "there never were any");
-        seen.status = next(&want, &seen, &Done::default(), "");
-        assert_eq!(done(&shop(|_| {}), &seen), format!("-monday with {monday}"), "there are no new ones");
+        assert_eq!(live_status(&[], None), format!("copy {tuesday}"));
+        assert_eq!(live_status(&[(tuesday, false, None)], None), "");
+        assert_eq!(live_status(&[(tuesday, false, Some("no room"))], None), format!("copy {monday}"));
+        assert_eq!(live_status(&[(tuesday, true, None)], None), format!("copy {monday}"));
+        assert_eq!(live_status(&[], Some("there is no such API")), "");
+        assert_eq!(live_status(&[(monday, true, None), (tuesday, true, None)], None), "");
+        observed.delete_snapshot = Some("monday".to_owned());
+        assert_eq!(summarize_steps(&desired, &observed), format!("-monday with {monday}"));
+        assert_eq!(summarize_steps(&shop(|_| {}), &observed), "-monday", "there never were any");
+        observed.status = next_status(&desired, &observed, &ReconcileOutcome::default(), "");
+        assert_eq!(
+            summarize_steps(&shop(|_| {}), &observed),
+            format!("-monday with {monday}"),
+            "there are no new ones"
+        );
     }
 
     #[test]
-    fn a_schedule_is_kept_but_not_on_the_way_back() {
-        let want = shop(|spec| {
+    fn schedule_is_suspended_during_backtrack() {
+        let desired = shop(|spec| {
             let backup = json!({ "snapshots": { "schedule": "0 3 * * *", "keep": 1 } });
             spec.backup = Some(serde_json::from_value::<BackupSpec>(backup).expect("it is one"));
         });
-        assert!(want.window().is_some(), "the history is needed for them");
-        assert_eq!(done(&want, &with(Some(&["monday"]))), "+scheduled-2023-11-14-22-13");
-        let two = with(Some(&["scheduled-2023-11-13-03-00", "monday", "scheduled-2023-11-14-03-00"]));
-        assert_eq!(done(&want, &two), "-scheduled-2023-11-13-03-00");
+        assert!(desired.window().is_some(), "the history is needed for them");
+        assert_eq!(
+            summarize_steps(&desired, &cluster_with_snapshots(Some(&["monday"]))),
+            "+scheduled-2023-11-14-22-13"
+        );
+        let two = cluster_with_snapshots(Some(&[
+            "scheduled-2023-11-13-03-00",
+            "monday",
+            "scheduled-2023-11-14-03-00",
+        ]));
+        assert_eq!(summarize_steps(&desired, &two), "-scheduled-2023-11-13-03-00");
         let mut goes_back = two;
         goes_back.status.requested_backtrack = Some(RequestedBacktrack::default());
-        assert_eq!(done(&want, &goes_back), "");
+        assert_eq!(summarize_steps(&desired, &goes_back), "");
     }
 }

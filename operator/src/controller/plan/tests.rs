@@ -5,39 +5,43 @@ use crds::status::{AuroraClusterStatus, Condition};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::*;
-use crate::children::{ChildSeen, PodSeen, Version};
+use crate::children::{ObjectVersion, ObservedChild, ObservedPod};
 use crate::controller::build::tests::{owner, settings, shop};
-use crate::controller::build::{ANNOTATION_WRITER, Credentials, Frames, Kept};
-use crate::controller::observe::{InstanceSeen, StorageSeen};
-use crate::nodes::NodeSeen;
+use crate::controller::build::{ANNOTATION_WRITER, BaseTemplates, GeneratedCredentials, PinnedState};
+use crate::controller::observe::{ObservedInstance, ObservedStorageNode};
+use crate::node_status::ObservedNode;
 
 pub(crate) const IMAGE: &str = "example.org/borealis:1";
 
-/// The specification of [`seen`].
-pub(crate) fn specified() -> ValidatedCluster {
+/// Returns the spec that matches [`observed_cluster`].
+pub(crate) fn default_spec() -> ValidatedCluster {
     shop(|spec| spec.image = Some(IMAGE.to_owned()))
 }
 
-/// Pods carry no revision: they are as specified.
-fn made_before() -> Kept {
+/// Returns the pinned state for up-to-date pods that have no revision annotation.
+fn legacy_pinned_state() -> PinnedState {
     let template = serde_json::json!({ "spec": { "containers": [{ "image": IMAGE }] } });
-    let frames = |part| Frames::adopt(&template, &specified(), part, true);
-    Kept { storage: frames(Component::Storage), instances: frames(Component::Instance), ..Kept::default() }
+    let base_templates = |component| BaseTemplates::adopt(&template, &default_spec(), component, true);
+    PinnedState {
+        storage: base_templates(Component::Storage),
+        instances: base_templates(Component::Instance),
+        ..PinnedState::default()
+    }
 }
 
-/// A cluster as the operator sees it: `W` writer, `r` reader, `x` a pod whose node cannot be reached, `-` no
-/// pod. Writers have epoch 1.
-pub(crate) fn seen(roles: &str) -> Observed {
+/// Returns an observed cluster with one instance per character: `W` is a writer with epoch 1, `r` a reader,
+/// `x` an unreachable instance, and `-` a missing pod.
+pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
     let instances = roles.chars().zip(0_u16..).map(|(role, ordinal)| instance(ordinal, role)).collect();
-    let storage = (0..6).map(|id| StorageSeen {
+    let storage = (0..6).map(|id| ObservedStorageNode {
         name: format!("shop-storage-{id}"),
-        pod: Some(PodSeen {
+        pod: Some(ObservedPod {
             name: format!("shop-storage-{id}"),
             alive: true,
             ready: true,
-            ..PodSeen::default()
+            ..ObservedPod::default()
         }),
-        node: NodeSeen::heard(
+        node: ObservedNode::with_status(
             Some(NodeStatus::Storage(StorageStatus {
                 name: format!("shop-storage-{id}"),
                 id,
@@ -47,7 +51,7 @@ pub(crate) fn seen(roles: &str) -> Observed {
             true,
         ),
     });
-    Observed {
+    ObservedCluster {
         owner: owner(),
         now: Timestamp::from_second(1_700_000_000).expect("it is a time"),
         created: None,
@@ -56,9 +60,9 @@ pub(crate) fn seen(roles: &str) -> Observed {
         status: AuroraClusterStatus::default(),
         manifest: Default::default(),
         failover_to: None,
-        origin: None,
-        given: None,
-        copies: None,
+        source_cluster: None,
+        source_volume_snapshot: None,
+        volume_snapshots: None,
         backtrack_to: None,
         snapshot: None,
         delete_snapshot: None,
@@ -69,8 +73,8 @@ pub(crate) fn seen(roles: &str) -> Observed {
         children: Default::default(),
         applied: Default::default(),
         image: Some(IMAGE.to_owned()),
-        kept: made_before(),
-        zones: vec![],
+        pinned: legacy_pinned_state(),
+        missing_zone_labels: vec![],
         new_credentials: None,
         new_peer_certificates: None,
         specified_between_nodes: None,
@@ -80,20 +84,20 @@ pub(crate) fn seen(roles: &str) -> Observed {
         volumes: None,
         claims: None,
         protection: None,
-        known: Default::default(),
+        cache: Default::default(),
         settled: true,
     }
 }
 
-pub(crate) fn instance(ordinal: u16, role: char) -> InstanceSeen {
+pub(crate) fn instance(ordinal: u16, role: char) -> ObservedInstance {
     let name = format!("shop-{ordinal}");
-    let pod = PodSeen {
+    let pod = ObservedPod {
         uid: format!("uid-{ordinal}"),
         name: name.clone(),
         address: format!("10.0.0.{}", ordinal + 1).parse().ok(),
         alive: true,
         ready: role != 'x',
-        ..PodSeen::default()
+        ..ObservedPod::default()
     };
     let status = InstanceStatus {
         name: name.clone(),
@@ -105,94 +109,96 @@ pub(crate) fn instance(ordinal: u16, role: char) -> InstanceSeen {
         tier: 1,
         ..InstanceStatus::default()
     };
-    let node = NodeSeen::heard(Some(NodeStatus::Instance(status)), role != 'x');
+    let node = ObservedNode::with_status(Some(NodeStatus::Instance(status)), role != 'x');
     match role {
-        '-' => InstanceSeen { name, ordinal, ..InstanceSeen::default() },
-        _ => InstanceSeen { name, ordinal, pod: Some(pod), node },
+        '-' => ObservedInstance { name, ordinal, ..ObservedInstance::default() },
+        _ => ObservedInstance { name, ordinal, pod: Some(pod), node },
     }
 }
 
-pub(crate) fn set_epoch(seen: &mut Observed, ordinal: usize, to: u64) {
-    if let Some(NodeStatus::Instance(status)) = &mut seen.instances[ordinal].node.status {
+pub(crate) fn set_epoch(observed: &mut ObservedCluster, ordinal: usize, to: u64) {
+    if let Some(NodeStatus::Instance(status)) = &mut observed.instances[ordinal].node.status {
         status.epoch = to;
     }
 }
 
-fn publish(seen: &mut Observed, writer: &str, epoch: u64) {
-    let child = ChildRef { kind: Kind::EndpointSlice, name: "shop-cluster".to_owned() };
-    let slice = ChildSeen {
-        version: Version::default(),
+fn set_published_writer(observed: &mut ObservedCluster, writer: &str, epoch: u64) {
+    let child = ChildRef { kind: ChildKind::EndpointSlice, name: "shop-cluster".to_owned() };
+    let slice = ObservedChild {
+        version: ObjectVersion::default(),
         labels: [(LABEL_EPOCH.to_owned(), epoch.to_string())].into(),
         annotations: [(ANNOTATION_WRITER.to_owned(), writer.to_owned())].into(),
-        ..ChildSeen::default()
+        ..ObservedChild::default()
     };
-    seen.children.insert(child, slice);
+    observed.children.insert(child, slice);
 }
 
-fn set_label(seen: &mut Observed, ordinal: usize, role: &str) {
-    let pod = seen.instances[ordinal].pod.as_mut().expect("there is a pod");
+fn set_label(observed: &mut ObservedCluster, ordinal: usize, role: &str) {
+    let pod = observed.instances[ordinal].pod.as_mut().expect("there is a pod");
     pod.labels.insert(LABEL_ROLE.to_owned(), role.to_owned());
 }
 
-fn steps(seen: &Observed) -> Vec<Step> {
-    plan(&specified(), seen, vec![]).steps
+fn steps(observed: &ObservedCluster) -> Vec<PlanStep> {
+    plan(&default_spec(), observed, vec![]).steps
 }
 
-/// The plan in short.
-fn summary(steps: &[Step]) -> Vec<String> {
-    let addresses = |object: &Object| {
+/// Returns a one-line summary of each step.
+fn summary(steps: &[PlanStep]) -> Vec<String> {
+    let addresses = |object: &DesiredObject| {
         let endpoints = object.body["endpoints"].as_array().cloned().unwrap_or_default();
         let names = endpoints.iter().map(|e| e["targetRef"]["name"].as_str().unwrap_or("?").to_owned());
         names.collect::<Vec<_>>().join(",")
     };
     let each = steps.iter().map(|step| match step {
-        Step::Label { pod, role } => format!("label {pod} {}", role.unwrap_or("none")),
-        Step::Locate { pod, zone } => format!("locate {pod} {zone}"),
-        Step::Apply(object) => format!("apply {} {}", object.child.name, addresses(object)),
-        Step::Renew(object) => format!("renew {}", object.child.name),
-        Step::Create(object) => format!("create {}", object.child.name),
-        Step::Delete(child) => format!("delete {}", child.name),
-        Step::Resign { writer, epoch, others, to } => format!("resign {writer} {epoch} {to:?} {others:?}"),
-        Step::Record { annotation, .. } => format!("record {annotation}"),
-        Step::Configure { instance, .. } => format!("configure {instance}"),
-        Step::Specify(spec) => format!("specify {spec}"),
-        Step::Replace { pod, .. } => format!("replace {pod}"),
-        Step::Refresh { pod } => format!("refresh {pod}"),
-        Step::Grow { claim, .. } => format!("grow {claim}"),
-        Step::AnnotateClaim { claim, .. } => format!("annotate {claim}"),
-        Step::Release(child) => format!("release {}", child.name),
-        Step::Take(annotation) => format!("take {annotation}"),
-        Step::Prepare { moment, .. } => format!("prepare {moment}"),
-        Step::Snapshot { name, .. } => format!("snapshot {name}"),
-        Step::Forget { name, .. } => format!("forget {name}"),
-        Step::Copy(object) => format!("copy {}", object.child.name),
-        Step::Tell(note) => format!("tell {}", note.reason),
+        PlanStep::SetRoleLabel { pod, role } => format!("label {pod} {}", role.unwrap_or("none")),
+        PlanStep::SetZoneLabel { pod, zone } => format!("locate {pod} {zone}"),
+        PlanStep::Apply(object) => format!("apply {} {}", object.child.name, addresses(object)),
+        PlanStep::ApplyBestEffort(object) => format!("renew {}", object.child.name),
+        PlanStep::Create(object) => format!("create {}", object.child.name),
+        PlanStep::Delete(child) => format!("delete {}", child.name),
+        PlanStep::StepDown { writer, epoch, others, to } => {
+            format!("resign {writer} {epoch} {to:?} {others:?}")
+        }
+        PlanStep::RecordHandled { annotation, .. } => format!("record {annotation}"),
+        PlanStep::SendSettings { instance, .. } => format!("configure {instance}"),
+        PlanStep::PatchSpec(spec) => format!("specify {spec}"),
+        PlanStep::EvictPod { pod, .. } => format!("replace {pod}"),
+        PlanStep::RefreshPod { pod } => format!("refresh {pod}"),
+        PlanStep::ExpandClaim { claim, .. } => format!("grow {claim}"),
+        PlanStep::AnnotateClaim { claim, .. } => format!("annotate {claim}"),
+        PlanStep::DeleteOrphaning(child) => format!("release {}", child.name),
+        PlanStep::RemoveAnnotation(annotation) => format!("take {annotation}"),
+        PlanStep::PrepareRestorePoint { target_time, .. } => format!("prepare {target_time}"),
+        PlanStep::CreateSnapshot { name, .. } => format!("snapshot {name}"),
+        PlanStep::DeleteSnapshot { name, .. } => format!("forget {name}"),
+        PlanStep::CreateVolumeSnapshot(object) => format!("copy {}", object.child.name),
+        PlanStep::EmitEvent(event) => format!("tell {}", event.reason),
     });
     each.collect()
 }
 
 #[test]
-fn until_the_cluster_endpoint_leads_to_the_newest_writer_no_other_follows() {
-    let mut seen = seen("rWr");
-    set_epoch(&mut seen, 1, 2);
-    assert_eq!(summary(&steps(&seen)), Vec::<String>::new());
+fn other_endpoints_wait_for_cluster_endpoint_switch() {
+    let mut observed = observed_cluster("rWr");
+    set_epoch(&mut observed, 1, 2);
+    assert_eq!(summary(&steps(&observed)), Vec::<String>::new());
     for (writer, epoch) in [("shop-0 10.0.0.1", 1), ("shop-1 10.0.0.9", 2)] {
-        publish(&mut seen, writer, epoch);
-        assert_eq!(summary(&steps(&seen)), Vec::<String>::new(), "{writer}");
+        set_published_writer(&mut observed, writer, epoch);
+        assert_eq!(summary(&steps(&observed)), Vec::<String>::new(), "{writer}");
     }
 }
 
 #[test]
-fn once_a_new_writer_is_published_the_other_endpoints_and_the_labels_follow() {
-    let mut seen = seen("rWr");
-    set_epoch(&mut seen, 1, 2);
-    publish(&mut seen, "shop-1 10.0.0.2", 2);
-    set_label(&mut seen, 0, "writer");
-    set_label(&mut seen, 1, "reader");
-    set_label(&mut seen, 2, "reader");
-    let said = summary(&steps(&seen));
+fn other_endpoints_and_labels_follow_published_writer() {
+    let mut observed = observed_cluster("rWr");
+    set_epoch(&mut observed, 1, 2);
+    set_published_writer(&mut observed, "shop-1 10.0.0.2", 2);
+    set_label(&mut observed, 0, "writer");
+    set_label(&mut observed, 1, "reader");
+    set_label(&mut observed, 2, "reader");
+    let steps_summary = summary(&steps(&observed));
     assert_eq!(
-        said,
+        steps_summary,
         [
             "apply shop-cluster-ro shop-0,shop-2",
             "apply shop-0 shop-0",
@@ -205,24 +211,24 @@ fn once_a_new_writer_is_published_the_other_endpoints_and_the_labels_follow() {
 }
 
 #[test]
-fn an_older_writer_than_the_published_one_is_a_writer_no_more() {
-    let mut seen = seen("Wr-");
-    publish(&mut seen, "shop-2 10.0.0.3", 9);
-    assert!(!summary(&steps(&seen)).contains(&"label shop-0 writer".to_owned()));
+fn writer_with_older_epoch_than_published_is_ignored() {
+    let mut observed = observed_cluster("Wr-");
+    set_published_writer(&mut observed, "shop-2 10.0.0.3", 9);
+    assert!(!summary(&steps(&observed)).contains(&"label shop-0 writer".to_owned()));
 }
 
 #[test]
-fn right_after_the_loss_of_a_writer_no_other_endpoint_is_written() {
-    let mut seen = seen("xrr");
-    publish(&mut seen, "shop-0 10.0.0.1", 1);
+fn no_endpoint_is_written_right_after_writer_loss() {
+    let mut observed = observed_cluster("xrr");
+    set_published_writer(&mut observed, "shop-0 10.0.0.1", 1);
     let mut lost = |status: &str, seconds: i64| {
-        seen.status.conditions = vec![Condition {
+        observed.status.conditions = vec![Condition {
             condition_type: "WriterAvailable".to_owned(),
             status: status.to_owned(),
-            last_transition_time: (seen.now - SignedDuration::from_secs(seconds)).to_string(),
+            last_transition_time: (observed.now - SignedDuration::from_secs(seconds)).to_string(),
             ..Condition::default()
         }];
-        summary(&steps(&seen))
+        summary(&steps(&observed))
     };
     assert_eq!(lost("True", 3600), Vec::<String>::new());
     assert_eq!(lost("False", 4), Vec::<String>::new());
@@ -236,113 +242,119 @@ fn right_after_the_loss_of_a_writer_no_other_endpoint_is_written() {
 }
 
 #[test]
-fn a_writer_that_is_being_deleted_keeps_its_endpoint_until_another_has_taken_over() {
-    let mut deleting = seen("Wrr");
-    publish(&mut deleting, "shop-0 10.0.0.1", 1);
+fn terminating_writer_keeps_its_endpoint_until_promotion() {
+    let mut deleting = observed_cluster("Wrr");
+    set_published_writer(&mut deleting, "shop-0 10.0.0.1", 1);
     deleting.instances[0].pod.as_mut().expect("there is a pod").deleting = true;
     assert!(summary(&steps(&deleting)).contains(&"apply shop-0 shop-0".to_owned()));
-    let mut replaced = seen("rWr");
-    publish(&mut replaced, "shop-1 10.0.0.2", 1);
+    let mut replaced = observed_cluster("rWr");
+    set_published_writer(&mut replaced, "shop-1 10.0.0.2", 1);
     replaced.instances[0].pod.as_mut().expect("there is a pod").deleting = true;
     assert!(summary(&steps(&replaced)).contains(&"apply shop-0 ".to_owned()));
 }
 
 #[test]
 fn the_reader_endpoint_falls_back_to_the_writer() {
-    let mut seen = seen("W--");
-    publish(&mut seen, "shop-0 10.0.0.1", 1);
-    let said = summary(&steps(&seen));
-    assert!(said.contains(&"apply shop-cluster-ro shop-0".to_owned()), "{said:?}");
+    let mut observed = observed_cluster("W--");
+    set_published_writer(&mut observed, "shop-0 10.0.0.1", 1);
+    let steps_summary = summary(&steps(&observed));
+    assert!(steps_summary.contains(&"apply shop-cluster-ro shop-0".to_owned()), "{steps_summary:?}");
 }
 
 #[test]
-fn replicas_that_cannot_be_reached_leave_the_reader_endpoint() {
-    let mut seen = seen("Wxr");
-    publish(&mut seen, "shop-0 10.0.0.1", 1);
-    let said = summary(&steps(&seen));
-    assert!(said.contains(&"apply shop-cluster-ro shop-2".to_owned()), "{said:?}");
+fn unreachable_replicas_leave_reader_endpoint() {
+    let mut observed = observed_cluster("Wxr");
+    set_published_writer(&mut observed, "shop-0 10.0.0.1", 1);
+    let steps_summary = summary(&steps(&observed));
+    assert!(steps_summary.contains(&"apply shop-cluster-ro shop-2".to_owned()), "{steps_summary:?}");
 }
 
 #[test]
-fn an_operator_that_reaches_nobody_changes_no_endpoint() {
-    let mut seen = seen("xxx");
-    publish(&mut seen, "shop-0 10.0.0.1", 1);
-    assert_eq!(summary(&steps(&seen)), Vec::<String>::new());
+fn partitioned_operator_changes_no_endpoint() {
+    let mut observed = observed_cluster("xxx");
+    set_published_writer(&mut observed, "shop-0 10.0.0.1", 1);
+    assert_eq!(summary(&steps(&observed)), Vec::<String>::new());
 }
 
 #[test]
-fn endpoints_that_lead_to_some_instances_have_those_of_them_that_serve() {
+fn custom_endpoints_contain_their_ready_instances() {
     let with = |endpoints: serde_json::Value| {
         let endpoints = serde_json::from_value(endpoints).expect("they are some");
         shop(|spec| spec.endpoints = endpoints).endpoints
     };
-    let mut want = specified();
+    let mut desired = default_spec();
     let some = serde_json::json!({ "instances": ["shop-0", "shop-1", "shop-2"] });
-    want.endpoints = with(serde_json::json!({ "readers": { "onlyReaders": true }, "some": some }));
-    let mut down = seen("Wxr");
-    publish(&mut down, "shop-0 10.0.0.1", 1);
-    let said = summary(&plan(&want, &down, vec![]).steps);
-    for wanted in ["apply shop-custom-readers shop-2", "apply shop-custom-some shop-0,shop-2"] {
-        assert!(said.contains(&wanted.to_owned()), "{wanted}: {said:?}");
+    desired.endpoints = with(serde_json::json!({ "readers": { "onlyReaders": true }, "some": some }));
+    let mut down = observed_cluster("Wxr");
+    set_published_writer(&mut down, "shop-0 10.0.0.1", 1);
+    let steps_summary = summary(&plan(&desired, &down, vec![]).steps);
+    for expected in ["apply shop-custom-readers shop-2", "apply shop-custom-some shop-0,shop-2"] {
+        assert!(steps_summary.contains(&expected.to_owned()), "{expected}: {steps_summary:?}");
     }
-    (want.mode, want.endpoints) =
+    (desired.mode, desired.endpoints) =
         (Mode::MultiMaster, with(serde_json::json!({ "web": { "except": ["shop-1"] } })));
-    let said = summary(&plan(&want, &seen("WWW"), vec![]).steps);
-    assert_eq!(said[0], "apply shop-custom-web shop-0,shop-2");
+    let steps_summary = summary(&plan(&desired, &observed_cluster("WWW"), vec![]).steps);
+    assert_eq!(steps_summary[0], "apply shop-custom-web shop-0,shop-2");
 }
 
 #[test]
 fn multi_master_publishes_nothing_and_labels_every_instance_a_writer() {
-    let mut want = specified();
-    want.mode = Mode::MultiMaster;
-    let said = summary(&plan(&want, &seen("WWW"), vec![]).steps);
-    assert_eq!(said, ["label shop-0 writer", "label shop-1 writer", "label shop-2 writer"]);
+    let mut desired = default_spec();
+    desired.mode = Mode::MultiMaster;
+    let steps_summary = summary(&plan(&desired, &observed_cluster("WWW"), vec![]).steps);
+    assert_eq!(steps_summary, ["label shop-0 writer", "label shop-1 writer", "label shop-2 writer"]);
 }
 
 #[test]
-fn objects_that_are_as_applied_are_not_applied_again() {
-    let mut seen = seen("---");
-    let objects = build::objects(&specified(), &owner(), &settings(), &Kept::default());
+fn unchanged_objects_are_not_reapplied() {
+    let mut observed = observed_cluster("---");
+    let objects = build::desired_objects(&default_spec(), &owner(), &settings(), &PinnedState::default());
     for object in &objects {
-        seen.children.insert(object.child.clone(), ChildSeen::default());
-        seen.applied.insert(object.child.clone(), (object.hash(), Version::default()));
+        observed.children.insert(object.child.clone(), ObservedChild::default());
+        observed.applied.insert(object.child.clone(), (object.hash(), ObjectVersion::default()));
     }
-    assert_eq!(summary(&plan(&specified(), &seen, objects.clone()).steps), Vec::<String>::new());
-    seen.children.remove(&objects[0].child);
-    assert_eq!(plan(&specified(), &seen, objects).steps.len(), 1, "what was deleted is applied again");
+    assert_eq!(summary(&plan(&default_spec(), &observed, objects.clone()).steps), Vec::<String>::new());
+    observed.children.remove(&objects[0].child);
+    assert_eq!(plan(&default_spec(), &observed, objects).steps.len(), 1, "what was deleted is applied again");
 }
 
 #[test]
-fn services_of_instances_that_were_scaled_away_are_deleted() {
-    let mut seen = seen("W");
-    let child = |name: &str| ChildRef { kind: Kind::Service, name: name.to_owned() };
-    let owned = ChildSeen { owner: Some(owner().uid), ..ChildSeen::default() };
-    seen.children.insert(child("shop-0"), owned.clone());
-    seen.children.insert(child("shop-1"), owned);
-    let mut want = specified();
-    want.instances = 1;
-    let said =
-        summary(&plan(&want, &seen, build::objects(&want, &owner(), &settings(), &Kept::default())).steps);
-    assert_eq!(said.last().map(String::as_str), Some("delete shop-1"));
-    assert_eq!(said.iter().filter(|step| step.starts_with("delete")).count(), 1);
+fn scale_down_deletes_instance_services() {
+    let mut observed = observed_cluster("W");
+    let child = |name: &str| ChildRef { kind: ChildKind::Service, name: name.to_owned() };
+    let owned = ObservedChild { owner: Some(owner().uid), ..ObservedChild::default() };
+    observed.children.insert(child("shop-0"), owned.clone());
+    observed.children.insert(child("shop-1"), owned);
+    let mut desired = default_spec();
+    desired.instances = 1;
+    let steps_summary = summary(
+        &plan(
+            &desired,
+            &observed,
+            build::desired_objects(&desired, &owner(), &settings(), &PinnedState::default()),
+        )
+        .steps,
+    );
+    assert_eq!(steps_summary.last().map(String::as_str), Some("delete shop-1"));
+    assert_eq!(steps_summary.iter().filter(|step| step.starts_with("delete")).count(), 1);
 }
 
 #[test]
 fn a_missing_secret_is_created_once() {
-    let mut seen = seen("---");
-    let credentials = Credentials::new(&shop(|_| {}), "default", "x".to_owned());
-    seen.new_credentials = Some(credentials.expect("certificates"));
-    assert_eq!(summary(&steps(&seen)), ["create shop-admin", "tell CredentialsCreated"]);
+    let mut observed = observed_cluster("---");
+    let credentials = GeneratedCredentials::new(&shop(|_| {}), "default", "x".to_owned());
+    observed.new_credentials = Some(credentials.expect("certificates"));
+    assert_eq!(summary(&steps(&observed)), ["create shop-admin", "tell CredentialsCreated"]);
 }
 
 #[test]
-fn a_failover_that_was_asked_for_is_passed_on_to_the_writer() {
-    let mut seen = seen("Wrr");
-    publish(&mut seen, "shop-0 10.0.0.1", 1);
-    seen.failover_to = Some("shop-2".to_owned());
-    let plan = plan(&specified(), &seen, vec![]);
-    let said = summary(&plan.steps);
-    assert!(said.ends_with(&[
+fn requested_failover_is_sent_to_writer() {
+    let mut observed = observed_cluster("Wrr");
+    set_published_writer(&mut observed, "shop-0 10.0.0.1", 1);
+    observed.failover_to = Some("shop-2".to_owned());
+    let plan = plan(&default_spec(), &observed, vec![]);
+    let steps_summary = summary(&plan.steps);
+    assert!(steps_summary.ends_with(&[
         "take borealis.dev/failover-to".to_owned(),
         "tell FailoverRequested".to_owned(),
         "resign 10.0.0.1 1 Some(\"shop-2\") [10.0.0.2, 10.0.0.3]".to_owned(),
@@ -354,38 +366,38 @@ fn a_failover_that_was_asked_for_is_passed_on_to_the_writer() {
 }
 
 #[test]
-fn failovers_that_make_no_sense_are_refused() {
+fn impossible_failovers_are_rejected() {
     for (roles, to) in
         [("Wrr", "shop-0"), ("Wrr", "shop-7"), ("Wxx", ""), ("xrr", "shop-1"), ("Wxr", "shop-1")]
     {
-        let mut seen = seen(roles);
-        seen.failover_to = Some(to.to_owned());
-        let plan = plan(&specified(), &seen, vec![]);
-        let said = summary(&plan.steps);
+        let mut observed = observed_cluster(roles);
+        observed.failover_to = Some(to.to_owned());
+        let plan = plan(&default_spec(), &observed, vec![]);
+        let steps_summary = summary(&plan.steps);
         assert!(
-            said.ends_with(&["take borealis.dev/failover-to".into(), "tell FailoverRefused".into()]),
-            "{roles} {to}: {said:?}"
+            steps_summary.ends_with(&["take borealis.dev/failover-to".into(), "tell FailoverRefused".into()]),
+            "{roles} {to}: {steps_summary:?}"
         );
         assert!(plan.requested_failover.is_none());
     }
 }
 
 #[test]
-fn a_failover_that_was_asked_for_ends_with_a_newer_epoch_or_at_its_deadline() {
-    let want = specified();
-    let request = |seen: &Observed, seconds: i64| RequestedFailover {
+fn requested_failover_ends_on_newer_epoch_or_deadline() {
+    let desired = default_spec();
+    let request = |observed: &ObservedCluster, seconds: i64| RequestedFailover {
         to: String::new(),
         from_epoch: 1,
-        deadline: Timestamp::from_second(seen.now.as_second() + seconds).expect("a time").to_string(),
+        deadline: Timestamp::from_second(observed.now.as_second() + seconds).expect("a time").to_string(),
     };
-    let mut seen = seen("Wrr");
-    seen.status.requested_failover = Some(request(&seen, 5));
-    assert_eq!(plan(&want, &seen, vec![]).requested_failover, seen.status.requested_failover);
-    seen.status.requested_failover = Some(request(&seen, -1));
-    let late = plan(&want, &seen, vec![]);
+    let mut observed = observed_cluster("Wrr");
+    observed.status.requested_failover = Some(request(&observed, 5));
+    assert_eq!(plan(&desired, &observed, vec![]).requested_failover, observed.status.requested_failover);
+    observed.status.requested_failover = Some(request(&observed, -1));
+    let late = plan(&desired, &observed, vec![]);
     assert!(late.requested_failover.is_none());
     assert!(summary(&late.steps).contains(&"tell FailoverTimedOut".to_owned()));
-    seen.status.requested_failover = Some(request(&seen, 5));
-    set_epoch(&mut seen, 0, 2);
-    assert!(plan(&want, &seen, vec![]).requested_failover.is_none());
+    observed.status.requested_failover = Some(request(&observed, 5));
+    set_epoch(&mut observed, 0, 2);
+    assert!(plan(&desired, &observed, vec![]).requested_failover.is_none());
 }

@@ -1,109 +1,130 @@
-//! Volumes that are smaller than specified. First every claim asks for more; then the StatefulSet is made again, since
-//! Kubernetes lets nobody change the size that it gives to new volumes. Its pods stay, unless a file system waits for one
-//! that begins to use it: such pods are left to the rollout.
+//! Plans volume expansion. First every PVC is expanded. Then the StatefulSet is recreated, because its volume
+//! claim template is immutable. The pods keep running unless a file system can be resized only offline; the
+//! rollout restarts those pods.
 
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::SignedDuration;
 
-use super::Step;
-use crate::children::{ChildRef, Kind};
-use crate::controller::observe::{Observed, StorageSeen};
+use super::PlanStep;
+use crate::children::{ChildKind, ChildRef};
+use crate::controller::observe::{ObservedCluster, ObservedStorageNode};
 
-/// How long a file system may take to grow under a pod that uses it. Where it cannot, it waits for a new pod for ever.
-const PATIENCE: SignedDuration = SignedDuration::from_mins(2);
+/// How long to wait for an online file system resize before restarting the pod. Without online resize
+/// support, the PVC would wait forever.
+const ONLINE_RESIZE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
-pub(super) fn steps(want: &ValidatedCluster, seen: &Observed) -> Vec<Step> {
-    let Some(volumes) = &seen.volumes else { return vec![] };
-    let set = ChildRef { kind: Kind::StatefulSet, name: want.name.storage() };
-    if volumes.needs_new_template(want) {
-        let there = seen.children.get(&set).is_some_and(|set| !set.deleting);
-        return if there { vec![Step::Release(set)] } else { vec![] };
+pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> Vec<PlanStep> {
+    let Some(volumes) = &observed.volumes else { return vec![] };
+    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.storage() };
+    if volumes.needs_new_template(desired) {
+        let existing = observed.children.get(&set).is_some_and(|set| !set.deleting);
+        return if existing { vec![PlanStep::DeleteOrphaning(set)] } else { vec![] };
     }
-    let to = &want.storage_size;
-    volumes.modest(want).map(|claim| Step::Grow { claim: claim.name.clone(), to: to.clone() }).collect()
+    let to = &desired.storage_size;
+    volumes
+        .claims_to_expand(desired)
+        .map(|claim| PlanStep::ExpandClaim { claim: claim.name.clone(), to: to.clone() })
+        .collect()
 }
 
-/// Whether the volume waits for another pod than the one that uses it.
-pub(super) fn needs_pod(seen: &Observed, node: &StorageSeen) -> bool {
-    let mut claims = seen.volumes.iter().flat_map(|volumes| &volumes.claims);
-    let waits_since = claims.find(|claim| claim.is_of(&node.name)).and_then(|claim| claim.waits_since);
-    let begun = node.pod.as_ref().and_then(|pod| pod.created);
-    waits_since.is_some_and(|since| {
-        seen.now.duration_since(since) > PATIENCE && begun.is_some_and(|begun| begun < since)
+/// Returns whether the storage node's pod must be restarted to finish a file system resize.
+pub(super) fn needs_pod_restart(observed: &ObservedCluster, node: &ObservedStorageNode) -> bool {
+    let mut claims = observed.volumes.iter().flat_map(|volumes| &volumes.claims);
+    let pending_since =
+        claims.find(|claim| claim.belongs_to_pod(&node.name)).and_then(|claim| claim.resize_pending_since);
+    let created_at = node.pod.as_ref().and_then(|pod| pod.created);
+    pending_since.is_some_and(|since| {
+        observed.now.duration_since(since) > ONLINE_RESIZE_TIMEOUT
+            && created_at.is_some_and(|created_at| created_at < since)
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::children::ChildSeen;
+    use crate::children::ObservedChild;
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, Kept};
-    use crate::controller::plan::tests::{IMAGE, seen};
-    use crate::controller::volumes::{Claim, Volumes};
+    use crate::controller::build::{self, PinnedState};
+    use crate::controller::plan::tests::{IMAGE, observed_cluster};
+    use crate::controller::volumes::{ClaimSize, ObservedVolumes};
 
     fn larger() -> ValidatedCluster {
         shop(|spec| (spec.image, spec.storage.size) = (Some(IMAGE.to_owned()), "20Gi".to_owned()))
     }
 
-    fn claim(id: u8, asked: &str, has: &str) -> Claim {
+    fn claim(id: u8, requested: &str, capacity: &str) -> ClaimSize {
         let name = format!("data-shop-storage-{id}");
-        Claim { name, asked: asked.to_owned(), has: Some(has.to_owned()), waits_since: None }
+        ClaimSize {
+            name,
+            requested: requested.to_owned(),
+            capacity: Some(capacity.to_owned()),
+            resize_pending_since: None,
+        }
     }
 
-    fn with(template: &str, claims: Vec<Claim>) -> Observed {
-        let mut seen = seen("Wrr");
-        seen.volumes = Some(Volumes { template: template.to_owned(), claims, hidden: None });
-        let set = ChildRef { kind: Kind::StatefulSet, name: "shop-storage".to_owned() };
-        seen.children.insert(set, ChildSeen::default());
-        seen
+    fn cluster_with_volumes(template: &str, claims: Vec<ClaimSize>) -> ObservedCluster {
+        let mut observed = observed_cluster("Wrr");
+        observed.volumes =
+            Some(ObservedVolumes { template_size: template.to_owned(), claims, read_error: None });
+        let set = ChildRef { kind: ChildKind::StatefulSet, name: "shop-storage".to_owned() };
+        observed.children.insert(set, ObservedChild::default());
+        observed
     }
 
     #[test]
-    fn claims_ask_for_more_before_the_stateful_set_is_made_again() {
+    fn claims_are_expanded_before_stateful_set_is_recreated() {
         let grown = claim(0, "20Gi", "10Gi");
-        let said = steps(&larger(), &with("10Gi", vec![grown.clone(), claim(1, "10Gi", "10Gi")]));
-        let grow = Step::Grow { claim: "data-shop-storage-1".to_owned(), to: "20Gi".to_owned() };
-        assert_eq!(said, [grow]);
-        let mut seen = with("10Gi", vec![grown.clone()]);
-        let set = ChildRef { kind: Kind::StatefulSet, name: "shop-storage".to_owned() };
-        assert_eq!(steps(&larger(), &seen), [Step::Release(set.clone())]);
-        seen.children.get_mut(&set).expect("it is there").deleting = true;
-        assert_eq!(steps(&larger(), &seen), []);
-        assert_eq!(steps(&larger(), &with("20Gi", vec![grown])), []);
+        let output =
+            steps(&larger(), &cluster_with_volumes("10Gi", vec![grown.clone(), claim(1, "10Gi", "10Gi")]));
+        let grow = PlanStep::ExpandClaim { claim: "data-shop-storage-1".to_owned(), to: "20Gi".to_owned() };
+        assert_eq!(output, [grow]);
+        let mut observed = cluster_with_volumes("10Gi", vec![grown.clone()]);
+        let set = ChildRef { kind: ChildKind::StatefulSet, name: "shop-storage".to_owned() };
+        assert_eq!(steps(&larger(), &observed), [PlanStep::DeleteOrphaning(set.clone())]);
+        observed.children.get_mut(&set).expect("it is there").deleting = true;
+        assert_eq!(steps(&larger(), &observed), []);
+        assert_eq!(steps(&larger(), &cluster_with_volumes("20Gi", vec![grown])), []);
     }
 
     #[test]
-    fn a_volume_that_is_larger_than_it_was_asked_to_be_does_not_grow() {
-        let seen = with("20Gi", vec![claim(0, "10Gi", "21G"), claim(1, "1Gi", "100Gi")]);
-        let volumes = seen.volumes.as_ref().expect("they are known");
-        assert!(steps(&larger(), &with("20Gi", vec![claim(1, "1Gi", "100Gi")])).is_empty());
-        assert!(volumes.settled(&larger()).is_none(), "21 GB are less than 20 GiB");
+    fn volume_that_is_already_large_enough_is_not_expanded() {
+        let observed = cluster_with_volumes("20Gi", vec![claim(0, "10Gi", "21G"), claim(1, "1Gi", "100Gi")]);
+        let volumes = observed.volumes.as_ref().expect("they are known");
+        assert!(steps(&larger(), &cluster_with_volumes("20Gi", vec![claim(1, "1Gi", "100Gi")])).is_empty());
+        assert!(volumes.verified_sizes(&larger()).is_none(), "21 GB are less than 20 GiB");
     }
 
     #[test]
-    fn the_frames_outlive_a_stateful_set_that_is_made_again() {
-        let (want, there) = (larger(), seen("Wrr").kept);
+    fn base_templates_survive_stateful_set_recreation() {
+        let (desired, existing) = (larger(), observed_cluster("Wrr").pinned);
         let service = |parked| {
-            let kept = Kept { parked, volume_size: Some("10Gi".to_owned()), ..there.clone() };
-            let mut objects = build::objects(&want, &owner(), &settings(), &kept);
+            let pinned = PinnedState {
+                recreating_storage_set: parked,
+                volume_size: Some("10Gi".to_owned()),
+                ..existing.clone()
+            };
+            let mut objects = build::desired_objects(&desired, &owner(), &settings(), &pinned);
             objects.swap_remove(0).body["metadata"]["annotations"].clone()
         };
-        assert_eq!((service(false), service(true)), (serde_json::Value::Null, there.storage.annotation()));
+        assert_eq!((service(false), service(true)), (serde_json::Value::Null, existing.storage.annotation()));
     }
 
     #[test]
-    fn a_file_system_that_waits_for_another_pod_gets_one_once() {
+    fn pending_file_system_resize_restarts_pod_once() {
         let mut waiting = claim(5, "20Gi", "10Gi");
-        let mut seen = seen("Wrr");
-        waiting.waits_since = Some(seen.now - SignedDuration::from_mins(3));
-        seen.volumes = Some(Volumes { template: "20Gi".to_owned(), claims: vec![waiting], hidden: None });
+        let mut observed = observed_cluster("Wrr");
+        waiting.resize_pending_since = Some(observed.now - SignedDuration::from_mins(3));
+        observed.volumes = Some(ObservedVolumes {
+            template_size: "20Gi".to_owned(),
+            claims: vec![waiting],
+            read_error: None,
+        });
         let mut needs = |age| {
-            seen.storage[5].pod.as_mut().expect("there is a pod").created =
-                Some(seen.now - SignedDuration::from_mins(age));
-            needs_pod(&seen, &seen.storage[5])
+            observed.storage[5].pod.as_mut().expect("there is a pod").created =
+                Some(observed.now - SignedDuration::from_mins(age));
+            needs_pod_restart(&observed, &observed.storage[5])
         };
         assert!(needs(60) && !needs(1));
-        assert!(!needs_pod(&seen, &seen.storage[4]));
+        assert!(!needs_pod_restart(&observed, &observed.storage[4]));
     }
 }

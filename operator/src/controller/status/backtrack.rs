@@ -1,84 +1,93 @@
-//! What the status says of a cluster that is to go back to any moment: from when to when, and what stands against it.
+//! Computes the `Backtrack` condition and the restorable time range.
 
 use crds::conditions::{ConditionType, Reason};
 use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::{Draft, whole_seconds};
-use crate::controller::observe::Observed;
+use super::{ConditionDraft, format_seconds};
+use crate::controller::observe::ObservedCluster;
 
-/// The last moment is a second ago at all times. It is told this often: whoever hears of a change writes the next one.
-const TOLD_EVERY: SignedDuration = SignedDuration::from_secs(60);
-/// Each restart of the archive and each way back leaves one.
-const GAPS_NAMED: usize = 5;
+/// Minimum step between updates of `latestRestorableTime`. The actual value changes every second, and each
+/// status update triggers another reconciliation.
+const LATEST_TIME_UPDATE_INTERVAL: SignedDuration = SignedDuration::from_secs(60);
+/// Maximum number of gaps in the condition message. Every archive restart and every backtrack adds a gap.
+const MAX_GAPS_LISTED: usize = 5;
 
-/// The condition; there only where somebody has asked for it.
-pub(super) fn condition(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
-    want.window()?;
-    let (reason, message) = judge(seen);
+/// Returns the `Backtrack` condition, if the cluster has a backtrack window.
+pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionDraft> {
+    desired.window()?;
+    let (reason, message) = reason_and_message(observed);
     let state = matches!(reason, Reason::Recording | Reason::HistoryMissing);
-    Some(Draft { kind: ConditionType::Backtrack, state, reason, message })
+    Some(ConditionDraft { kind: ConditionType::Backtrack, state, reason, message })
 }
 
-fn judge(seen: &Observed) -> (Reason, String) {
-    let trouble = |why: &str| (Reason::ArchiveTrouble, format!("nothing is recorded: {why}"));
-    let Some(archive) = &seen.archive else { return trouble("the archive has no pod yet") };
-    let Some(says) = archive.says() else {
-        return trouble(archive.pod.trouble.as_deref().unwrap_or("the archive does not answer yet"));
+fn reason_and_message(observed: &ObservedCluster) -> (Reason, String) {
+    let failure = |cause: &str| (Reason::ArchiveTrouble, format!("writes are not being archived: {cause}"));
+    let Some(archive) = &observed.archive else { return failure("the archive pod does not exist yet") };
+    let Some(archive_status) = archive.live_status() else {
+        return failure(archive.pod.failure.as_deref().unwrap_or("the archive is not responding yet"));
     };
-    if let Some(why) = &says.trouble {
-        return (Reason::ArchiveTrouble, why.clone());
+    if let Some(cause) = &archive_status.trouble {
+        return (Reason::ArchiveTrouble, cause.clone());
     }
-    match says.restorable.as_slice() {
-        _ if !says.ready => trouble("no storage node tells the archive what is written"),
-        [] => (Reason::RecordingStarts, "the first snapshot is being made".to_owned()),
+    match archive_status.restorable.as_slice() {
+        _ if !archive_status.ready => failure("the archive is not receiving changes from any storage node"),
+        [] => (Reason::RecordingStarts, "the archive is taking its first base backup".to_owned()),
         [_] => {
-            let text = "every moment since earliestRestorableTime can be reached".to_owned();
+            let text =
+                "the cluster can be backtracked to any time since status.earliestRestorableTime".to_owned();
             (Reason::Recording, text)
         }
         spans => {
-            let gaps = spans.windows(2).map(|pair| format!("{} to {}", shown(pair[0].1), shown(pair[1].0)));
-            let earlier = gaps.len().saturating_sub(GAPS_NAMED);
-            let count = (earlier > 0).then(|| format!("{earlier} earlier ones"));
+            let gaps = spans
+                .windows(2)
+                .map(|pair| format!("{} to {}", format_time(pair[0].1), format_time(pair[1].0)));
+            let earlier = gaps.len().saturating_sub(MAX_GAPS_LISTED);
+            let count = (earlier > 0).then(|| format!("{earlier} earlier gaps"));
             let gaps = count.into_iter().chain(gaps.skip(earlier)).collect::<Vec<_>>().join(", ");
-            (Reason::HistoryMissing, format!("what can be reached has gaps: {gaps}"))
+            (Reason::HistoryMissing, format!("the restorable time range has gaps: {gaps}"))
         }
     }
 }
 
-/// The first and the last moment.
-pub(super) fn times(want: &ValidatedCluster, seen: &Observed) -> (Option<String>, Option<String>) {
-    let AuroraClusterStatus { earliest_restorable_time, latest_restorable_time, .. } = &seen.status;
-    if want.window().is_none() {
+/// Returns the earliest and the latest restorable time.
+pub(super) fn restorable_times(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> (Option<String>, Option<String>) {
+    let AuroraClusterStatus { earliest_restorable_time, latest_restorable_time, .. } = &observed.status;
+    if desired.window().is_none() {
         return (None, None);
     }
-    let Some(says) = seen.archive.as_ref().and_then(|archive| archive.says()) else {
+    let Some(archive_status) = observed.archive.as_ref().and_then(|archive| archive.live_status()) else {
         return (earliest_restorable_time.clone(), latest_restorable_time.clone());
     };
-    let latest = rarely(latest_restorable_time.as_ref(), says.latest_restorable_time);
-    (says.earliest_restorable_time.map(next_second), latest)
+    let latest = throttle_latest_time(latest_restorable_time.as_ref(), archive_status.latest_restorable_time);
+    (archive_status.earliest_restorable_time.map(format_rounded_up), latest)
 }
 
-/// A last moment, unless it is little later than the one that was told.
-pub(super) fn rarely(told: Option<&String>, latest: Option<u64>) -> Option<String> {
-    let told: Option<Timestamp> = told.and_then(|time| time.parse().ok());
+/// Returns the `latest` restorable time, or the previously reported one if the two are close.
+pub(super) fn throttle_latest_time(previous: Option<&String>, latest: Option<u64>) -> Option<String> {
+    let previous: Option<Timestamp> = previous.and_then(|time| time.parse().ok());
     let latest = latest.and_then(timestamp);
-    let recent = |latest: &Timestamp| told.is_some_and(|told| latest.duration_since(told).abs() < TOLD_EVERY);
-    if latest.as_ref().is_some_and(recent) { told } else { latest }.map(whole_seconds)
+    let recent = |latest: &Timestamp| {
+        previous.is_some_and(|previous| latest.duration_since(previous).abs() < LATEST_TIME_UPDATE_INTERVAL)
+    };
+    if latest.as_ref().is_some_and(recent) { previous } else { latest }.map(format_seconds)
 }
 
 fn timestamp(milliseconds: u64) -> Option<Timestamp> {
     Timestamp::from_millisecond(i64::try_from(milliseconds).ok()?).ok()
 }
 
-fn shown(milliseconds: u64) -> String {
-    timestamp(milliseconds).map(whole_seconds).unwrap_or_default()
+fn format_time(milliseconds: u64) -> String {
+    timestamp(milliseconds).map(format_seconds).unwrap_or_default()
 }
 
-/// What is there from within a second on is there at the next one.
-pub(super) fn next_second(milliseconds: u64) -> String {
-    shown(milliseconds.div_ceil(1_000).saturating_mul(1_000))
+/// Formats a time rounded up to a whole second, so that the result is still restorable.
+pub(super) fn format_rounded_up(milliseconds: u64) -> String {
+    format_time(milliseconds.div_ceil(1_000).saturating_mul(1_000))
 }
 
 #[cfg(test)]
@@ -86,67 +95,73 @@ mod tests {
     use crds::node_api::{ArchiveStatus, NodeStatus};
 
     use super::*;
-    use crate::controller::apply::Done;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
-    use crate::controller::observe::ArchiveSeen;
-    use crate::controller::plan::tests::seen;
-    use crate::controller::status::next;
-    use crate::nodes::NodeSeen;
+    use crate::controller::observe::ObservedArchive;
+    use crate::controller::plan::tests::observed_cluster;
+    use crate::controller::status::next_status;
+    use crate::node_status::ObservedNode;
 
-    fn told(seen: &Observed) -> String {
-        let want = shop(|spec| spec.backtrack_window = Some("24h".to_owned()));
-        let status = next(&want, seen, &Done::default(), "");
+    fn previous(observed: &ObservedCluster) -> String {
+        let desired = shop(|spec| spec.backtrack_window = Some("24h".to_owned()));
+        let status = next_status(&desired, observed, &ReconcileOutcome::default(), "");
         let condition = status.conditions.into_iter().find(|one| one.condition_type == "Backtrack");
-        let condition = condition.expect("somebody has asked for it");
+        let condition = condition.expect("the spec has a backtrack window");
         format!("{} {}", condition.status, condition.reason)
     }
 
-    fn says(restorable: &[(u64, u64)], trouble: Option<&str>) -> ArchiveSeen {
+    fn archive_with_ranges(restorable: &[(u64, u64)], failure: Option<&str>) -> ObservedArchive {
         let status = ArchiveStatus {
             ready: true,
             earliest_restorable_time: restorable.first().map(|span| span.0),
             latest_restorable_time: restorable.last().map(|span| span.1),
             restorable: restorable.to_vec(),
-            trouble: trouble.map(str::to_owned),
+            trouble: failure.map(str::to_owned),
             ..ArchiveStatus::default()
         };
-        ArchiveSeen { node: NodeSeen::heard(Some(NodeStatus::Archive(status)), true), ..Default::default() }
+        ObservedArchive {
+            node: ObservedNode::with_status(Some(NodeStatus::Archive(status)), true),
+            ..Default::default()
+        }
     }
 
     #[test]
-    fn whoever_asks_to_go_back_is_told_how_far_that_is_possible() {
-        let mut seen = seen("Wrr");
-        assert!(condition(&shop(|_| {}), &seen).is_none());
-        assert_eq!(told(&seen), "False ArchiveTrouble");
+    fn backtrack_condition_reflects_archive_state() {
+        let mut observed = observed_cluster("Wrr");
+        assert!(condition(&shop(|_| {}), &observed).is_none());
+        assert_eq!(previous(&observed), "False ArchiveTrouble");
         let steps = [
-            (says(&[], None), "False RecordingStarts"),
-            (says(&[(1_000, 5_000)], None), "True Recording"),
-            (says(&[(1_000, 5_000)], Some("the disk is nearly full")), "False ArchiveTrouble"),
-            (says(&[(1_000, 5_000), (9_000, 12_000)], None), "True HistoryMissing"),
+            (archive_with_ranges(&[], None), "False RecordingStarts"),
+            (archive_with_ranges(&[(1_000, 5_000)], None), "True Recording"),
+            (archive_with_ranges(&[(1_000, 5_000)], Some("the disk is nearly full")), "False ArchiveTrouble"),
+            (archive_with_ranges(&[(1_000, 5_000), (9_000, 12_000)], None), "True HistoryMissing"),
         ];
         for (archive, wanted) in steps {
-            seen.archive = Some(archive);
-            assert_eq!(told(&seen), wanted);
+            observed.archive = Some(archive);
+            assert_eq!(previous(&observed), wanted);
         }
         let many: Vec<_> = (0..1_000).map(|span| (span * 60_000, span * 60_000 + 1_000)).collect();
-        seen.archive = Some(says(&many, None));
-        let begin =
-            "what can be reached has gaps: 994 earlier ones, 1970-01-01T16:34:01Z to 1970-01-01T16:35:00Z, ";
-        assert!(judge(&seen).1.starts_with(begin), "{:?}", judge(&seen));
+        observed.archive = Some(archive_with_ranges(&many, None));
+        let expected_prefix = "the restorable time range has gaps: 994 earlier gaps, 1970-01-01T16:34:01Z to 1970-01-01T16:35:00Z, ";
+        assert!(
+            reason_and_message(&observed).1.starts_with(expected_prefix),
+            "{:?}",
+            reason_and_message(&observed)
+        );
     }
 
     #[test]
-    fn the_last_moment_is_told_once_in_a_while() {
-        let want = shop(|spec| spec.backtrack_window = Some("24h".to_owned()));
-        let mut seen = seen("Wrr");
+    fn latest_restorable_time_updates_are_throttled() {
+        let desired = shop(|spec| spec.backtrack_window = Some("24h".to_owned()));
+        let mut observed = observed_cluster("Wrr");
         let mut latest = |at| {
-            seen.archive = Some(says(&[(1_500, at)], None));
-            let (first, last) = times(&want, &seen);
+            observed.archive = Some(archive_with_ranges(&[(1_500, at)], None));
+            let (first, last) = restorable_times(&desired, &observed);
             assert_eq!(first.as_deref(), Some("1970-01-01T00:00:02Z"));
-            seen.status.latest_restorable_time = last;
-            seen.status.latest_restorable_time.clone().unwrap_or_default()
+            observed.status.latest_restorable_time = last;
+            observed.status.latest_restorable_time.clone().unwrap_or_default()
         };
-        let told = [100_900, 159_900, 160_100].map(&mut latest);
-        assert_eq!(told, ["1970-01-01T00:01:40Z", "1970-01-01T00:01:40Z", "1970-01-01T00:02:40Z"]);
+        let previous = [100_900, 159_900, 160_100].map(&mut latest);
+        assert_eq!(previous, ["1970-01-01T00:01:40Z", "1970-01-01T00:01:40Z", "1970-01-01T00:02:40Z"]);
     }
 }

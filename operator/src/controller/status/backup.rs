@@ -1,53 +1,56 @@
-//! What the status says of a cluster whose history is to be copied into a store.
+//! Computes the `Backup` condition and the time range that can be restored from object storage.
 
 use crds::conditions::{ConditionType, Reason};
 use crds::node_api::StoreStatus;
 use crds::status::BackupSummary;
 use crds::validate::ValidatedCluster;
 
-use super::Draft;
-use super::backtrack::{next_second, rarely};
-use crate::controller::observe::Observed;
+use super::ConditionDraft;
+use super::backtrack::{format_rounded_up, throttle_latest_time};
+use crate::controller::observe::ObservedCluster;
 
-fn says(seen: &Observed) -> Option<&StoreStatus> {
-    seen.archive.as_ref()?.says()?.store.as_ref()
+fn backup_status(observed: &ObservedCluster) -> Option<&StoreStatus> {
+    observed.archive.as_ref()?.live_status()?.store.as_ref()
 }
 
-/// The condition; there only where somebody has asked for it.
-pub(super) fn condition(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
-    let backup = want.backup.as_ref()?;
-    let (reason, message) = match says(seen) {
+/// Returns the `Backup` condition, if a backup to object storage is configured.
+pub(super) fn condition(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ConditionDraft> {
+    let backup = desired.backup.as_ref()?;
+    let (reason, message) = match backup_status(observed) {
         _ if backup.s3.secret_name.is_none() => (
             Reason::StoreTrouble,
-            "there are no keys for the store: backup.store.s3.secretName has to name a Secret with them"
+            "no credentials for object storage: set spec.backup.store.s3.secretName to a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
                 .to_owned(),
         ),
         None => {
-            let pod = seen.archive.as_ref().and_then(|archive| archive.pod.trouble.clone());
-            let why = pod.unwrap_or_else(|| "the archive does not answer yet".to_owned());
-            (Reason::StoreTrouble, format!("nothing is put into the store: {why}"))
+            let pod = observed.archive.as_ref().and_then(|archive| archive.pod.failure.clone());
+            let cause = pod.unwrap_or_else(|| "the archive is not responding yet".to_owned());
+            (Reason::StoreTrouble, format!("the backup to object storage is not running: {cause}"))
         }
-        Some(StoreStatus { trouble: Some(why), .. }) => (Reason::StoreTrouble, why.clone()),
+        Some(StoreStatus { trouble: Some(cause), .. }) => (Reason::StoreTrouble, cause.clone()),
         Some(StoreStatus { latest_restorable_time: None, .. }) => {
-            (Reason::StoringStarts, "the first snapshot is on its way to the store".to_owned())
+            (Reason::StoringStarts, "uploading the first base backup to object storage".to_owned())
         }
         Some(_) => {
-            let text = "what is written is in the store about ten seconds later".to_owned();
+            let text = "writes are backed up to object storage within about ten seconds".to_owned();
             (Reason::Stored, text)
         }
     };
-    Some(Draft { kind: ConditionType::Backup, state: reason == Reason::Stored, reason, message })
+    Some(ConditionDraft { kind: ConditionType::Backup, state: reason == Reason::Stored, reason, message })
 }
 
-/// From when to when the store can take the cluster back: what was last heard of it.
-pub(super) fn summary(want: &ValidatedCluster, seen: &Observed) -> Option<BackupSummary> {
-    want.backup.as_ref()?;
-    let told = seen.status.backup.clone();
-    let Some(says) = says(seen).filter(|says| says.latest_restorable_time.is_some()) else { return told };
-    let told = told.as_ref().and_then(|told| told.latest_restorable_time.as_ref());
+/// Returns the last reported time range that can be restored from object storage.
+pub(super) fn summary(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<BackupSummary> {
+    desired.backup.as_ref()?;
+    let previous = observed.status.backup.clone();
+    let Some(current) = backup_status(observed).filter(|current| current.latest_restorable_time.is_some())
+    else {
+        return previous;
+    };
+    let previous = previous.as_ref().and_then(|previous| previous.latest_restorable_time.as_ref());
     Some(BackupSummary {
-        earliest_restorable_time: says.earliest_restorable_time.map(next_second),
-        latest_restorable_time: rarely(told, says.latest_restorable_time),
+        earliest_restorable_time: current.earliest_restorable_time.map(format_rounded_up),
+        latest_restorable_time: throttle_latest_time(previous, current.latest_restorable_time),
     })
 }
 
@@ -58,42 +61,42 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controller::apply::Done;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
-    use crate::controller::observe::ArchiveSeen;
-    use crate::controller::plan::tests::seen;
-    use crate::controller::status::next;
-    use crate::nodes::NodeSeen;
+    use crate::controller::observe::ObservedArchive;
+    use crate::controller::plan::tests::observed_cluster;
+    use crate::controller::status::next_status;
+    use crate::node_status::ObservedNode;
 
     #[test]
-    fn whoever_wants_a_backup_is_told_how_it_is() {
+    fn backup_condition_reflects_upload_state() {
         let backup = |secret: Option<&str>| -> BackupSpec {
             let store = json!({ "store": { "s3": { "bucket": "backups", "secretName": secret } } });
             serde_json::from_value(store).expect("nothing else is needed")
         };
-        let told = |spec: Option<BackupSpec>, store: Option<StoreStatus>| {
-            let (want, mut seen) = (shop(|all| all.backup = spec), seen("Wrr"));
+        let previous = |spec: Option<BackupSpec>, store: Option<StoreStatus>| {
+            let (desired, mut observed) = (shop(|all| all.backup = spec), observed_cluster("Wrr"));
             let status = ArchiveStatus { store, ..ArchiveStatus::default() };
-            let node = NodeSeen::heard(Some(NodeStatus::Archive(status)), true);
-            seen.archive = Some(ArchiveSeen { node, ..ArchiveSeen::default() });
-            let status = next(&want, &seen, &Done::default(), "");
+            let node = ObservedNode::with_status(Some(NodeStatus::Archive(status)), true);
+            observed.archive = Some(ObservedArchive { node, ..ObservedArchive::default() });
+            let status = next_status(&desired, &observed, &ReconcileOutcome::default(), "");
             let condition = status.conditions.iter().find(|one| one.condition_type == "Backup");
             let last = status.backup.and_then(|backup| backup.latest_restorable_time).unwrap_or_default();
             condition.map(|one| format!("{} {} {last}", one.status, one.reason)).unwrap_or_default()
         };
         let (keys, empty) = (|| Some(backup(Some("keys"))), StoreStatus::default());
         let stored = StoreStatus { latest_restorable_time: Some(60_000), ..StoreStatus::default() };
-        let away = StoreStatus { trouble: Some("it is away".to_owned()), ..stored.clone() };
+        let unavailable = StoreStatus { trouble: Some("it is away".to_owned()), ..stored.clone() };
         let steps = [
             (None, None, ""),
             (Some(backup(None)), Some(stored.clone()), "False StoreTrouble 1970-01-01T00:01:00Z"),
             (keys(), None, "False StoreTrouble "),
             (keys(), Some(empty), "False StoringStarts "),
             (keys(), Some(stored), "True Stored 1970-01-01T00:01:00Z"),
-            (keys(), Some(away), "False StoreTrouble 1970-01-01T00:01:00Z"),
+            (keys(), Some(unavailable), "False StoreTrouble 1970-01-01T00:01:00Z"),
         ];
         for (spec, store, wanted) in steps {
-            assert_eq!(told(spec, store), wanted);
+            assert_eq!(previous(spec, store), wanted);
         }
     }
 }

@@ -1,59 +1,67 @@
-//! What the status says of a cluster that begins with rows of another one, or with those that a store or a volume has.
+//! Computes the `Bootstrapped` condition of a cluster that is restored from another cluster, a backup or a
+//! VolumeSnapshot.
 
 use crds::bootstrap::Source;
 use crds::conditions::{ConditionType, Reason};
 use crds::moments::shown;
 use crds::validate::ValidatedCluster;
 
-use super::{Draft, condition};
-use crate::controller::observe::Observed;
-use crate::controller::plan::beginnings::{First, choose, recovered};
+use super::{ConditionDraft, find_condition};
+use crate::controller::observe::ObservedCluster;
+use crate::controller::plan::bootstrap::{BootstrapState, bootstrap_state, restored_time};
 
-/// Whether it has done so: a disk that is new from then on gets the rows of the present.
-pub(crate) fn has_begun(seen: &Observed) -> bool {
-    condition(&seen.status, ConditionType::Bootstrapped).status == "True"
-        || seen.storage.iter().any(|node| node.votes())
+/// Returns whether the bootstrap has completed. From then on, a new disk copies the current data from its
+/// peers.
+pub(crate) fn is_bootstrapped(observed: &ObservedCluster) -> bool {
+    find_condition(&observed.status, ConditionType::Bootstrapped).status == "True"
+        || observed.storage.iter().any(|node| node.is_voting())
 }
 
-/// The moment that the archive has got.
-pub(super) fn time(want: &ValidatedCluster, seen: &Observed) -> Option<String> {
-    want.recovers.as_ref()?;
-    recovered(seen).map(shown)
+/// Returns the point in time that the archive has restored.
+pub(super) fn bootstrap_time(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<String> {
+    desired.recovers.as_ref()?;
+    restored_time(observed).map(shown)
 }
 
-/// The condition; there only where somebody has asked for it.
-pub(super) fn begun(want: &ValidatedCluster, seen: &Observed) -> Option<Draft> {
-    let told = time(want, seen);
-    let (from, time) = match (&want.begins_from, &want.recovers) {
+/// Returns the `Bootstrapped` condition, if the spec has a bootstrap source.
+pub(super) fn bootstrapped_condition(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Option<ConditionDraft> {
+    let restored_at = bootstrap_time(desired, observed);
+    let (from, time) = match (&desired.begins_from, &desired.recovers) {
         (Some(from), _) => (from.cluster.clone(), from.time.as_deref()),
-        (None, Some(Source::Store(recovery))) => (recovery.cluster.clone(), told.as_deref()),
-        (None, Some(Source::Volume(name))) => (format!("the VolumeSnapshot {name}"), told.as_deref()),
+        (None, Some(Source::Store(recovery))) => (recovery.cluster.clone(), restored_at.as_deref()),
+        (None, Some(Source::Volume(name))) => (format!("VolumeSnapshot {name}"), restored_at.as_deref()),
         (None, None) => return None,
     };
-    let time = time.unwrap_or("its beginning");
-    let troubled = || {
-        let pods = seen.storage.iter().filter_map(|node| Some((node.name.as_str(), node.pod.as_ref()?)));
-        let archive = seen.archive.iter().map(|archive| ("the archive", &archive.pod));
-        let mut pods = archive.filter(|_| want.recovers.is_some()).chain(pods);
-        pods.find_map(|(name, pod)| Some(format!("{name}: {}", pod.trouble.as_ref()?)))
+    let time = time.unwrap_or("the requested time");
+    let pod_failure = || {
+        let pods = observed.storage.iter().filter_map(|node| Some((node.name.as_str(), node.pod.as_ref()?)));
+        let archive = observed.archive.iter().map(|archive| ("the archive", &archive.pod));
+        let mut pods = archive.filter(|_| desired.recovers.is_some()).chain(pods);
+        pods.find_map(|(name, pod)| Some(format!("{name}: {}", pod.failure.as_ref()?)))
     };
-    let (reason, message) = match choose(want, seen) {
-        _ if has_begun(seen) => {
-            (Reason::Begun, format!("the cluster began with the rows of {from} at {time}"))
+    let (reason, message) = match bootstrap_state(desired, observed) {
+        _ if is_bootstrapped(observed) => {
+            (Reason::Begun, format!("the cluster was restored from {from} as of {time}"))
         }
-        First::Wait(why) => (Reason::Beginning, why),
-        First::Recover | First::Claim { .. } => (
+        BootstrapState::Wait(cause) => (Reason::Beginning, cause),
+        BootstrapState::RestoreArchive | BootstrapState::CreateClaim { .. } => (
             Reason::Beginning,
-            troubled().unwrap_or_else(|| match want.recovers {
-                Some(Source::Volume(_)) => format!("the archive gets a volume that begins with {from}"),
-                _ => format!("the archive gets the rows of {from} from the store"),
+            pod_failure().unwrap_or_else(|| match desired.recovers {
+                Some(Source::Volume(_)) => format!("restoring the archive's volume from {from}"),
+                _ => format!("downloading the backup of {from} from object storage"),
             }),
         ),
-        First::Here | First::From(_) | First::Moment { .. } => (
+        BootstrapState::NotNeeded
+        | BootstrapState::InitializeDisks(_)
+        | BootstrapState::PinTargetTime { .. } => (
             Reason::Beginning,
-            troubled().unwrap_or_else(|| format!("storage nodes get the rows of {from} at {time}")),
+            pod_failure()
+                .unwrap_or_else(|| format!("the storage nodes are loading the data of {from} as of {time}")),
         ),
     };
     let state = reason == Reason::Begun;
-    Some(Draft { kind: ConditionType::Bootstrapped, state, reason, message })
+    Some(ConditionDraft { kind: ConditionType::Bootstrapped, state, reason, message })
 }

@@ -1,40 +1,44 @@
-//! What the status says when objects of other owners have names that the cluster needs.
+//! Reports name conflicts: objects of other owners that have names which the cluster needs.
 
 use crds::conditions::{ConditionType, EventReason, Reason};
 use crds::status::{AuroraClusterStatus, Condition};
 use kube::runtime::events::EventType;
 
-use super::{Draft, condition};
+use super::{ConditionDraft, find_condition};
 use crate::children::ChildRef;
-use crate::controller::observe::Observed;
+use crate::controller::observe::ObservedCluster;
 
-/// Replaces the conditions `Ready` and `Degraded` while there is a conflict.
-pub(super) fn report(conditions: &mut [Condition], seen: &Observed, conflicts: &[ChildRef]) {
+/// Overrides the `Ready` and `Degraded` conditions while there is a name conflict.
+pub(super) fn override_conditions(
+    conditions: &mut [Condition],
+    observed: &ObservedCluster,
+    conflicts: &[ChildRef],
+) {
     if conflicts.is_empty() {
         return;
     }
     let names: Vec<String> =
         conflicts.iter().map(|one| format!("{} {}", one.kind.name(), one.name)).collect();
     let message = format!(
-        "the cluster needs the names of objects that it does not own and will not change: {}. Remove or rename them, or \
-         give the cluster another name",
+        "these objects already exist and are not owned by this cluster: {}. Delete or rename them, or choose another cluster name",
         names.join(", ")
     );
     for (kind, state) in [(ConditionType::Ready, false), (ConditionType::Degraded, true)] {
         if let Some(old) = conditions.iter_mut().find(|one| one.condition_type == kind.to_string()) {
-            let draft = Draft { kind, state, reason: Reason::NameConflict, message: message.clone() };
-            *old = draft.finish(&seen.status, seen.generation, seen.now);
+            let draft =
+                ConditionDraft { kind, state, reason: Reason::NameConflict, message: message.clone() };
+            *old = draft.into_condition(&observed.status, observed.generation, observed.now);
         }
     }
 }
 
-pub(super) fn tell(
+pub(super) fn emit_events(
     old: &AuroraClusterStatus,
     new: &AuroraClusterStatus,
-    tell: &mut impl FnMut(EventType, EventReason, String),
+    emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
-    let [before, now] = [old, new].map(|status| condition(status, ConditionType::Ready));
+    let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Ready));
     if now.reason == Reason::NameConflict.to_string() && before.message != now.message {
-        tell(EventType::Warning, EventReason::NameConflict, now.message);
+        emit(EventType::Warning, EventReason::NameConflict, now.message);
     }
 }

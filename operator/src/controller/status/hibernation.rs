@@ -1,88 +1,107 @@
-//! What the status says of a cluster of which nothing shall run, or nothing yet while it goes back to a moment.
+//! Computes the status of a cluster that is stopped on purpose, for hibernation or for a backtrack.
 
 use crds::conditions::{ConditionType, EventReason, Phase, Reason};
 use crds::status::{AuroraClusterStatus, Condition};
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
 
-use super::{Draft, Facts, Note};
-use crate::controller::observe::Observed;
-use crate::controller::plan::backtrack::progress;
+use super::{ClusterEvent, ClusterHealth, ConditionDraft};
+use crate::controller::observe::ObservedCluster;
+use crate::controller::plan::backtrack::progress_message;
 
-fn asleep(seen: &Observed) -> bool {
-    seen.kept.no_instance && seen.storage.iter().all(|node| node.pod.is_none())
+fn all_pods_stopped(observed: &ObservedCluster) -> bool {
+    observed.pinned.no_instance_pods && observed.storage.iter().all(|node| node.pod.is_none())
 }
 
-pub(super) fn phase(want: &ValidatedCluster, seen: &Observed) -> Option<Phase> {
-    if seen.kept.backtracks.is_some() {
+pub(super) fn phase(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<Phase> {
+    if observed.pinned.backtrack_stage.is_some() {
         return Some(Phase::Backtracking);
     }
-    want.hibernated.then(|| if asleep(seen) { Phase::Hibernated } else { Phase::Hibernating })
+    desired
+        .hibernated
+        .then(|| if all_pods_stopped(observed) { Phase::Hibernated } else { Phase::Hibernating })
 }
 
-/// In the place of those that tell what is missing: nothing is.
-pub(super) fn conditions(facts: &Facts, seen: &Observed) -> Vec<Condition> {
-    let done = asleep(seen);
-    let back = seen.status.requested_backtrack.as_ref().filter(|_| seen.kept.backtracks.is_some());
-    let (reason, message) = match back {
-        Some(request) => (Reason::Backtracking, progress(seen, request)),
-        None if done => (Reason::Hibernated, "nothing runs; the volumes stay".to_owned()),
-        None => (Reason::Hibernated, "pods are ending".to_owned()),
+/// Returns the conditions for a stopped cluster. They replace the usual ones, which would report failures.
+pub(super) fn conditions(health: &ClusterHealth, observed: &ObservedCluster) -> Vec<Condition> {
+    let stopped = all_pods_stopped(observed);
+    let backtrack =
+        observed.status.requested_backtrack.as_ref().filter(|_| observed.pinned.backtrack_stage.is_some());
+    let (reason, message) = match backtrack {
+        Some(request) => (Reason::Backtracking, progress_message(observed, request)),
+        None if stopped => (
+            Reason::Hibernated,
+            "the cluster is hibernated: all pods are stopped and the volumes are kept".to_owned(),
+        ),
+        None => {
+            (Reason::Hibernated, "the cluster is hibernating: waiting for its pods to terminate".to_owned())
+        }
     };
     let states = [
         (ConditionType::Ready, false),
-        (ConditionType::WriterAvailable, facts.writes),
-        (ConditionType::StorageQuorum, facts.quorum),
-        (ConditionType::Progressing, !done || back.is_some()),
+        (ConditionType::WriterAvailable, health.has_writer),
+        (ConditionType::StorageQuorum, health.quorum),
+        (ConditionType::Progressing, !stopped || backtrack.is_some()),
         (ConditionType::Degraded, false),
     ];
-    let draft = |(kind, state)| Draft { kind, state, reason, message: message.clone() };
-    let finish = |draft: Draft| draft.finish(&seen.status, seen.generation, seen.now);
+    let draft = |(kind, state)| ConditionDraft { kind, state, reason, message: message.clone() };
+    let finish =
+        |draft: ConditionDraft| draft.into_condition(&observed.status, observed.generation, observed.now);
     states.map(draft).into_iter().map(finish).collect()
 }
 
-/// In the place of the Events that tell what is lost: nothing is. `None`: the cluster is not hibernated.
-pub(super) fn note(old: &AuroraClusterStatus, new: &AuroraClusterStatus) -> Option<Vec<Note>> {
+/// Returns the events for a stopped cluster, which replace the usual failure events. Returns `None` if the
+/// cluster is not stopped.
+pub(super) fn override_events(
+    old: &AuroraClusterStatus,
+    new: &AuroraClusterStatus,
+) -> Option<Vec<ClusterEvent>> {
     let phases = [Phase::Hibernating, Phase::Hibernated, Phase::Backtracking];
     let [hibernating, hibernated, backtracking] = phases.map(|phase| phase.to_string());
     if new.phase == hibernating || new.phase == backtracking {
         return Some(vec![]);
     }
-    let text = "nothing runs; the volumes stay".to_owned();
-    let note = Note { kind: EventType::Normal, reason: EventReason::Hibernated, text };
-    (new.phase == hibernated).then(|| if old.phase == hibernated { vec![] } else { vec![note] })
+    let text = "the cluster is hibernated: all pods are stopped and the volumes are kept".to_owned();
+    let event = ClusterEvent { kind: EventType::Normal, reason: EventReason::Hibernated, message: text };
+    (new.phase == hibernated).then(|| if old.phase == hibernated { vec![] } else { vec![event] })
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::controller::apply::Done;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, Kept};
-    use crate::controller::plan::{plan, tests::seen};
-    use crate::controller::status::{next, notes};
+    use crate::controller::build::{self, PinnedState};
+    use crate::controller::plan::{plan, tests::observed_cluster};
+    use crate::controller::status::{next_status, transition_events};
 
     #[test]
-    fn instances_end_first_then_the_storage_nodes_and_nothing_is_reported_lost() {
-        let want = shop(|spec| spec.hibernated = true);
+    fn hibernation_stops_instances_then_storage_without_loss_events() {
+        let desired = shop(|spec| spec.hibernated = true);
         let replicas = |no_instance| {
-            let objects =
-                build::objects(&want, &owner(), &settings(), &Kept { no_instance, ..Kept::default() });
+            let objects = build::desired_objects(
+                &desired,
+                &owner(),
+                &settings(),
+                &PinnedState { no_instance_pods: no_instance, ..PinnedState::default() },
+            );
             let counts = objects.into_iter().map(|object| object.body["spec"]["replicas"].clone());
             counts.filter_map(|count| count.as_u64()).collect::<Vec<_>>()
         };
         assert_eq!((replicas(false), replicas(true)), (vec![6, 0], vec![0, 0]));
-        let mut seen = seen("Wrr");
-        seen.status = next(&shop(|_| {}), &seen, &Done::default(), "");
+        let mut observed = observed_cluster("Wrr");
+        observed.status = next_status(&shop(|_| {}), &observed, &ReconcileOutcome::default(), "");
         let mut phases = vec![];
         for (instances, storage) in [(true, true), (false, true), (false, false)] {
-            seen.instances.iter_mut().filter(|_| !instances).for_each(|one| one.pod = None);
-            seen.storage.iter_mut().filter(|_| !storage).for_each(|one| one.pod = None);
-            seen.kept.no_instance = !instances;
-            assert!(plan(&want, &seen, vec![]).rollout.is_none());
-            let status = next(&want, &seen, &Done::default(), "");
-            let told = notes(&seen.status, &status).into_iter().map(|note| note.reason.to_string());
-            phases.push(format!("{}{}", status.phase, told.collect::<String>()));
-            seen.status = status;
+            observed.instances.iter_mut().filter(|_| !instances).for_each(|one| one.pod = None);
+            observed.storage.iter_mut().filter(|_| !storage).for_each(|one| one.pod = None);
+            observed.pinned.no_instance_pods = !instances;
+            assert!(plan(&desired, &observed, vec![]).rollout.is_none());
+            let status = next_status(&desired, &observed, &ReconcileOutcome::default(), "");
+            let reported = transition_events(&observed.status, &status)
+                .into_iter()
+                .map(|override_events| override_events.reason.to_string());
+            phases.push(format!("{}{}", status.phase, reported.collect::<String>()));
+            observed.status = status;
         }
         assert_eq!(phases, ["Hibernating", "Hibernating", "HibernatedHibernated"]);
     }

@@ -1,72 +1,83 @@
-//! What the status says of a cluster that nobody shall delete.
+//! Computes the `DeletionProtected` condition.
 
 use crds::conditions::{ConditionType, EventReason, Reason};
 use crds::status::AuroraClusterStatus;
 use kube::runtime::events::EventType;
 
-use super::{Draft, condition};
-use crate::protection::Protection;
+use super::{ConditionDraft, find_condition};
+use crate::deletion_protection::ProtectionPolicyState;
 
-/// Whether it is protected; there only where somebody has asked for it.
-pub(super) fn protected(found: Protection) -> Draft {
-    let (reason, message) = match found {
-        Protection::There => (Reason::AsSpecified, "Kubernetes refuses to delete this cluster"),
-        Protection::Absent => (
-            Reason::Unprotected,
-            "anybody may delete this cluster: the policy that comes with the operator's chart is not installed",
+/// Returns the `DeletionProtected` condition for a cluster that requests protection.
+pub(super) fn protection_condition(policy: ProtectionPolicyState) -> ConditionDraft {
+    let (reason, message) = match policy {
+        ProtectionPolicyState::Installed => (
+            Reason::AsSpecified,
+            "deletion protection is active: the API server rejects deletion of this cluster",
         ),
-        Protection::Unsupported => (
+        ProtectionPolicyState::NotInstalled => (
             Reason::Unprotected,
-            "anybody may delete this cluster: deletionProtection needs Kubernetes 1.30 or later",
+            "this cluster can still be deleted: the ValidatingAdmissionPolicy from the operator's Helm chart is not installed",
         ),
-        Protection::Unknown => (
+        ProtectionPolicyState::Unsupported => (
+            Reason::Unprotected,
+            "this cluster can still be deleted: deletionProtection needs Kubernetes 1.30 or later",
+        ),
+        ProtectionPolicyState::Unknown => (
             Reason::ProtectionUnknown,
-            "this operator may not see whether Kubernetes refuses to delete this cluster: `kubectl delete --dry-run=server` tells",
+            "the operator cannot read the deletion protection policy; test the protection with `kubectl delete --dry-run=server`",
         ),
     };
     let kind = ConditionType::DeletionProtected;
-    Draft { kind, state: found == Protection::There, reason, message: message.to_owned() }
+    ConditionDraft {
+        kind,
+        state: policy == ProtectionPolicyState::Installed,
+        reason,
+        message: message.to_owned(),
+    }
 }
 
-/// That somebody relies on a protection which there is not.
-pub(super) fn tell(
+/// Emits a warning when protection is requested but not enforced.
+pub(super) fn emit_events(
     old: &AuroraClusterStatus,
     new: &AuroraClusterStatus,
-    tell: &mut impl FnMut(EventType, EventReason, String),
+    emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
-    let [before, now] = [old, new].map(|status| condition(status, ConditionType::DeletionProtected));
+    let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::DeletionProtected));
     if now.reason == Reason::Unprotected.to_string() && before.reason != now.reason {
-        tell(EventType::Warning, EventReason::Unprotected, now.message);
+        emit(EventType::Warning, EventReason::Unprotected, now.message);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::controller::apply::Done;
+    use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::shop;
-    use crate::controller::plan::tests::seen;
-    use crate::controller::status::{next, notes};
-    use crate::protection::Protection;
+    use crate::controller::plan::tests::observed_cluster;
+    use crate::controller::status::{next_status, transition_events};
+    use crate::deletion_protection::ProtectionPolicyState;
 
     #[test]
-    fn a_protection_that_there_is_not_is_said_once() {
-        let want = shop(|spec| spec.deletion_protection = true);
-        let mut seen = seen("Wrr");
-        let told = |found, seen: &mut crate::controller::observe::Observed| {
-            seen.protection = found;
-            let status = next(&want, seen, &Done::default(), "");
-            let told = notes(&seen.status, &status)
+    fn missing_protection_is_reported_once() {
+        let desired = shop(|spec| spec.deletion_protection = true);
+        let mut observed = observed_cluster("Wrr");
+        let reported = |policy, observed: &mut crate::controller::observe::ObservedCluster| {
+            observed.protection = policy;
+            let status = next_status(&desired, observed, &ReconcileOutcome::default(), "");
+            let reported = transition_events(&observed.status, &status)
                 .into_iter()
-                .any(|note| note.text.contains("needs Kubernetes 1.30"));
+                .any(|event| event.message.contains("needs Kubernetes 1.30"));
             let last = status.conditions.last().expect("there are some");
-            let said = format!("{}={}", last.condition_type, last.status);
-            seen.status = status;
-            (said, told)
+            let output = format!("{}={}", last.condition_type, last.status);
+            observed.status = status;
+            (output, reported)
         };
-        let unsupported = Some(Protection::Unsupported);
-        assert_eq!(told(unsupported, &mut seen), ("DeletionProtected=False".to_owned(), true));
-        assert_eq!(told(unsupported, &mut seen), ("DeletionProtected=False".to_owned(), false));
-        assert_eq!(told(Some(Protection::There), &mut seen), ("DeletionProtected=True".to_owned(), false));
-        assert_eq!(told(None, &mut seen).0, "Resizing=False", "nobody has asked for it");
+        let unsupported = Some(ProtectionPolicyState::Unsupported);
+        assert_eq!(reported(unsupported, &mut observed), ("DeletionProtected=False".to_owned(), true));
+        assert_eq!(reported(unsupported, &mut observed), ("DeletionProtected=False".to_owned(), false));
+        assert_eq!(
+            reported(Some(ProtectionPolicyState::Installed), &mut observed),
+            ("DeletionProtected=True".to_owned(), false)
+        );
+        assert_eq!(reported(None, &mut observed).0, "Resizing=False", "protection is not requested");
     }
 }

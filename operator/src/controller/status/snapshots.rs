@@ -1,4 +1,4 @@
-//! What the status says of snapshots: which there are, and what stands against one that is to be there.
+//! Computes `status.snapshots` and the `Snapshots` condition.
 
 use crds::conditions::{ConditionType, Reason};
 use crds::moments::shown;
@@ -6,91 +6,126 @@ use crds::node_api::SnapshotStatus;
 use crds::status::SnapshotSummary;
 use crds::validate::ValidatedCluster;
 
-use super::Draft;
-use crate::controller::apply::Done;
-use crate::controller::observe::Observed;
-use crate::controller::plan::snapshots::{asked, kept, missing, uncopied};
-use crate::controller::storage_copies::name;
+use super::ConditionDraft;
+use crate::controller::apply::ReconcileOutcome;
+use crate::controller::observe::ObservedCluster;
+use crate::controller::plan::snapshots::{
+    archived_snapshots, pending_volume_snapshots, requested_snapshot, snapshots_to_create,
+};
+use crate::controller::volume_snapshots::volume_snapshot_name;
 
-/// Those that there are: what was last heard of them.
-pub(super) fn all(want: &ValidatedCluster, seen: &Observed) -> Vec<SnapshotSummary> {
-    let Some(kept) = kept(seen) else { return seen.status.snapshots.clone() };
+/// Returns the archive's snapshots, or the previous list if the archive is unreachable.
+pub(super) fn snapshot_summaries(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+) -> Vec<SnapshotSummary> {
+    let Some(archived) = archived_snapshots(observed) else { return observed.status.snapshots.clone() };
     let summary = |one: &SnapshotStatus| SnapshotSummary {
         name: one.name.clone(),
         time: shown(one.time),
         size: format!("{}Mi", one.bytes.div_ceil(1 << 20)),
-        volume_snapshot: copy(want, seen, one),
+        volume_snapshot: ready_volume_snapshot(desired, observed, one),
     };
-    kept.iter().map(summary).collect()
+    archived.iter().map(summary).collect()
 }
 
-/// The VolumeSnapshot that has it, too: what was last heard of that.
-fn copy(want: &ValidatedCluster, seen: &Observed, one: &SnapshotStatus) -> Option<String> {
-    let name = name(want, &one.name, one.time);
-    match seen.copies.as_ref().filter(|copies| copies.hidden.is_none()) {
-        Some(copies) => copies.all.get(&name).is_some_and(|copy| copy.ready).then_some(name),
+/// Returns the name of the snapshot's VolumeSnapshot if it is ready. Falls back to the previous status if
+/// VolumeSnapshots cannot be listed.
+fn ready_volume_snapshot(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    one: &SnapshotStatus,
+) -> Option<String> {
+    let name = volume_snapshot_name(desired, &one.name, one.time);
+    match observed.volume_snapshots.as_ref().filter(|volume_snapshots| volume_snapshots.read_error.is_none())
+    {
+        Some(volume_snapshots) => {
+            volume_snapshots.by_name.get(&name).is_some_and(|snapshot| snapshot.ready).then_some(name)
+        }
         None => {
-            let mut told = seen.status.snapshots.iter().filter_map(|told| told.volume_snapshot.as_ref());
-            told.any(|told| *told == name).then_some(name)
+            let mut reported =
+                observed.status.snapshots.iter().filter_map(|reported| reported.volume_snapshot.as_ref());
+            reported.any(|reported| *reported == name).then_some(name)
         }
     }
 }
 
-/// The condition; there only where somebody has asked for snapshots, or there are some.
-pub(super) fn condition(want: &ValidatedCluster, seen: &Observed, done: &Done) -> Option<Draft> {
-    let count = all(want, seen).len();
-    if want.snapshots.is_none() && want.volume_snapshots.is_none() && asked(seen).is_none() && count == 0 {
+/// Returns the `Snapshots` condition, if snapshots are requested or exist.
+pub(super) fn condition(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
+) -> Option<ConditionDraft> {
+    let count = snapshot_summaries(desired, observed).len();
+    if desired.snapshots.is_none()
+        && desired.volume_snapshots.is_none()
+        && requested_snapshot(observed).is_none()
+        && count == 0
+    {
         return None;
     }
-    let (reason, message) = judge(want, seen, done, count);
-    Some(Draft { kind: ConditionType::Snapshots, state: reason == Reason::Kept, reason, message })
+    let (reason, message) = reason_and_message(desired, observed, outcome, count);
+    Some(ConditionDraft { kind: ConditionType::Snapshots, state: reason == Reason::Kept, reason, message })
 }
 
-fn judge(want: &ValidatedCluster, seen: &Observed, done: &Done, count: usize) -> (Reason, String) {
-    let claim = want.name.archive_claim();
-    let trouble = |why: String| (Reason::SnapshotTrouble, why);
-    if want.window().is_none() {
-        return trouble(format!(
-            "snapshots are made of the history, which is not kept: that needs a backtrackWindow or a backup. Those that were \
-             made are on the claim {claim}"
+fn reason_and_message(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
+    count: usize,
+) -> (Reason, String) {
+    let claim = desired.name.archive_claim();
+    let failure = |cause: String| (Reason::SnapshotTrouble, cause);
+    if desired.window().is_none() {
+        return failure(format!(
+            "snapshots require the archive: set spec.backtrackWindow or spec.backup. Existing snapshots remain on PersistentVolumeClaim {claim}"
         ));
     }
-    if let Some(Err(why)) = asked(seen) {
-        return trouble(why);
+    if let Some(Err(cause)) = requested_snapshot(observed) {
+        return failure(cause);
     }
-    if want.hibernated {
-        return (Reason::Hibernated, "no snapshot is made while nothing runs".to_owned());
+    if desired.hibernated {
+        return (Reason::Hibernated, "snapshots cannot be taken while the cluster is hibernated".to_owned());
     }
-    let Some(archive) = &seen.archive else { return trouble("the archive has no pod yet".to_owned()) };
-    let Some(says) = archive.says() else {
-        let why = archive.pod.trouble.as_deref().unwrap_or("the archive does not answer yet");
-        return trouble(why.to_owned());
+    let Some(archive) = &observed.archive else {
+        return failure("the archive pod does not exist yet".to_owned());
     };
-    if says.snapshots.is_none() {
-        return trouble("the cluster's image is of a release that keeps no snapshots: upgrade it".to_owned());
+    let Some(live_status) = archive.live_status() else {
+        let cause = archive.pod.failure.as_deref().unwrap_or("the archive is not responding yet");
+        return failure(cause.to_owned());
+    };
+    if live_status.snapshots.is_none() {
+        return failure(
+            "the cluster's image is too old to support snapshots: upgrade the cluster".to_owned(),
+        );
     }
-    if let Some(why) = &done.snapshot_refused {
-        return trouble(why.clone());
+    if let Some(cause) = &outcome.snapshot_error {
+        return failure(cause.clone());
     }
-    if let names @ [_, ..] = missing(want, seen).as_slice() {
-        return (Reason::SnapshotInTheMaking, format!("{} is being made", names.join(" and ")));
+    if let names @ [_, ..] = snapshots_to_create(desired, observed).as_slice() {
+        return (Reason::SnapshotInTheMaking, format!("creating snapshot {}", names.join(" and ")));
     }
-    let all = format!("snapshots: {count}, on the claim {claim}");
-    if let Some(why) = seen.copies.as_ref().and_then(|copies| copies.hidden.as_ref()) {
-        return trouble(format!("{all} alone: {why}"));
+    let summary = format!("{count} snapshot(s) stored on PersistentVolumeClaim {claim}");
+    if let Some(cause) =
+        observed.volume_snapshots.as_ref().and_then(|volume_snapshots| volume_snapshots.read_error.as_ref())
+    {
+        return failure(format!("{summary}, but without VolumeSnapshots: {cause}"));
     }
-    let uncopied = uncopied(want, seen);
-    let troubled =
-        uncopied.iter().find_map(|(one, copy)| Some((&one.name, copy.as_ref()?.trouble.as_ref()?)));
-    match (troubled, uncopied.first()) {
-        (Some((name, why)), _) => trouble(format!("{all}: {name} has no VolumeSnapshot: {why}")),
+    let pending = pending_volume_snapshots(desired, observed);
+    let failed =
+        pending.iter().find_map(|(one, snapshot)| Some((&one.name, snapshot.as_ref()?.failure.as_ref()?)));
+    match (failed, pending.first()) {
+        (Some((name, cause)), _) => {
+            failure(format!("{summary}; failed to create the VolumeSnapshot for {name}: {cause}"))
+        }
         (None, Some((one, _))) => {
-            (Reason::SnapshotInTheMaking, format!("{all}: the VolumeSnapshot of {} is being made", one.name))
+            (Reason::SnapshotInTheMaking, format!("{summary}; creating the VolumeSnapshot for {}", one.name))
         }
-        (None, None) if seen.copies.is_some() => {
-            (Reason::Kept, format!("{all}, and as VolumeSnapshots; both stay when the cluster is deleted"))
-        }
-        (None, None) => (Reason::Kept, format!("{all}, which stays when the cluster is deleted")),
+        (None, None) if observed.volume_snapshots.is_some() => (
+            Reason::Kept,
+            format!("{summary} and as VolumeSnapshots; both are kept if the cluster is deleted"),
+        ),
+        (None, None) => (Reason::Kept, format!("{summary}, which is kept if the cluster is deleted")),
     }
 }
 
@@ -98,52 +133,77 @@ fn judge(want: &ValidatedCluster, seen: &Observed, done: &Done, count: usize) ->
 mod tests {
     use super::*;
     use crate::controller::build::tests::shop;
-    use crate::controller::plan::snapshots::tests::with;
-    use crate::controller::plan::tests::seen;
-    use crate::controller::status::next;
+    use crate::controller::plan::snapshots::tests::cluster_with_snapshots;
+    use crate::controller::plan::tests::observed_cluster;
+    use crate::controller::status::next_status;
 
     #[test]
-    fn whoever_asks_for_a_snapshot_is_told_what_becomes_of_it() {
-        let told = |window: Option<&str>, name: Option<&str>, before: Observed, refused: Option<&str>| {
-            let want = shop(|spec| spec.backtrack_window = window.map(str::to_owned));
-            let seen = Observed { snapshot: name.map(str::to_owned), ..before };
-            let done = Done { snapshot_refused: refused.map(str::to_owned), ..Done::default() };
-            let status = next(&want, &seen, &done, "");
+    fn snapshots_condition_reflects_request_state() {
+        let reported = |window: Option<&str>,
+                        name: Option<&str>,
+                        before: ObservedCluster,
+                        refused: Option<&str>| {
+            let desired = shop(|spec| spec.backtrack_window = window.map(str::to_owned));
+            let observed = ObservedCluster { snapshot: name.map(str::to_owned), ..before };
+            let outcome = ReconcileOutcome {
+                snapshot_error: refused.map(str::to_owned),
+                ..ReconcileOutcome::default()
+            };
+            let status = next_status(&desired, &observed, &outcome, "");
             let condition = status.conditions.into_iter().find(|one| one.condition_type == "Snapshots");
             condition.map(|one| format!("{} {}: {}", one.status, one.reason, one.message)).unwrap_or_default()
         };
         let (day, monday, none): (_, _, &[&str]) = (Some("24h"), Some("monday"), &[]);
-        assert_eq!(told(day, None, with(Some(none)), None), "", "nobody has asked for any");
+        assert_eq!(
+            reported(day, None, cluster_with_snapshots(Some(none)), None),
+            "",
+            "no snapshot is requested"
+        );
         let steps = [
             (
-                told(None, monday, seen("Wrr"), None),
-                "False SnapshotTrouble: snapshots are made of the history",
+                reported(None, monday, observed_cluster("Wrr"), None),
+                "False SnapshotTrouble: snapshots require the archive",
             ),
-            (told(day, monday, seen("Wrr"), None), "False SnapshotTrouble: the archive has no pod yet"),
             (
-                told(day, monday, with(None), None),
-                "False SnapshotTrouble: the cluster's image is of a release",
+                reported(day, monday, observed_cluster("Wrr"), None),
+                "False SnapshotTrouble: the archive pod does not exist yet",
             ),
-            (told(day, Some("a b"), with(Some(none)), None), "False SnapshotTrouble: \"a b\" cannot be"),
-            (told(day, monday, with(Some(none)), Some("it is full")), "False SnapshotTrouble: it is full"),
-            (told(day, monday, with(Some(none)), None), "False SnapshotInTheMaking: monday is being made"),
             (
-                told(day, None, with(Some(&["monday"])), None),
-                "True Kept: snapshots: 1, on the claim data-shop-storage-log-0",
+                reported(day, monday, cluster_with_snapshots(None), None),
+                "False SnapshotTrouble: the cluster's image is too old",
+            ),
+            (
+                reported(day, Some("a b"), cluster_with_snapshots(Some(none)), None),
+                "False SnapshotTrouble: invalid snapshot name \"a b\"",
+            ),
+            (
+                reported(day, monday, cluster_with_snapshots(Some(none)), Some("it is full")),
+                "False SnapshotTrouble: it is full",
+            ),
+            (
+                reported(day, monday, cluster_with_snapshots(Some(none)), None),
+                "False SnapshotInTheMaking: creating snapshot monday",
+            ),
+            (
+                reported(day, None, cluster_with_snapshots(Some(&["monday"])), None),
+                "True Kept: 1 snapshot(s) stored on PersistentVolumeClaim data-shop-storage-log-0",
             ),
         ];
-        for (told, wanted) in steps {
-            assert!(told.starts_with(wanted), "{told}");
+        for (reported, expected) in steps {
+            assert!(reported.starts_with(expected), "{reported}");
         }
     }
 
     #[test]
-    fn snapshots_are_remembered_while_their_archive_is_silent() {
-        let mut seen = with(Some(&["monday"]));
-        let want = shop(|_| {});
-        let told = all(&want, &seen);
-        assert_eq!((told[0].time.as_str(), told[0].size.as_str()), ("1970-01-01T00:00:07.001Z", "1Mi"));
-        (seen.status.snapshots, seen.archive) = (told.clone(), None);
-        assert_eq!(all(&want, &seen), told);
+    fn snapshot_list_is_kept_while_archive_is_unreachable() {
+        let mut observed = cluster_with_snapshots(Some(&["monday"]));
+        let desired = shop(|_| {});
+        let reported = snapshot_summaries(&desired, &observed);
+        assert_eq!(
+            (reported[0].time.as_str(), reported[0].size.as_str()),
+            ("1970-01-01T00:00:07.001Z", "1Mi")
+        );
+        (observed.status.snapshots, observed.archive) = (reported.clone(), None);
+        assert_eq!(snapshot_summaries(&desired, &observed), reported);
     }
 }

@@ -1,6 +1,6 @@
 use super::*;
 use crate::controller::build::tests::shop;
-use crate::controller::plan::tests::{seen, set_epoch};
+use crate::controller::plan::tests::{observed_cluster, set_epoch};
 
 fn phase_and_conditions(status: &AuroraClusterStatus) -> String {
     let each = status.conditions.iter().map(|c| format!("{}={}", c.condition_type, c.status));
@@ -8,17 +8,17 @@ fn phase_and_conditions(status: &AuroraClusterStatus) -> String {
 }
 
 fn status(roles: &str, old: AuroraClusterStatus) -> AuroraClusterStatus {
-    let mut seen = seen(roles);
-    seen.status = old;
-    following(&seen)
+    let mut observed = observed_cluster(roles);
+    observed.status = old;
+    status_for(&observed)
 }
 
-fn following(seen: &Observed) -> AuroraClusterStatus {
-    next(&shop(|_| {}), seen, &Done::default(), "example.org/borealis:1")
+fn status_for(observed: &ObservedCluster) -> AuroraClusterStatus {
+    next_status(&shop(|_| {}), observed, &ReconcileOutcome::default(), "example.org/borealis:1")
 }
 
 #[test]
-fn a_whole_cluster_is_available() {
+fn healthy_cluster_is_available() {
     let status = status("Wrr", AuroraClusterStatus::default());
     assert_eq!(
         phase_and_conditions(&status),
@@ -30,7 +30,7 @@ fn a_whole_cluster_is_available() {
 }
 
 #[test]
-fn a_cluster_that_was_never_whole_is_being_created_and_not_degraded() {
+fn cluster_that_was_never_ready_is_creating_not_degraded() {
     let status = status("W--", AuroraClusterStatus::default());
     assert_eq!(
         phase_and_conditions(&status),
@@ -39,28 +39,29 @@ fn a_cluster_that_was_never_whole_is_being_created_and_not_degraded() {
 }
 
 #[test]
-fn a_cluster_that_lost_its_writer_fails_over() {
+fn cluster_without_writer_is_failing_over() {
     let status = status("xrr", status("Wrr", AuroraClusterStatus::default()));
     assert!(phase_and_conditions(&status).starts_with("FailingOver Ready=False WriterAvailable=False"));
     assert_eq!(status.writer.as_deref(), Some("shop-0"), "the last one is remembered");
 }
 
 #[test]
-fn too_few_storage_nodes_are_a_lost_quorum() {
-    let mut seen = seen("Wrr");
-    seen.status = status("Wrr", AuroraClusterStatus::default());
-    for node in seen.storage.iter_mut().take(3) {
+fn too_few_storage_nodes_give_quorum_lost() {
+    let mut observed = observed_cluster("Wrr");
+    observed.status = status("Wrr", AuroraClusterStatus::default());
+    for node in observed.storage.iter_mut().take(3) {
         node.node.reachable = false;
     }
-    let status = following(&seen);
+    let status = status_for(&observed);
     assert!(phase_and_conditions(&status).starts_with("QuorumLost"), "{status:?}");
     assert_eq!(status.storage.ready, "3/6");
-    let reasons: Vec<_> = notes(&seen.status, &status).into_iter().map(|note| note.reason).collect();
+    let reasons: Vec<_> =
+        transition_events(&observed.status, &status).into_iter().map(|event| event.reason).collect();
     assert_eq!(reasons, [EventReason::StorageQuorumLost]);
 }
 
 #[test]
-fn a_condition_keeps_its_time_while_its_status_stays() {
+fn transition_time_is_kept_while_status_is_unchanged() {
     let mut old = status("Wrr", AuroraClusterStatus::default());
     for condition in &mut old.conditions {
         condition.last_transition_time = "2020-01-01T00:00:00Z".to_owned();
@@ -75,38 +76,40 @@ fn a_condition_keeps_its_time_while_its_status_stays() {
 }
 
 #[test]
-fn equal_passes_give_equal_statuses() {
+fn equal_inputs_give_equal_statuses() {
     let first = status("Wrr", AuroraClusterStatus::default());
     assert_eq!(status("Wrr", first.clone()), first);
 }
 
 #[test]
-fn a_new_epoch_is_told_as_a_failover() {
+fn new_epoch_is_reported_as_failover() {
     let old = status("Wrr", AuroraClusterStatus::default());
-    let mut seen = seen("rWr");
-    set_epoch(&mut seen, 1, 2);
-    seen.status = old.clone();
-    let new = following(&seen);
+    let mut observed = observed_cluster("rWr");
+    set_epoch(&mut observed, 1, 2);
+    observed.status = old.clone();
+    let new = status_for(&observed);
     let failover = new.last_failover.clone().expect("there was one");
     assert_eq!((failover.from.as_deref(), failover.to.as_str()), (Some("shop-0"), "shop-1"));
-    let texts: Vec<_> = notes(&old, &new).into_iter().map(|note| note.text).collect();
+    let texts: Vec<_> = transition_events(&old, &new).into_iter().map(|event| event.message).collect();
     assert_eq!(texts, ["shop-1 took over from shop-0 with epoch 2"]);
 }
 
 #[test]
-fn the_first_writer_is_no_failover() {
+fn first_writer_is_not_a_failover() {
     let new = status("Wrr", AuroraClusterStatus::default());
     assert_eq!(new.last_failover, None);
-    let reasons: Vec<_> =
-        notes(&AuroraClusterStatus::default(), &new).into_iter().map(|note| note.reason).collect();
+    let reasons: Vec<_> = transition_events(&AuroraClusterStatus::default(), &new)
+        .into_iter()
+        .map(|event| event.reason)
+        .collect();
     assert_eq!(reasons, [EventReason::WriterPromoted, EventReason::BecameReady]);
 }
 
 #[test]
 fn a_writer_with_an_older_epoch_is_shown_as_fenced() {
-    let mut seen = seen("WWr");
-    set_epoch(&mut seen, 1, 2);
-    let status = following(&seen);
+    let mut observed = observed_cluster("WWr");
+    set_epoch(&mut observed, 1, 2);
+    let status = status_for(&observed);
     assert_eq!(
         status.instances.iter().map(|i| i.role.as_str()).collect::<Vec<_>>(),
         ["fenced", "writer", "reader"]

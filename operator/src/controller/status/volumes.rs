@@ -1,45 +1,52 @@
-//! What the status says of the storage nodes' volumes.
+//! Computes the `Resizing` condition for the storage nodes' volumes.
 
 use crds::conditions::{ConditionType, EventReason, Reason};
 use crds::status::AuroraClusterStatus;
 use crds::validate::ValidatedCluster;
 use kube::runtime::events::EventType;
 
-use super::{Draft, condition};
-use crate::controller::apply::Done;
-use crate::controller::observe::Observed;
+use super::{ConditionDraft, find_condition};
+use crate::controller::apply::ReconcileOutcome;
+use crate::controller::observe::ObservedCluster;
 
-/// The condition: whether volumes are smaller than specified, and what comes of it.
-pub(super) fn resizing(want: &ValidatedCluster, seen: &Observed, done: &Done) -> Draft {
-    let volumes = seen.volumes.as_ref().filter(|_| seen.known.volumes.is_none());
-    let size = &want.storage_size;
+/// Returns the `Resizing` condition, with the progress or the failure of a volume expansion.
+pub(super) fn resizing_condition(
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
+) -> ConditionDraft {
+    let volumes = observed.volumes.as_ref().filter(|_| observed.cache.volumes.is_none());
+    let size = &desired.storage_size;
     let (reason, message) = match volumes {
-        None => (Reason::AsSpecified, "the volumes are as large as specified".to_owned()),
-        Some(volumes) => match done.growth_refused.as_ref().or(volumes.hidden.as_ref()) {
-            Some(why) => (
+        None => (Reason::AsSpecified, "all volumes have the requested size".to_owned()),
+        Some(volumes) => match outcome.expansion_error.as_ref().or(volumes.read_error.as_ref()) {
+            Some(cause) => (
                 Reason::GrowthRefused,
-                format!("the volumes cannot grow to {size}, so storage.size may be taken back: {why}"),
+                format!("cannot expand the volumes to {size}; you can revert spec.storage.size: {cause}"),
             ),
             None => {
-                let grown = volumes.claims.iter().filter(|claim| claim.is_large_enough(want)).count();
-                (Reason::Growing, format!("{grown} of {} volumes have grown to {size}", volumes.claims.len()))
+                let expanded = volumes.claims.iter().filter(|claim| claim.is_large_enough(desired)).count();
+                (
+                    Reason::Growing,
+                    format!("{expanded} of {} volumes have been expanded to {size}", volumes.claims.len()),
+                )
             }
         },
     };
-    Draft { kind: ConditionType::Resizing, state: reason != Reason::AsSpecified, reason, message }
+    ConditionDraft { kind: ConditionType::Resizing, state: reason != Reason::AsSpecified, reason, message }
 }
 
-/// The end of a growth, and what keeps it from beginning.
-pub(super) fn tell(
+/// Emits an event when a volume expansion is rejected or completes.
+pub(super) fn emit_events(
     old: &AuroraClusterStatus,
     new: &AuroraClusterStatus,
-    tell: &mut impl FnMut(EventType, EventReason, String),
+    emit: &mut impl FnMut(EventType, EventReason, String),
 ) {
-    let [before, now] = [old, new].map(|status| condition(status, ConditionType::Resizing));
+    let [before, now] = [old, new].map(|status| find_condition(status, ConditionType::Resizing));
     let [refused, growing] = [Reason::GrowthRefused, Reason::Growing].map(|reason| reason.to_string());
     if now.reason == refused && before.reason != refused {
-        tell(EventType::Warning, EventReason::GrowthRefused, now.message);
+        emit(EventType::Warning, EventReason::GrowthRefused, now.message);
     } else if before.reason == growing && now.status == "False" {
-        tell(EventType::Normal, EventReason::VolumesGrown, now.message);
+        emit(EventType::Normal, EventReason::VolumesGrown, now.message);
     }
 }

@@ -1,29 +1,29 @@
-//! Changes of accounts.
+//! Plans for account management statements.
 
-use crate::accounts::{Credential, Grant, Who};
+use crate::accounts::{AccountName, Credential, Grant};
 
-/// What CREATE USER and ALTER USER say of an account; nothing of what is `None`.
+/// The clauses of CREATE USER or ALTER USER for one account. `None` means unspecified.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccountSpec {
-    pub who: Who,
+    pub name: AccountName,
     pub credential: Option<Credential>,
-    /// IDENTIFIED WITH: the statement chooses the plugin.
-    pub names_plugin: bool,
-    /// REPLACE: what the password has to be until now.
-    pub replaces: Option<String>,
+    /// The statement names an authentication plugin with IDENTIFIED WITH.
+    pub explicit_plugin: bool,
+    /// The REPLACE clause, which must match the current password.
+    pub current_password: Option<String>,
     pub locked: Option<bool>,
     pub expired: Option<bool>,
     pub requires_tls: Option<bool>,
-    /// What of its rules is said.
-    pub rules: Vec<Rule>,
+    /// The specified resource limits and password options.
+    pub policy_options: Vec<PolicyOption>,
     pub attribute: Option<String>,
-    /// Only CREATE USER has them.
-    pub default_roles: Vec<Who>,
+    /// Set only by CREATE USER.
+    pub default_roles: Vec<AccountName>,
 }
 
-/// What CREATE USER and ALTER USER say of an account's rules.
+/// A resource limit or password option of CREATE USER or ALTER USER.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rule {
+pub enum PolicyOption {
     Questions(u32),
     Updates(u32),
     Connections(u32),
@@ -33,17 +33,17 @@ pub enum Rule {
     LockDays(Option<u32>),
 }
 
-/// Some of the roles that an account has.
+/// A subset of an account's granted roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RoleChoice {
-    /// All but these.
-    All(Vec<Who>),
-    /// Those that a new session has.
+pub enum RoleSelection {
+    /// All granted roles except these.
+    AllExcept(Vec<AccountName>),
+    /// The account's default roles.
     Default,
-    These(Vec<Who>),
+    Listed(Vec<AccountName>),
 }
 
-/// A change of accounts.
+/// An account management statement.
 #[derive(Clone, Debug)]
 pub enum AccountChange {
     Create {
@@ -54,46 +54,46 @@ pub enum AccountChange {
     Alter {
         accounts: Vec<AccountSpec>,
         if_exists: bool,
-        /// SET PASSWORD.
+        /// The statement is SET PASSWORD.
         sets_password: bool,
     },
     Drop {
-        accounts: Vec<Who>,
+        accounts: Vec<AccountName>,
         if_exists: bool,
         role: bool,
     },
-    Rename(Vec<(Who, Who)>),
+    Rename(Vec<(AccountName, AccountName)>),
     Grant {
         grants: Vec<Grant>,
-        to: Vec<Who>,
+        to: Vec<AccountName>,
     },
     Revoke {
         grants: Vec<Grant>,
-        from: Vec<Who>,
+        from: Vec<AccountName>,
     },
-    /// Everything, roles excepted.
-    RevokeAll(Vec<Who>),
+    /// Revokes all privileges, but not roles.
+    RevokeAll(Vec<AccountName>),
     GrantRoles {
-        roles: Vec<Who>,
-        to: Vec<Who>,
+        roles: Vec<AccountName>,
+        to: Vec<AccountName>,
         admin: bool,
     },
     RevokeRoles {
-        roles: Vec<Who>,
-        from: Vec<Who>,
+        roles: Vec<AccountName>,
+        from: Vec<AccountName>,
     },
     DefaultRoles {
-        roles: RoleChoice,
-        to: Vec<Who>,
+        roles: RoleSelection,
+        to: Vec<AccountName>,
     },
 }
 
 impl AccountChange {
-    /// Every account that it names.
-    pub fn each_account(&mut self, each: &mut dyn FnMut(&mut Who)) {
+    /// Calls `each` for every account name in the statement.
+    pub fn for_each_account(&mut self, each: &mut dyn FnMut(&mut AccountName)) {
         match self {
             Self::Create { accounts, .. } | Self::Alter { accounts, .. } => {
-                accounts.iter_mut().for_each(|spec| each(&mut spec.who));
+                accounts.iter_mut().for_each(|spec| each(&mut spec.name));
             }
             Self::Drop { accounts, .. }
             | Self::RevokeAll(accounts)

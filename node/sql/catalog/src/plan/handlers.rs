@@ -1,36 +1,36 @@
-//! HANDLER: a table that a session walks through, row by row.
+//! Plans for HANDLER statements, which read a table row by row.
 
-/// What a statement does with it.
+/// HANDLER … OPEN, READ or CLOSE.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Handler {
+pub enum HandlerStatement {
     Open {
         database: Option<String>,
         table: String,
         alias: String,
     },
     Read(HandlerRead),
-    /// By its alias.
+    /// Closes the handler with this alias.
     Close(String),
 }
 
-/// Which rows are read. What is written in MySQL's SQL stays so.
+/// HANDLER … READ. Expressions are kept as MySQL text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandlerRead {
     pub alias: String,
-    /// `None`: in the order of the rows themselves.
+    /// The index to read; `None` reads in row key order.
     pub index: Option<String>,
-    pub from: HandlerFrom,
+    pub from: HandlerPosition,
     pub filter: Option<String>,
     pub limit: String,
 }
 
-/// Where reading begins, and in which direction it goes on.
+/// The start position and direction of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HandlerFrom {
+pub enum HandlerPosition {
     First,
     Next,
     Previous,
     Last,
-    /// Keys whose first columns, so many of them, compare so with `(a, b, …)`.
+    /// A key comparison: the operator, the number of leading index columns, and the values `(a, b, …)`.
     Key(&'static str, usize, String),
 }

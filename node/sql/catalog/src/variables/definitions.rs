@@ -1,141 +1,138 @@
-//! What system variables there are: `table.txt` says it, one a line.
+//! System variable definitions, parsed from `table.txt`, and validation of their values.
 
 use std::sync::LazyLock;
 
-use node_sql_types::charset::is_spoken;
-use node_sql_types::collation::{charset_named, collation_named};
+use node_sql_types::charset::is_valid_client_charset;
+use node_sql_types::collation::{charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::SqlTimeZone;
 use node_sql_types::types::Value;
-use node_sql_types::zone::Zone;
 
-/// What may be assigned.
+/// The values that a system variable accepts.
 #[derive(Debug)]
-pub(super) enum Kind {
-    /// ON or OFF, as 1 or 0.
+pub(super) enum VariableType {
+    /// ON or OFF, stored as 1 or 0.
     Bool,
-    /// An integer within bounds (values outside are brought to the nearest bound, as MySQL does).
+    /// An integer in a range. Values outside it are clamped, as in MySQL.
     Int(i128, i128),
-    /// The same, which clients take for one with a sign.
+    /// Like `Int`, but reported to clients as signed.
     Signed(i128, i128),
-    /// A number with a point.
     Double,
-    /// Any string.
     Text,
-    /// One of these, or its number.
+    /// One of these choices, by name or index.
     Enum(Vec<&'static str>),
-    /// Some of these.
+    /// Any subset of these choices.
     Set(Vec<&'static str>),
-    /// A character set.
     Charset,
-    /// A collation.
     Collation,
-    /// A set of SQL modes.
     SqlMode,
-    /// `name=on,other=off`: what an assignment does not name stays.
+    /// A list such as `name=on,other=off`. Flags that an assignment omits are unchanged.
     Flags,
-    /// A time zone.
     TimeZone,
-    /// What months and days are called.
+    /// A locale for month and day names.
     Locale,
 }
 
-/// Where a variable exists.
+/// Whether a variable has global scope, session scope or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum VariableScopes {
     Both,
     Global,
     Session,
 }
 
-/// What comes of an assignment.
+/// What happens when a variable is assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(super) enum AssignmentEffect {
     /// The value takes effect.
-    Acts,
-    /// The value of a parameter takes effect when the instance starts; SET gets 1238.
-    Startup,
+    Applied,
+    /// A cluster parameter takes effect when the instance starts; SET fails with error 1238.
+    AtStartup,
     /// Every value is honoured, because it only allows the server to skip work.
-    Permits,
+    PermissionOnly,
     /// The value is stored and shown, with a warning that it has no effect.
-    Tunes,
-    /// Another value gives a warning and is not stored.
+    StoredOnly,
+    /// A non-default value raises a warning and is not stored.
     Ignored,
-    /// Only the value that it has is taken.
+    /// SET accepts only the default value.
     Refused,
-    /// 1238 for another value than it has.
-    State,
-    /// 1238.
-    Fixed,
+    /// Reports instance state; assigning a different value fails with error 1238.
+    InstanceState,
+    /// Every assignment fails with error 1238.
+    ReadOnly,
 }
 
 #[derive(Debug)]
-pub(super) struct Definition {
+pub(super) struct VariableDef {
     pub(super) name: &'static str,
-    pub(super) reach: Reach,
-    pub(super) effect: Effect,
-    pub(super) kind: Kind,
+    pub(super) scopes: VariableScopes,
+    pub(super) effect: AssignmentEffect,
+    pub(super) kind: VariableType,
     pub(super) default: &'static str,
-    /// The variable that this is another name of.
-    other: Option<&'static str>,
+    /// The variable for which this name is an alias.
+    alias_of: Option<&'static str>,
 }
 
-impl Definition {
-    /// Tells something of the variable, or of the one that this is another name of.
-    pub(super) fn meant<T>(&'static self, tell: impl FnOnce(&'static Self) -> T) -> T {
-        tell(self.other.and_then(|other| definition(other).ok()).unwrap_or(self))
+impl VariableDef {
+    /// Calls `f` with this definition, or with its target if it is an alias.
+    pub(super) fn with_target<T>(&'static self, f: impl FnOnce(&'static Self) -> T) -> T {
+        f(self.alias_of.and_then(|alias_of| definition(alias_of).ok()).unwrap_or(self))
     }
 }
 
 /// Every variable, sorted by name.
-static TABLE: LazyLock<Vec<Definition>> = LazyLock::new(|| {
+static VARIABLE_DEFS: LazyLock<Vec<VariableDef>> = LazyLock::new(|| {
     let lines = include_str!("table.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
-        .map(|line| read(line).unwrap_or_else(|| panic!("a line of the table of variables: {line}")))
+        .map(|line| {
+            parse_definition(line).unwrap_or_else(|| panic!("invalid line in variables/table.txt: {line}"))
+        })
         .collect()
 });
 
-fn read(line: &'static str) -> Option<Definition> {
+fn parse_definition(line: &'static str) -> Option<VariableDef> {
     let next = |text: &'static str| match text.split_once(' ') {
         Some((word, rest)) => (word, rest.trim_start()),
         None => (text, ""),
     };
     let (name, rest) = next(line);
-    let (reach, rest) = next(rest);
+    let (scopes, rest) = next(rest);
     let (effect, rest) = next(rest);
-    let reach = match reach {
-        "both" => Reach::Both,
-        "global" => Reach::Global,
-        "session" => Reach::Session,
+    let scopes = match scopes {
+        "both" => VariableScopes::Both,
+        "global" => VariableScopes::Global,
+        "session" => VariableScopes::Session,
         _ => return None,
     };
     let effect = match effect {
-        "acts" => Effect::Acts,
-        "startup" => Effect::Startup,
-        "permits" => Effect::Permits,
-        "tunes" => Effect::Tunes,
-        "ignored" => Effect::Ignored,
-        "refused" => Effect::Refused,
-        "state" => Effect::State,
-        "fixed" => Effect::Fixed,
+        "acts" => AssignmentEffect::Applied,
+        "startup" => AssignmentEffect::AtStartup,
+        "permits" => AssignmentEffect::PermissionOnly,
+        "tunes" => AssignmentEffect::StoredOnly,
+        "ignored" => AssignmentEffect::Ignored,
+        "refused" => AssignmentEffect::Refused,
+        "state" => AssignmentEffect::InstanceState,
+        "fixed" => AssignmentEffect::ReadOnly,
         "as" => {
-            let (effect, kind) = (Effect::Fixed, Kind::Text);
-            return Some(Definition { name, reach, effect, kind, default: "", other: Some(rest) });
+            let (effect, kind) = (AssignmentEffect::ReadOnly, VariableType::Text);
+            return Some(VariableDef { name, scopes, effect, kind, default: "", alias_of: Some(rest) });
         }
         _ => return None,
     };
     let (kind, default) = next(rest);
-    Some(Definition { name, reach, effect, kind: kind_of(kind)?, default, other: None })
+    Some(VariableDef { name, scopes, effect, kind: parse_variable_type(kind)?, default, alias_of: None })
 }
 
-fn kind_of(text: &'static str) -> Option<Kind> {
+fn parse_variable_type(text: &'static str) -> Option<VariableType> {
     if let Some(choices) = text.strip_prefix("one(").and_then(|rest| rest.strip_suffix(')')) {
-        return Some(Kind::Enum(choices.split(',').collect()));
+        return Some(VariableType::Enum(choices.split(',').collect()));
     }
     if let Some(choices) = text.strip_prefix("set(").and_then(|rest| rest.strip_suffix(')')) {
-        return Some(Kind::Set(choices.split(',').collect()));
+        return Some(VariableType::Set(choices.split(',').collect()));
     }
-    let whole: [(_, fn(_, _) -> _); 2] = [("int", Kind::Int), ("signed", Kind::Signed)];
-    for (word, kind) in whole {
+    let integer_types: [(_, fn(_, _) -> _); 2] =
+        [("int", VariableType::Int), ("signed", VariableType::Signed)];
+    for (word, kind) in integer_types {
         let Some(bounds) = text.strip_prefix(word) else { continue };
         let all = (i128::from(i64::MIN), i128::from(u64::MAX));
         let Some(bounds) = bounds.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')) else {
@@ -145,79 +142,80 @@ fn kind_of(text: &'static str) -> Option<Kind> {
         return Some(kind(low.parse().ok()?, if high.is_empty() { all.1 } else { high.parse().ok()? }));
     }
     Some(match text {
-        "bool" => Kind::Bool,
-        "real" => Kind::Double,
-        "text" => Kind::Text,
-        "charset" => Kind::Charset,
-        "collation" => Kind::Collation,
-        "sql_mode" => Kind::SqlMode,
-        "flags" => Kind::Flags,
-        "time_zone" => Kind::TimeZone,
-        "locale" => Kind::Locale,
+        "bool" => VariableType::Bool,
+        "real" => VariableType::Double,
+        "text" => VariableType::Text,
+        "charset" => VariableType::Charset,
+        "collation" => VariableType::Collation,
+        "sql_mode" => VariableType::SqlMode,
+        "flags" => VariableType::Flags,
+        "time_zone" => VariableType::TimeZone,
+        "locale" => VariableType::Locale,
         _ => return None,
     })
 }
 
 /// Every variable, sorted by name.
-pub(super) fn all() -> &'static [Definition] {
-    &TABLE
+pub(super) fn all() -> &'static [VariableDef] {
+    &VARIABLE_DEFS
 }
 
-/// The variable of a name, or of another name of it; 1193 if there is none.
-pub(super) fn definition(name: &str) -> SqlResult<&'static Definition> {
+/// Looks up a variable by name or alias. Fails with error 1193 if it is unknown.
+pub(super) fn definition(name: &str) -> SqlResult<&'static VariableDef> {
     let name = name.to_ascii_lowercase();
-    let at = TABLE.binary_search_by(|known| known.name.cmp(&name));
-    let found = &TABLE[at.map_err(|_| SqlError::unknown_variable(&name))?];
-    found.other.map_or(Ok(found), definition)
+    let at = VARIABLE_DEFS.binary_search_by(|known| known.name.cmp(&name));
+    let variable = &VARIABLE_DEFS[at.map_err(|_| SqlError::unknown_variable(&name))?];
+    variable.alias_of.map_or(Ok(variable), definition)
 }
 
-/// As SHOW VARIABLES prints it.
-pub(super) fn display(definition: &Definition, value: &Value) -> String {
+/// Formats a value for SHOW VARIABLES.
+pub(super) fn display_value(definition: &VariableDef, value: &Value) -> String {
     match (&definition.kind, value) {
-        (Kind::Bool, Value::Int(value)) => if *value == 0 { "OFF" } else { "ON" }.to_owned(),
-        (Kind::Double, Value::Double(value)) => format!("{value:.6}"),
+        (VariableType::Bool, Value::Int(value)) => if *value == 0 { "OFF" } else { "ON" }.to_owned(),
+        (VariableType::Double, Value::Double(value)) => format!("{value:.6}"),
         (_, value) => value.display().unwrap_or_default(),
     }
 }
 
-/// Brings a value into the form of the variable, or refuses it.
-pub(super) fn check(found: &Definition, value: &Value) -> SqlResult<Value> {
+/// Validates a value and converts it to the variable's type.
+pub(super) fn validate_value(variable: &VariableDef, value: &Value) -> SqlResult<Value> {
     let shown = value.display().unwrap_or_else(|| "NULL".to_owned());
-    let refuse = || SqlError::wrong_variable_value(found.name, &shown);
-    let wrong_type = || SqlError::new(1232, format!("Incorrect argument type to variable '{}'", found.name));
-    match &found.kind {
-        Kind::Bool => match shown.to_ascii_uppercase().as_str() {
+    let refuse = || SqlError::wrong_variable_value(variable.name, &shown);
+    let wrong_type =
+        || SqlError::new(1232, format!("Incorrect argument type to variable '{}'", variable.name));
+    match &variable.kind {
+        VariableType::Bool => match shown.to_ascii_uppercase().as_str() {
             "1" | "ON" | "TRUE" => Ok(Value::Int(1)),
             "0" | "OFF" | "FALSE" => Ok(Value::Int(0)),
             _ => Err(refuse()),
         },
-        Kind::Int(low, high) | Kind::Signed(low, high) => {
+        VariableType::Int(low, high) | VariableType::Signed(low, high) => {
             let number = match value {
                 Value::Int(number) => i128::from(*number),
                 Value::UInt(number) => i128::from(*number),
-                // Huge numbers arrive as decimals.
+                // Very large integers arrive as decimal strings.
                 Value::Text(text) if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) => {
                     text.parse().unwrap_or(i128::MAX)
                 }
                 Value::Text(text) => text.parse().map_err(|_| wrong_type())?,
                 _ => return Err(wrong_type()),
             };
-            Ok(integer(number.clamp(*low, *high)))
+            Ok(integer_value(number.clamp(*low, *high)))
         }
-        Kind::Double => match value {
+        VariableType::Double => match value {
             Value::Double(number) => Ok(Value::Double(*number)),
             _ => shown.parse().map(Value::Double).map_err(|_| wrong_type()),
         },
-        Kind::Text => Ok(value.text().into_owned().into()),
-        Kind::Flags => flags(found, found.default, &shown),
-        Kind::Enum(choices) => {
+        VariableType::Text => Ok(value.text().into_owned().into()),
+        VariableType::Flags => apply_flags(variable, variable.default, &shown),
+        VariableType::Enum(choices) => {
             let choice = match value {
                 Value::Int(number) => usize::try_from(*number).ok().and_then(|n| choices.get(n)),
                 _ => choices.iter().find(|c| c.eq_ignore_ascii_case(&shown)),
             };
             choice.map(|c| (*c).into()).ok_or_else(refuse)
         }
-        Kind::Set(choices) => {
+        VariableType::Set(choices) => {
             let given: Vec<&str> = shown.split(',').collect();
             let is = |one: &str, choice: &str| one.trim().eq_ignore_ascii_case(choice);
             if !given.iter().all(|one| choices.iter().any(|choice| is(one, choice))) {
@@ -226,40 +224,43 @@ pub(super) fn check(found: &Definition, value: &Value) -> SqlResult<Value> {
             let chosen = choices.iter().filter(|choice| given.iter().any(|one| is(one, choice)));
             Ok(chosen.copied().collect::<Vec<_>>().join(",").into())
         }
-        Kind::Charset => {
+        VariableType::Charset => {
             if value.is_null() {
-                // `SET character_set_results = NULL`: results as they are.
-                return if found.name == "character_set_results" { Ok(Value::Null) } else { Err(refuse()) };
+                // `SET character_set_results = NULL` disables result conversion.
+                return if variable.name == "character_set_results" {
+                    Ok(Value::Null)
+                } else {
+                    Err(refuse())
+                };
             }
-            let charset = charset_named(&shown)?.info().charset;
-            if found.name == "character_set_client" && !is_spoken(charset) {
+            let charset = charset_default_collation(&shown)?.info().charset;
+            if variable.name == "character_set_client" && !is_valid_client_charset(charset) {
                 return Err(refuse());
             }
             Ok(charset.into())
         }
-        Kind::Collation => Ok(collation_named(&shown)?.name().into()),
-        Kind::SqlMode => {
-            sql_mode(value, &shown).map_err(|unknown| SqlError::wrong_variable_value(found.name, unknown))
-        }
-        Kind::Locale => match node_sql_types::locales::locale(&shown) {
+        VariableType::Collation => Ok(collation_by_name(&shown)?.name().into()),
+        VariableType::SqlMode => parse_sql_mode(value, &shown)
+            .map_err(|unknown| SqlError::wrong_variable_value(variable.name, unknown)),
+        VariableType::Locale => match node_sql_types::locales::find_locale(&shown) {
             Some((name, _)) => Ok(name.into()),
             None => Err(SqlError::new(1649, format!("Unknown locale: '{shown}'"))),
         },
-        Kind::TimeZone => match Zone::by_name(&shown) {
+        VariableType::TimeZone => match SqlTimeZone::by_name(&shown) {
             Some(_) => Ok(Value::Text(shown)),
             None => Err(SqlError::new(1298, format!("Unknown or incorrect time zone: '{shown}'"))),
         },
     }
 }
 
-/// What flags are after an assignment, if they were so before; `default` alone stands for all of them.
-pub(super) fn flags(found: &Definition, before: &str, given: &str) -> SqlResult<Value> {
+/// Applies a flag assignment to the previous value. A bare `default` resets all flags.
+pub(super) fn apply_flags(variable: &VariableDef, before: &str, given: &str) -> SqlResult<Value> {
     let mut all: Vec<(&str, &str)> = before.split(',').filter_map(|flag| flag.split_once('=')).collect();
     let default =
-        |name: &str| found.default.split(',').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='));
+        |name: &str| variable.default.split(',').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='));
     for flag in given.split(',').map(str::trim).filter(|flag| !flag.is_empty()) {
         if flag.eq_ignore_ascii_case("default") {
-            all = found.default.split(',').filter_map(|flag| flag.split_once('=')).collect();
+            all = variable.default.split(',').filter_map(|flag| flag.split_once('=')).collect();
             continue;
         }
         let known = flag.split_once('=').and_then(|(name, to)| {
@@ -269,20 +270,20 @@ pub(super) fn flags(found: &Definition, before: &str, given: &str) -> SqlResult<
                 words.or_else(|| default(flag.0).filter(|_| to.trim().eq_ignore_ascii_case("default")))?;
             Some(())
         });
-        known.ok_or_else(|| SqlError::wrong_variable_value(found.name, flag))?;
+        known.ok_or_else(|| SqlError::wrong_variable_value(variable.name, flag))?;
     }
     Ok(all.iter().map(|(name, to)| format!("{name}={to}")).collect::<Vec<_>>().join(",").into())
 }
 
-fn integer(number: i128) -> Value {
+fn integer_value(number: i128) -> Value {
     match i64::try_from(number) {
         Ok(number) => Value::Int(number),
         Err(_) => Value::UInt(u64::try_from(number).unwrap_or(u64::MAX)),
     }
 }
 
-/// What a `sql_mode` says, or which part of it says nothing.
-fn sql_mode<'s>(value: &Value, shown: &'s str) -> Result<Value, &'s str> {
+/// Normalizes a `sql_mode` value, or returns the first unknown mode as the error.
+fn parse_sql_mode<'s>(value: &Value, shown: &'s str) -> Result<Value, &'s str> {
     if let Value::Int(0) = value {
         return Ok(Value::Text(String::new()));
     }
@@ -315,7 +316,7 @@ fn sql_mode<'s>(value: &Value, shown: &'s str) -> Result<Value, &'s str> {
             }
         }
     }
-    // MySQL shows them in the order of its own list.
+    // MySQL prints modes in this fixed order.
     modes.sort_by_key(|m| SQL_MODES.iter().position(|k| k == m));
     Ok(Value::Text(modes.join(",")))
 }

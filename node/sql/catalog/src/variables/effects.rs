@@ -1,19 +1,21 @@
-//! Whether a value takes effect. SET and the cluster's parameters use the same rules.
+//! Decides whether an assigned value takes effect. SET and cluster parameters follow the same rules.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::Value;
 
 use super::GlobalVariables;
-use super::definitions::{Definition, Effect, Reach, check, definition, display};
+use super::definitions::{
+    AssignmentEffect, VariableDef, VariableScopes, definition, display_value, validate_value,
+};
 
-/// The code of the warning about a value without effect.
-pub const NO_EFFECT: u16 = 1235;
+/// The warning code for a value that has no effect.
+pub const NO_EFFECT_WARNING: u16 = 1235;
 
 const UNSUPPORTED_MODES: &[&str] =
     &["ALLOW_INVALID_DATES", "PAD_CHAR_TO_FULL_LENGTH", "TIME_TRUNCATE_FRACTIONAL"];
 
-/// Variables about failovers and replicas, which a multi-master cluster does not have.
-const OF_SINGLE_MASTER: &[&str] = &[
+/// Variables that configure failovers and replicas, which a multi-master cluster does not have.
+const SINGLE_MASTER_VARIABLES: &[&str] = &[
     "borealis_max_failover_seconds",
     "borealis_min_failover_seconds",
     "borealis_replica_lag_milliseconds",
@@ -24,25 +26,26 @@ const NOT_IMPLEMENTED: &str = "Borealis does not implement it";
 const SINGLE_MASTER_ONLY: &str = "it applies only in single-master mode";
 
 /// Why a value does not take effect, and what the variable holds instead.
-pub(super) struct Ineffective {
+pub(super) struct IneffectiveSetting {
     /// The value to store.
     pub(super) stored: Value,
     /// The warning's text.
     pub(super) message: String,
-    /// The error of SET, if SET does not accept the value.
+    /// The error to raise if SET must reject the value.
     pub(super) refusal: Option<SqlError>,
 }
 
-impl Ineffective {
-    /// The variable keeps `in_force`.
-    fn reverted(variable: &Definition, reason: &str, in_force: Value) -> Self {
-        let (name, shown) = (variable.name, display(variable, &in_force));
+impl IneffectiveSetting {
+    /// The variable keeps its `effective` value.
+    fn reverted(variable: &VariableDef, reason: &str, effective: Value) -> Self {
+        let (name, shown) = (variable.name, display_value(variable, &effective));
         let message = format!("Setting '{name}' has no effect: {reason}. The value in force is '{shown}'");
-        Self { stored: in_force, message, refusal: None }
+        Self { stored: effective, message, refusal: None }
     }
 
-    /// The variable shows `value`. No other value is in force, and tools read back what they have set.
-    fn stored(variable: &Definition, reason: &str, value: &Value) -> Self {
+    /// The variable stores `value` anyway, because no other value is in effect and tools read back what they
+    /// set.
+    fn stored(variable: &VariableDef, reason: &str, value: &Value) -> Self {
         let message = format!("Setting '{}' has no effect: {reason}", variable.name);
         Self { stored: value.clone(), message, refusal: None }
     }
@@ -53,35 +56,39 @@ impl Ineffective {
 }
 
 impl GlobalVariables {
-    /// `None` if the variable honours `value`, which has passed [`check`].
-    pub(super) fn ineffective(&self, variable: &Definition, value: &Value) -> SqlResult<Option<Ineffective>> {
+    /// Returns `None` if `value` takes effect. It must already have passed [`validate_value`].
+    pub(super) fn check_effect(
+        &self,
+        variable: &VariableDef,
+        value: &Value,
+    ) -> SqlResult<Option<IneffectiveSetting>> {
         let name = variable.name;
-        let in_force = match variable.effect {
-            Effect::State => self.value(name),
-            _ => self.default_of(variable)?,
+        let effective = match variable.effect {
+            AssignmentEffect::InstanceState => self.value(name),
+            _ => self.default_value(variable)?,
         };
-        if value.text().eq_ignore_ascii_case(&in_force.text()) {
+        if value.text().eq_ignore_ascii_case(&effective.text()) {
             return Ok(None);
         }
-        let reverted = |reason| Ineffective::reverted(variable, reason, in_force.clone());
+        let reverted = |reason| IneffectiveSetting::reverted(variable, reason, effective.clone());
         let unsupported =
-            |mode| SqlError::unsupported(format!("{name} = {}{mode}", display(variable, value)));
+            |mode| SqlError::unsupported(format!("{name} = {}{mode}", display_value(variable, value)));
         Ok(match variable.effect {
-            Effect::Startup | Effect::Permits => None,
-            Effect::Tunes => {
+            AssignmentEffect::AtStartup | AssignmentEffect::PermissionOnly => None,
+            AssignmentEffect::StoredOnly => {
                 let reason = "it tunes a part of MySQL that Borealis does not have";
-                Some(Ineffective::stored(variable, reason, value))
+                Some(IneffectiveSetting::stored(variable, reason, value))
             }
-            Effect::Ignored => Some(reverted(NOT_IMPLEMENTED)),
-            Effect::Refused => Some(reverted(NOT_IMPLEMENTED).refused_with(unsupported(""))),
-            Effect::State => Some(
+            AssignmentEffect::Ignored => Some(reverted(NOT_IMPLEMENTED)),
+            AssignmentEffect::Refused => Some(reverted(NOT_IMPLEMENTED).refused_with(unsupported(""))),
+            AssignmentEffect::InstanceState => Some(
                 reverted("it reports the state of the instance")
                     .refused_with(SqlError::read_only_variable(name)),
             ),
-            Effect::Fixed => {
+            AssignmentEffect::ReadOnly => {
                 Some(reverted("it is fixed in Borealis").refused_with(SqlError::read_only_variable(name)))
             }
-            Effect::Acts => match (name, self.multi_master) {
+            AssignmentEffect::Applied => match (name, self.multi_master) {
                 ("sql_mode", _) => unsupported_modes(&value.text()),
                 ("auto_increment_increment" | "auto_increment_offset", true) => {
                     Some(reverted("in multi-master mode each instance has its own series of ids"))
@@ -90,7 +97,7 @@ impl GlobalVariables {
                     reverted("SERIALIZABLE is not available in multi-master mode")
                         .refused_with(SqlError::not_serializable()),
                 ),
-                (_, true) if OF_SINGLE_MASTER.contains(&name) => {
+                (_, true) if SINGLE_MASTER_VARIABLES.contains(&name) => {
                     Some(reverted(SINGLE_MASTER_ONLY).refused_with(unsupported(" in multi-master mode")))
                 }
                 (
@@ -98,44 +105,45 @@ impl GlobalVariables {
                     | "aurora_fwd_writer_idle_timeout"
                     | "aurora_fwd_writer_max_connections_pct",
                     true,
-                ) => Some(Ineffective::stored(variable, SINGLE_MASTER_ONLY, value)),
+                ) => Some(IneffectiveSetting::stored(variable, SINGLE_MASTER_ONLY, value)),
                 ("aurora_mm_session_consistency_level", false) => {
-                    Some(Ineffective::stored(variable, "it applies only in multi-master mode", value))
+                    Some(IneffectiveSetting::stored(variable, "it applies only in multi-master mode", value))
                 }
                 _ => None,
             },
         })
     }
 
-    /// Applies one of the cluster's parameters, or with `None` removes it. A value without effect is accepted and recorded in
-    /// [`Self::ineffective_parameters`].
+    /// Applies a cluster parameter, or removes it if `value` is `None`. A value without effect is accepted
+    /// and recorded in [`Self::ineffective_parameters`].
     ///
     /// # Errors
     ///
-    /// 1193 for an unknown name; 1231 and others for a value that the variable's type does not have.
+    /// Error 1193 for an unknown name; 1231 and others for an invalid value.
     pub fn set_parameter(&self, name: &str, value: Option<&str>) -> SqlResult<()> {
         let variable = definition(name)?;
         let value = match value {
-            None => self.default_of(variable)?,
-            // MySQL's `--log-bin=NAME` takes the name of a file.
+            None => self.default_value(variable)?,
+            // MySQL's `--log-bin=NAME` takes a file name.
             Some(text) if variable.name == "log_bin" => {
-                check(variable, &text.into()).unwrap_or(Value::Int(1))
+                validate_value(variable, &text.into()).unwrap_or(Value::Int(1))
             }
-            Some(text) => check(variable, &text.into())?,
+            Some(text) => validate_value(variable, &text.into())?,
         };
-        let default = self.default_of(variable)?;
-        let ineffective = match variable.reach {
-            Reach::Session if value != default => {
-                Some(Ineffective::reverted(variable, "only a session can set it", default))
+        let default = self.default_value(variable)?;
+        let no_effect = match variable.scopes {
+            VariableScopes::Session if value != default => {
+                Some(IneffectiveSetting::reverted(variable, "only a session can set it", default))
             }
-            // The role of the instance decides, and it changes at a failover.
-            _ if variable.effect == Effect::State => (value != default)
-                .then(|| Ineffective::stored(variable, "it reports the state of the instance", &value)),
-            _ => self.ineffective(variable, &value)?,
+            // The value depends on the instance's role, which changes at failover.
+            _ if variable.effect == AssignmentEffect::InstanceState => (value != default).then(|| {
+                IneffectiveSetting::stored(variable, "it reports the state of the instance", &value)
+            }),
+            _ => self.check_effect(variable, &value)?,
         };
         let mut reported = self.ineffective_parameters.write();
-        let value = match ineffective {
-            Some(Ineffective { stored, message, .. }) => {
+        let value = match no_effect {
+            Some(IneffectiveSetting { stored, message, .. }) => {
                 reported.insert(name.to_owned(), message);
                 stored
             }
@@ -144,20 +152,20 @@ impl GlobalVariables {
                 value
             }
         };
-        if variable.effect != Effect::State {
-            self.put_with_partner(variable.name, value);
+        if variable.effect != AssignmentEffect::InstanceState {
+            self.put_with_linked(variable.name, value);
         }
         Ok(())
     }
 }
 
-/// Whether a changed parameter takes effect only when the instance starts again.
+/// Returns whether changing this parameter requires an instance restart.
 pub fn needs_restart(name: &str) -> bool {
-    definition(name).is_ok_and(|variable| variable.effect == Effect::Startup)
+    definition(name).is_ok_and(|variable| variable.effect == AssignmentEffect::AtStartup)
 }
 
-/// The other modes of a `sql_mode` take effect.
-fn unsupported_modes(modes: &str) -> Option<Ineffective> {
+/// Reports unsupported modes in a `sql_mode` value. The remaining modes still take effect.
+fn unsupported_modes(modes: &str) -> Option<IneffectiveSetting> {
     let (missing, supported): (Vec<&str>, Vec<&str>) =
         modes.split(',').partition(|mode| UNSUPPORTED_MODES.contains(mode));
     let refusal = SqlError::unsupported(format!("sql_mode = {}", missing.first()?));
@@ -165,5 +173,5 @@ fn unsupported_modes(modes: &str) -> Option<Ineffective> {
     let message = format!(
         "Setting 'sql_mode' to {missing} has no effect: {NOT_IMPLEMENTED}. The value in force is '{supported}'"
     );
-    Some(Ineffective { stored: supported.into(), message, refusal: Some(refusal) })
+    Some(IneffectiveSetting { stored: supported.into(), message, refusal: Some(refusal) })
 }

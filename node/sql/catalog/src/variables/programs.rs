@@ -1,14 +1,15 @@
-//! What stored programs do to the variables of their session: some are the session's own again when a program ends.
+//! Saves and restores the session variables that are scoped to a running stored program.
 
 use node_sql_types::types::Value;
 
-use super::Variables;
+use super::SessionVariables;
 
-/// Back at the end of every program, which also has the `sql_mode` that it was written with.
-const OF_PROGRAMS: &[&str] =
+/// Variables restored when any stored program ends. A program also runs with the `sql_mode` that it was
+/// created with.
+const PROGRAM_SCOPED_VARIABLES: &[&str] =
     &["sql_mode", "character_set_client", "character_set_connection", "collation_connection"];
-/// Back at the end of functions and triggers.
-const OF_FUNCTIONS: &[&str] = &[
+/// Variables restored when a function or trigger ends.
+const FUNCTION_SCOPED_VARIABLES: &[&str] = &[
     "foreign_key_checks",
     "sql_big_selects",
     "sql_buffer_result",
@@ -19,50 +20,54 @@ const OF_FUNCTIONS: &[&str] = &[
     "unique_checks",
 ];
 
-/// A program that runs.
+/// The variable scope of a running stored program.
 #[derive(Clone, Debug)]
-pub(super) struct Running {
-    /// The variables that are the session's again at its end.
-    lent: &'static [&'static str],
-    /// Those of them that have been set, as the session had said.
-    before: Vec<(&'static str, Option<Value>)>,
+pub(super) struct ProgramScope {
+    /// The variables to restore when the scope ends.
+    scoped_variables: &'static [&'static str],
+    /// The previous session values of the scoped variables that were set.
+    saved: Vec<(&'static str, Option<Value>)>,
 }
 
-impl Variables {
-    /// A program begins that was written with this `sql_mode`.
-    pub fn program_begins(&mut self, sql_mode: &str) {
-        self.programs.push(Running { lent: OF_PROGRAMS, before: Vec::new() });
+impl SessionVariables {
+    /// Opens the scope of a stored program that was created with this `sql_mode`.
+    pub fn enter_program(&mut self, sql_mode: &str) {
+        self.program_scopes
+            .push(ProgramScope { scoped_variables: PROGRAM_SCOPED_VARIABLES, saved: Vec::new() });
         if self.sql_mode() != sql_mode {
-            self.lend("sql_mode");
-            self.own.insert("sql_mode", sql_mode.into());
-            self.take_note();
+            self.save_if_scoped("sql_mode");
+            self.overrides.insert("sql_mode", sql_mode.into());
+            self.refresh_cached_values();
         }
     }
-    /// A statement calls a function or fires a trigger, whose programs begin next.
-    pub fn function_begins(&mut self) {
-        self.programs.push(Running { lent: OF_FUNCTIONS, before: Vec::new() });
+    /// Opens the scope of a function call or trigger, before its program is entered.
+    pub fn enter_function(&mut self) {
+        self.program_scopes
+            .push(ProgramScope { scoped_variables: FUNCTION_SCOPED_VARIABLES, saved: Vec::new() });
     }
-    /// What has begun last ends.
-    pub fn program_ends(&mut self) {
-        let Some(Running { before, .. }) = self.programs.pop().filter(|ended| !ended.before.is_empty())
+    /// Closes the innermost scope and restores its variables.
+    pub fn exit_program(&mut self) {
+        let Some(ProgramScope { saved, .. }) =
+            self.program_scopes.pop().filter(|ended| !ended.saved.is_empty())
         else {
             return;
         };
-        for (name, value) in before {
+        for (name, value) in saved {
             match value {
-                Some(value) => self.own.insert(name, value),
-                None => self.own.remove(name),
+                Some(value) => self.overrides.insert(name, value),
+                None => self.overrides.remove(name),
             };
         }
-        self.planned_with += 1;
-        self.take_note();
+        self.plan_generation += 1;
+        self.refresh_cached_values();
     }
-    /// Remembers a variable that is about to be set.
-    pub(super) fn lend(&mut self, name: &'static str) {
-        if let Some(running) = self.programs.iter_mut().rev().find(|running| running.lent.contains(&name))
-            && running.before.iter().all(|(kept, _)| *kept != name)
+    /// Saves a variable's value before it is set, if an open scope must restore it.
+    pub(super) fn save_if_scoped(&mut self, name: &'static str) {
+        if let Some(scope) =
+            self.program_scopes.iter_mut().rev().find(|scope| scope.scoped_variables.contains(&name))
+            && scope.saved.iter().all(|(saved_name, _)| *saved_name != name)
         {
-            running.before.push((name, self.own.get(name).cloned()));
+            scope.saved.push((name, self.overrides.get(name).cloned()));
         }
     }
 }

@@ -1,15 +1,15 @@
 use super::*;
 
-fn variables() -> Variables {
+fn variables() -> SessionVariables {
     let info = InstanceInfo { server_id: "shop-0".into(), auto_increment: (1, 1), ..InstanceInfo::default() };
-    Variables::new(&Arc::new(GlobalVariables::new(&info).expect("defaults")))
+    SessionVariables::new(&Arc::new(GlobalVariables::new(&info).expect("defaults")))
 }
 
 #[test]
-fn unknown_read_only_and_wrong_values_are_refused_with_mysqls_codes() {
+fn invalid_assignments_fail_with_mysql_error_codes() {
     let mut all = variables();
-    let set = |all: &mut Variables, name: &str, value: &str| {
-        all.set(Scope::Session, name, SetTo::Value(value.into())).map_err(|e| e.code)
+    let set = |all: &mut SessionVariables, name: &str, value: &str| {
+        all.set(VariableScope::Session, name, AssignedValue::Value(value.into())).map_err(|e| e.code)
     };
     assert_eq!(set(&mut all, "nonesuch", "1"), Err(1193));
     assert_eq!(set(&mut all, "version", "1"), Err(1238));
@@ -19,39 +19,41 @@ fn unknown_read_only_and_wrong_values_are_refused_with_mysqls_codes() {
 }
 
 #[test]
-fn sessions_have_their_own_values_and_default_goes_back() {
+fn session_values_are_independent_and_default_resets_them() {
     let mut all = variables();
-    all.set(Scope::Session, "transaction_isolation", SetTo::Value("read-committed".into())).expect("set");
+    all.set(VariableScope::Session, "transaction_isolation", AssignedValue::Value("read-committed".into()))
+        .expect("set");
     assert_eq!(all.isolation(), IsolationLevel::ReadCommitted);
     assert_eq!(all.get_global("transaction_isolation").expect("global"), "REPEATABLE-READ".into());
-    all.set(Scope::Session, "transaction_isolation", SetTo::Default).expect("default");
+    all.set(VariableScope::Session, "transaction_isolation", AssignedValue::Default).expect("default");
     assert_eq!(all.isolation(), IsolationLevel::RepeatableRead);
 }
 
 #[test]
-fn a_session_keeps_the_values_that_were_global_when_it_began() {
+fn set_global_does_not_affect_existing_sessions() {
     let mut all = variables();
-    all.set(Scope::Global, "sql_mode", SetTo::Value("ANSI_QUOTES".into())).expect("set");
-    assert!(all.strict());
-    assert_eq!(Variables::new(&all.globals).sql_mode(), "ANSI_QUOTES");
-    all.set(Scope::Session, "sql_mode", SetTo::Default).expect("default");
-    assert_eq!((all.sql_mode(), all.strict()), ("ANSI_QUOTES", false));
+    all.set(VariableScope::Global, "sql_mode", AssignedValue::Value("ANSI_QUOTES".into())).expect("set");
+    assert!(all.is_strict());
+    assert_eq!(SessionVariables::new(&all.globals).sql_mode(), "ANSI_QUOTES");
+    all.set(VariableScope::Session, "sql_mode", AssignedValue::Default).expect("default");
+    assert_eq!((all.sql_mode(), all.is_strict()), ("ANSI_QUOTES", false));
 }
 
 #[test]
-fn sql_modes_are_checked_and_put_in_order() {
+fn sql_mode_is_validated_and_sorted() {
     let mut all = variables();
-    all.set(Scope::Session, "sql_mode", SetTo::Value("STRICT_ALL_TABLES,ansi_quotes".into())).expect("set");
+    all.set(VariableScope::Session, "sql_mode", AssignedValue::Value("STRICT_ALL_TABLES,ansi_quotes".into()))
+        .expect("set");
     assert_eq!(all.sql_mode(), "ANSI_QUOTES,STRICT_ALL_TABLES");
-    assert!(all.strict());
-    assert!(all.set(Scope::Session, "sql_mode", SetTo::Value("WRONG".into())).is_err());
+    assert!(all.is_strict());
+    assert!(all.set(VariableScope::Session, "sql_mode", AssignedValue::Value("WRONG".into())).is_err());
 }
 
 #[test]
-fn a_character_set_brings_its_collation_and_the_reverse() {
+fn charset_and_collation_variables_update_each_other() {
     let mut all = variables();
     let mut set = |name: &str, value: &str, partner: &str| {
-        all.set(Scope::Session, name, SetTo::Value(value.into())).expect(name);
+        all.set(VariableScope::Session, name, AssignedValue::Value(value.into())).expect(name);
         all.get(partner).expect(partner)
     };
     assert_eq!(set("character_set_server", "latin1", "collation_server"), "latin1_swedish_ci".into());
@@ -59,20 +61,20 @@ fn a_character_set_brings_its_collation_and_the_reverse() {
 }
 
 #[test]
-fn what_cannot_have_another_value_keeps_it() {
+fn unsupported_values_leave_the_variable_unchanged() {
     let mut all = variables();
     let mut set = |value: &str| {
-        let set = all.set(Scope::Session, "completion_type", SetTo::Value(value.into()));
+        let set = all.set(VariableScope::Session, "completion_type", AssignedValue::Value(value.into()));
         set.map_err(|error| error.code)
     };
     assert_eq!([set("NO_CHAIN"), set("CHAIN")], [Ok(None), Err(1235)]);
 }
 
 #[test]
-fn flags_that_an_assignment_does_not_name_stay() {
+fn unnamed_flags_are_unchanged() {
     let mut all = variables();
     let mut set = |value: &str| {
-        let set = all.set(Scope::Session, "optimizer_switch", SetTo::Value(value.into()));
+        let set = all.set(VariableScope::Session, "optimizer_switch", AssignedValue::Value(value.into()));
         let shown = all.get("optimizer_switch").expect("known").text().into_owned();
         set.map(|_| shown.matches("=off").count()).map_err(|error| error.code)
     };
@@ -85,7 +87,7 @@ fn flags_that_an_assignment_does_not_name_stay() {
 }
 
 #[test]
-fn set_names_moves_the_whole_connection() {
+fn set_names_sets_all_connection_charsets() {
     let mut all = variables();
     all.set_names(Some("utf8"), None, true).expect("names");
     assert_eq!(all.get("collation_connection").expect("known"), "utf8mb3_general_ci".into());
@@ -100,42 +102,55 @@ fn started_with(multi_master: bool, parameters: &[(&str, &str)]) -> Arc<GlobalVa
 }
 
 /// A valid value that differs from the default, if the variable has one.
-fn other_value(variable: &Definition) -> Option<String> {
+fn non_default_value(variable: &VariableDef) -> Option<String> {
     let first_flag = variable.default.split('=').next().unwrap_or_default();
     let mut candidates: Vec<String> = match &variable.kind {
-        Kind::Enum(choices) | Kind::Set(choices) => choices.iter().map(|&choice| choice.into()).collect(),
-        Kind::Int(low, high) | Kind::Signed(low, high) => vec![high.to_string(), low.to_string()],
-        Kind::Flags => vec![format!("{first_flag}=on"), format!("{first_flag}=off")],
+        VariableType::Enum(choices) | VariableType::Set(choices) => {
+            choices.iter().map(|&choice| choice.into()).collect()
+        }
+        VariableType::Int(low, high) | VariableType::Signed(low, high) => {
+            vec![high.to_string(), low.to_string()]
+        }
+        VariableType::Flags => vec![format!("{first_flag}=on"), format!("{first_flag}=off")],
         _ => Vec::new(),
     };
     candidates.extend(["0", "1", "latin1", "latin1_bin"].map(String::from));
-    let default = check(variable, &variable.default.into()).expect("a valid default");
-    candidates.into_iter().find(|text| check(variable, &text.as_str().into()).is_ok_and(|it| it != default))
+    let default = validate_value(variable, &variable.default.into()).expect("a valid default");
+    candidates
+        .into_iter()
+        .find(|text| validate_value(variable, &text.as_str().into()).is_ok_and(|it| it != default))
 }
 
 #[test]
-fn every_variable_without_effect_says_so_in_set_and_as_a_parameter() {
+fn ineffective_values_are_reported_by_set_and_parameters() {
     let globals = started_with(false, &[]);
-    let mut session = Variables::new(&globals);
+    let mut session = SessionVariables::new(&globals);
     let mut checked = 0;
-    for variable in definitions::all().iter().filter(|it| it.meant(|meant| meant.name == it.name)) {
+    for variable in definitions::all().iter().filter(|it| it.with_target(|meant| meant.name == it.name)) {
         let (name, effect) = (variable.name, variable.effect);
-        if matches!(effect, Effect::Acts | Effect::Startup | Effect::Permits) {
+        if matches!(
+            effect,
+            AssignmentEffect::Applied | AssignmentEffect::AtStartup | AssignmentEffect::PermissionOnly
+        ) {
             continue;
         }
-        let Some(value) = other_value(variable) else { continue };
+        let Some(value) = non_default_value(variable) else { continue };
         let before = globals.value(name);
-        let scope = if variable.reach == Reach::Session { Scope::Session } else { Scope::Global };
-        match session.set(scope, name, SetTo::Value(value.as_str().into())) {
+        let scope = if variable.scopes == VariableScopes::Session {
+            VariableScope::Session
+        } else {
+            VariableScope::Global
+        };
+        match session.set(scope, name, AssignedValue::Value(value.as_str().into())) {
             Ok(warning) => {
-                assert!(matches!(effect, Effect::Tunes | Effect::Ignored), "{name}");
-                assert_eq!(warning.map(|warning| warning.code), Some(NO_EFFECT), "{name}");
+                assert!(matches!(effect, AssignmentEffect::StoredOnly | AssignmentEffect::Ignored), "{name}");
+                assert_eq!(warning.map(|warning| warning.code), Some(NO_EFFECT_WARNING), "{name}");
             }
             Err(error) => assert!(matches!(error.code, 1235 | 1238), "{name}: {error}"),
         }
         globals.set_parameter(name, Some(&value)).expect(name);
         assert!(globals.ineffective_parameters().contains_key(name), "{name}");
-        if effect != Effect::Tunes {
+        if effect != AssignmentEffect::StoredOnly {
             assert_eq!([globals.value(name), session.value(name)], [before.clone(), before], "{name}");
         }
         globals.set_parameter(name, None).expect(name);
@@ -146,7 +161,7 @@ fn every_variable_without_effect_says_so_in_set_and_as_a_parameter() {
 }
 
 #[test]
-fn parameters_show_the_values_in_force() {
+fn parameters_report_effective_values() {
     let globals = started_with(
         false,
         &[
@@ -169,16 +184,16 @@ fn parameters_show_the_values_in_force() {
 }
 
 #[test]
-fn multi_master_mode_keeps_its_series_of_ids_and_its_isolation() {
+fn multi_master_refuses_auto_increment_and_serializable_changes() {
     let parameters = [("auto_increment_offset", "1"), ("transaction_isolation", "SERIALIZABLE")];
     let globals = started_with(true, &parameters);
     assert_eq!(globals.ineffective_parameters().len(), 2);
-    let mut session = Variables::new(&globals);
+    let mut session = SessionVariables::new(&globals);
     let mut set = |scope, to| session.set(scope, "auto_increment_increment", to).expect("accepted").is_some();
-    assert!(set(Scope::Session, SetTo::Value(Value::Int(1))));
-    assert!(!set(Scope::Session, SetTo::Value(Value::Int(16))));
-    assert!(!set(Scope::Global, SetTo::Default));
-    for session in [Variables::new(&globals), session] {
+    assert!(set(VariableScope::Session, AssignedValue::Value(Value::Int(1))));
+    assert!(!set(VariableScope::Session, AssignedValue::Value(Value::Int(16))));
+    assert!(!set(VariableScope::Global, AssignedValue::Default));
+    for session in [SessionVariables::new(&globals), session] {
         assert_eq!(
             (session.auto_increment(), session.isolation()),
             ((16, 3), IsolationLevel::RepeatableRead)
@@ -187,8 +202,8 @@ fn multi_master_mode_keeps_its_series_of_ids_and_its_isolation() {
 }
 
 #[test]
-fn instance_raw_reads_without_asking_the_volume() {
-    let freshness = |parameters| Variables::new(&started_with(true, parameters)).consistency(false);
+fn instance_raw_consistency_reads_locally() {
+    let freshness = |parameters| SessionVariables::new(&started_with(true, parameters)).consistency(false);
     assert_eq!(freshness(&[]), Freshness::Global);
     assert_eq!(freshness(&[("aurora_mm_session_consistency_level", "INSTANCE_RAW")]), Freshness::Local);
 }

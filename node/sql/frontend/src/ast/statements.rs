@@ -1,28 +1,30 @@
-//! Statements but queries.
+//! The syntax tree of statements other than queries.
 
-use node_sql_catalog::accounts::{Privileges, Who};
-use node_sql_catalog::catalog::{Check, CheckOption, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm};
-use node_sql_catalog::load::FileFormat;
+use node_sql_catalog::accounts::{AccountName, Privileges};
+use node_sql_catalog::catalog::{
+    CheckConstraint, CheckOption, ColumnDef, ForeignKey, Routine, Trigger, ViewAlgorithm,
+};
+use node_sql_catalog::load_data::FileFormat;
 use node_sql_catalog::partitions::Partitioning;
 use node_sql_catalog::plan::{
-    self, AlterAction, Ddl, DiagnosticItem, EventSpec, ExplainForm, Position, Scope, Show,
+    self, AlterAction, ColumnPosition, Ddl, DiagnosticItem, EventSpec, ExplainFormat, Show, VariableScope,
 };
 
-use super::super::events::When;
-use super::{Expr, Into, Limit, Name, OrderItem, Query, TableRef, With};
+use super::super::events::EventSchedule;
+use super::{Expr, IntoTarget, Limit, OrderItem, QualifiedName, Query, TableRef, WithClause};
 
 /// INSERT and REPLACE.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct InsertStatement {
     pub(crate) kind: plan::InsertKind,
-    /// IGNORE is said, of REPLACE too.
+    /// Whether IGNORE was specified; also set for REPLACE IGNORE.
     pub(crate) ignore: bool,
-    pub table: Name,
+    pub table: QualifiedName,
     pub(crate) columns: Option<Vec<String>>,
     pub(crate) source: InsertValues,
     /// PARTITION (…).
     pub(crate) partitions: Vec<String>,
-    /// AS alias(columns).
+    /// The alias of the new row: `AS alias(columns)`.
     pub(crate) row_alias: Option<(String, Vec<String>)>,
     pub(crate) on_duplicate: Vec<Assignment>,
 }
@@ -33,31 +35,31 @@ pub(crate) enum InsertValues {
     Rows(Vec<Vec<Expr>>),
     Query(Box<Query>),
     /// LOAD DATA.
-    File(Box<FileValues>),
+    File(Box<LoadDataSource>),
 }
 
-/// Rows of a file.
+/// The input file of LOAD DATA and the mapping of its fields to columns.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct FileValues {
+pub(crate) struct LoadDataSource {
     pub(crate) format: FileFormat,
-    /// The client has it.
+    /// LOCAL: the file is read from the client.
     pub(crate) local: bool,
-    /// Where its fields go; those of the table, if the statement does not say.
-    pub(crate) fields: Option<Vec<Into>>,
+    /// The column or variable that receives each field. `None` means all columns of the table.
+    pub(crate) fields: Option<Vec<IntoTarget>>,
     pub(crate) set: Vec<Assignment>,
 }
 
-/// The rows that an UPDATE or DELETE changes.
+/// The clauses that select the rows of an UPDATE or DELETE.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ChangedRows {
+pub(crate) struct DmlClauses {
     pub(crate) ignore: bool,
-    pub(crate) with: With,
+    pub(crate) with: WithClause,
     pub tables: TableRef,
     pub(crate) filter: Option<Expr>,
     pub(crate) order_by: Vec<OrderItem>,
     pub(crate) limit: Option<Limit>,
-    /// The new values assign variables.
-    pub(crate) assigns: bool,
+    /// Whether the SET clause assigns user variables.
+    pub(crate) assigns_variables: bool,
 }
 
 /// `[[db.]table.]column = value`.
@@ -68,174 +70,172 @@ pub(crate) struct Assignment {
     pub(crate) value: Expr,
 }
 
-/// A character set and a collation by their names.
+/// The CHARACTER SET and COLLATE attributes of a definition, not yet resolved.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CollationSpec {
     pub(crate) charset: Option<String>,
     pub(crate) collation: Option<String>,
-    /// BINARY: the one of the character set that compares bytes.
+    /// The BINARY attribute, which selects the character set's binary collation.
     pub(crate) binary: bool,
 }
 
 /// A column of CREATE TABLE / ALTER TABLE.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ColumnSpec {
-    /// As written: its collation is that of `collation` once the table's default is known, and it has a default
-    /// only if it says so.
+    /// The column as written. Its collation is resolved from `collation` once the table's default is known,
+    /// and it has a default value only if one was specified.
     pub(crate) column: ColumnDef,
     pub(crate) collation: CollationSpec,
     pub(crate) primary: bool,
     pub(crate) unique: bool,
-    /// It was said to be NULL.
-    pub(crate) null: bool,
-    pub(crate) checks: Vec<Check>,
+    /// Whether the column was explicitly declared NULL.
+    pub(crate) explicit_null: bool,
+    pub(crate) checks: Vec<CheckConstraint>,
 }
 
-/// FOREIGN KEY.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct ForeignSpec {
+pub(crate) struct ForeignKeySpec {
     pub(crate) name: Option<String>,
-    /// Of the index that comes with it, if the key itself has no name.
+    /// The name of the supporting index, used if the constraint is unnamed.
     pub(crate) index_name: Option<String>,
-    /// Without a name; the parent's database is empty unless it is said.
+    /// The key without its name. The parent's database is empty unless it was specified.
     pub(crate) key: ForeignKey,
 }
 
-/// A line of CREATE TABLE.
+/// A column, index or constraint definition in CREATE TABLE.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum TableItem {
+pub(crate) enum TableElement {
     Column(Box<ColumnSpec>),
     Index(plan::IndexSpec),
-    Foreign(ForeignSpec),
-    Check(Check),
+    Foreign(ForeignKeySpec),
+    Check(CheckConstraint),
 }
 
-/// What comes after the parenthesis of CREATE TABLE.
+/// The table options that follow the column list of CREATE TABLE.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TableOptions {
     pub(crate) collation: CollationSpec,
     pub(crate) comment: Option<String>,
     pub(crate) auto_increment: Option<u64>,
     pub(crate) engine: Option<String>,
-    /// What is kept to be shown, in the order of `OPTIONS`.
-    pub(crate) others: Vec<(&'static str, String)>,
+    /// Options that have no effect and are stored only for SHOW CREATE TABLE, in the order of `OPTIONS`.
+    pub(crate) display_only: Vec<(&'static str, String)>,
 }
 
-/// CREATE TABLE.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CreateTable {
-    pub(crate) name: Name,
+    pub(crate) name: QualifiedName,
     pub(crate) if_not_exists: bool,
     pub(crate) temporary: bool,
-    pub(crate) items: Vec<TableItem>,
+    pub(crate) items: Vec<TableElement>,
     pub(crate) options: TableOptions,
     pub(crate) partitioning: Option<Box<Partitioning>>,
-    /// `SELECT …`, and what becomes of duplicate keys.
+    /// The query of CREATE TABLE … SELECT, and how duplicate keys are handled.
     pub(crate) select: Option<(plan::InsertKind, Query)>,
 }
 
-/// A part of ALTER TABLE.
+/// One clause of ALTER TABLE.
 #[derive(Clone, Debug)]
 pub(crate) enum AlterItem {
-    AddColumn(Box<ColumnSpec>, Position),
-    /// MODIFY and CHANGE, with the name that the column has.
-    Modify(String, Box<ColumnSpec>, Position),
-    AddForeignKey(ForeignSpec),
-    Rename(Name),
+    AddColumn(Box<ColumnSpec>, ColumnPosition),
+    /// MODIFY or CHANGE, with the column's current name.
+    Modify(String, Box<ColumnSpec>, ColumnPosition),
+    AddForeignKey(ForeignKeySpec),
+    Rename(QualifiedName),
     Options(TableOptions),
     /// CONVERT TO CHARACTER SET.
     Convert(CollationSpec),
-    /// ORDER BY these columns, whose order rows do not keep.
+    /// ORDER BY, which is accepted but does not reorder rows.
     OrderBy(Vec<String>),
-    /// What is the same whatever the table is.
+    /// An action that needs no binding against the table's definition.
     Action(AlterAction),
 }
 
-/// SHOW.
 #[derive(Clone, Debug)]
 pub(crate) struct ShowStatement {
-    pub(crate) what: ShowWhat,
+    pub(crate) kind: ShowKind,
     pub(crate) like: Option<String>,
     /// The text of WHERE's expression.
     pub(crate) filter: Option<String>,
 }
 
-/// What SHOW shows.
+/// The variant of a SHOW statement.
 #[derive(Clone, Debug)]
-pub(crate) enum ShowWhat {
-    /// Of a database, and whether FULL.
+pub(crate) enum ShowKind {
+    /// SHOW TABLES: the database, and whether FULL was specified.
     Tables(Option<String>, bool),
-    /// Of a table, and whether FULL.
-    Columns(Name, bool),
-    Index(Name),
-    /// SHOW CREATE TABLE, or (true) VIEW.
-    CreateTable(Name, bool),
+    /// SHOW COLUMNS: the table, and whether FULL was specified.
+    Columns(QualifiedName, bool),
+    Index(QualifiedName),
+    /// SHOW CREATE TABLE, or SHOW CREATE VIEW if the flag is true.
+    CreateTable(QualifiedName, bool),
     BinaryLogs,
-    /// A query with `?` for the database, which of its columns LIKE looks at, and what it requires on the database.
-    OfDatabase(Option<String>, &'static str, &'static str, Privileges),
-    /// What is computed: see [`Statement::Ready`].
+    /// A query about one database: the database, the SQL with `?` in its place, the column that LIKE filters,
+    /// and the privileges required on the database.
+    DatabaseQuery(Option<String>, &'static str, &'static str, Privileges),
+    /// A result that the executor computes without a query; see [`Statement::Preplanned`].
     Computed(Show),
-    /// A query in MySQL's SQL, and which of its columns LIKE looks at.
+    /// A query in MySQL syntax, and the column that LIKE filters.
     Query(String, &'static str),
 }
 
-/// A part of SET.
+/// One assignment in a SET statement.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum SetPart {
-    /// Scope, name, value; value `None`: DEFAULT.
-    System(Scope, String, Option<Expr>),
+pub(crate) enum SetAssignment {
+    /// A system variable's scope, name and value. `None` means DEFAULT.
+    System(VariableScope, String, Option<Expr>),
     User(String, Expr),
-    /// SET NAMES; otherwise SET CHARACTER SET, after which literals have that of the database.
+    /// SET NAMES if the flag is true. Otherwise SET CHARACTER SET, which gives literals the database's
+    /// character set.
     Names(CollationSpec, bool),
 }
 
-/// What stands before VIEW, PROCEDURE and so on.
+/// The ALGORITHM, DEFINER and SQL SECURITY clauses of a view or stored program.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProgramOptions {
-    /// Another one than whoever says it.
-    pub(crate) definer: Option<Who>,
-    /// SQL SECURITY INVOKER, or DEFINER, if it says so.
+    /// The DEFINER; `None` means the current user.
+    pub(crate) definer: Option<AccountName>,
+    /// True for SQL SECURITY INVOKER, false for DEFINER, `None` if unspecified.
     pub(crate) invoker: Option<bool>,
     pub(crate) algorithm: Option<ViewAlgorithm>,
-    /// ALTER VIEW: what is not said stays.
-    pub(crate) alters: bool,
+    /// True for ALTER VIEW, where unspecified options keep their values.
+    pub(crate) is_alter: bool,
 }
 
 /// CREATE VIEW and ALTER VIEW.
 #[derive(Clone, Debug)]
 pub(crate) struct CreateView {
-    pub(crate) name: Name,
+    pub(crate) name: QualifiedName,
     pub(crate) replace: bool,
     pub(crate) columns: Vec<String>,
     pub(crate) query: Query,
-    /// The query as it is written.
+    /// The source text of the query.
     pub(crate) text: String,
     pub(crate) options: ProgramOptions,
     pub(crate) check: Option<CheckOption>,
 }
 
-/// A statement.
 #[derive(Clone, Debug)]
 pub(crate) enum Statement {
     Grant {
-        /// `None`: ALL; each with the columns that it is for.
+        /// Each privilege with the columns that it applies to. `None` means ALL.
         privileges: Vec<(Option<Privileges>, Vec<String>)>,
-        /// Of a function (true) or procedure.
+        /// Set for a grant on a routine: true for a function, false for a procedure.
         routine: Option<bool>,
-        /// With empty names for `*`.
-        on: Name,
-        accounts: Vec<Who>,
-        option: bool,
-        /// REVOKE.
+        /// The object of the grant. An empty name means `*`.
+        on: QualifiedName,
+        accounts: Vec<AccountName>,
+        grant_option: bool,
+        /// True for REVOKE.
         revoke: bool,
     },
     AlterDatabase(Option<String>, CollationSpec),
     Query(Box<Query>),
     Insert(Box<InsertStatement>),
-    Update(Box<ChangedRows>, Vec<Assignment>),
-    /// With the names or aliases of what is deleted from; none: the only table.
-    Delete(Box<ChangedRows>, Vec<Name>),
-    Explain(ExplainForm, Box<Statement>),
+    Update(Box<DmlClauses>, Vec<Assignment>),
+    /// DELETE, with the names or aliases of its target tables. The list is empty for a single-table DELETE.
+    Delete(Box<DmlClauses>, Vec<QualifiedName>),
+    Explain(ExplainFormat, Box<Statement>),
     CreateDatabase {
         name: String,
         if_not_exists: bool,
@@ -243,43 +243,43 @@ pub(crate) enum Statement {
     },
     CreateTable(Box<CreateTable>),
     CreateTableLike {
-        name: Name,
-        like: Name,
+        name: QualifiedName,
+        like: QualifiedName,
         if_not_exists: bool,
         temporary: bool,
     },
     CreateView(Box<CreateView>),
-    Call(Name, Vec<Expr>),
-    /// Without what the session says.
+    Call(QualifiedName, Vec<Expr>),
+    /// CREATE PROCEDURE or FUNCTION. The binder adds session settings such as `sql_mode`.
     CreateRoutine {
         routine: Box<Routine>,
         if_not_exists: bool,
-        definer: Option<Who>,
+        definer: Option<AccountName>,
     },
     /// GET DIAGNOSTICS.
     Diagnostics {
         stacked: bool,
-        /// The number of the condition that is asked about.
+        /// The number of the condition to report.
         condition: Option<Expr>,
-        items: Vec<(Into, DiagnosticItem)>,
+        items: Vec<(IntoTarget, DiagnosticItem)>,
     },
     CreateTrigger {
-        name: Name,
-        table: Name,
+        name: QualifiedName,
+        table: QualifiedName,
         trigger: Box<Trigger>,
-        /// FOLLOWS (true) or PRECEDES that one.
-        beside: Option<(bool, String)>,
+        /// FOLLOWS (true) or PRECEDES (false), and the name of the other trigger.
+        ordering: Option<(bool, String)>,
         if_not_exists: bool,
-        definer: Option<Who>,
+        definer: Option<AccountName>,
     },
-    /// CHECKSUM TABLE; with QUICK there is none.
+    /// CHECKSUM TABLE. With QUICK no checksum is computed.
     Checksum {
-        tables: Vec<Name>,
+        tables: Vec<QualifiedName>,
         quick: bool,
     },
-    /// ANALYZE TABLE … UPDATE HISTOGRAM with so many buckets; `None`: DROP HISTOGRAM.
+    /// ANALYZE TABLE … UPDATE HISTOGRAM, or DROP HISTOGRAM if `buckets` is `None`.
     Histograms {
-        table: Name,
+        table: QualifiedName,
         columns: Vec<String>,
         buckets: Option<u32>,
     },
@@ -287,41 +287,42 @@ pub(crate) enum Statement {
         connection: bool,
         id: Expr,
     },
-    AlterTable(Name, Vec<AlterItem>),
+    AlterTable(QualifiedName, Vec<AlterItem>),
     /// CREATE INDEX and DROP INDEX.
-    ChangeIndex(Name, AlterItem),
-    /// A variant of a statement that also needs global privileges: any one of each set.
+    ChangeIndex(QualifiedName, AlterItem),
+    /// A statement that also requires global privileges: at least one from each set.
     Restricted {
-        needs: Vec<Privileges>,
+        required: Vec<Privileges>,
         statement: Box<Statement>,
     },
-    Set(Vec<SetPart>),
+    Set(Vec<SetAssignment>),
     Show(ShowStatement),
-    /// The name, and what gives the text.
+    /// PREPARE: the statement name, and the expression that yields its text.
     Prepare(String, Expr),
     Do(Vec<Expr>),
     /// CREATE EVENT and ALTER EVENT.
     Event {
         event: Box<EventSpec>,
-        /// CREATE, and whether IF NOT EXISTS.
+        /// `Some(if_not_exists)` for CREATE EVENT, `None` for ALTER EVENT.
         create: Option<bool>,
-        when: Option<When>,
-        definer: Option<Who>,
+        schedule: Option<EventSchedule>,
+        definer: Option<AccountName>,
     },
-    /// ANALYZE, CHECK, OPTIMIZE, REPAIR TABLE: answers a row per table.
+    /// ANALYZE, CHECK, OPTIMIZE or REPAIR TABLE, which return a status row for each table.
     TableMaintenance {
         operation: String,
-        tables: Vec<Name>,
-        /// Only these of them; none: all.
+        tables: Vec<QualifiedName>,
+        /// The partitions to process; an empty list means all.
         partitions: Option<Vec<String>>,
     },
-    /// What lacks nothing but the session's database, where it names none, and account.
-    Ready(Box<plan::Statement>),
+    /// A plan built directly by the parser. The binder only fills in the session's default database and
+    /// account.
+    Preplanned(Box<plan::Statement>),
 }
 
 impl From<plan::Statement> for Statement {
     fn from(ready: plan::Statement) -> Self {
-        Self::Ready(Box::new(ready))
+        Self::Preplanned(Box::new(ready))
     }
 }
 

@@ -1,59 +1,65 @@
-//! Dates and times beside each other and beside what says one.
+//! Comparison of temporal values with each other, with strings and with numbers.
 
 use std::borrow::Cow;
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::temporal;
+use node_sql_types::time_zone::apply_utc_offset;
 use node_sql_types::types::{ColumnType, Value};
-use node_sql_types::zone::local;
 
 use super::super::ast::Expr;
 use super::super::binder::Binder;
-use super::super::changes::names_columns;
+use super::super::dml::references_columns;
 use super::super::sql::{Sql, sql};
-use super::super::typed::Typed;
-use super::super::typing::{Class, class, fsp};
+use super::super::type_rules::{TypeClass, fsp, type_class};
+use super::super::typed_expr::TypedExpr;
 
-pub(crate) fn is_date(value: &Typed) -> bool {
-    matches!(class(&value.ty), Class::Date | Class::DateTime)
+pub(crate) fn is_date(value: &TypedExpr) -> bool {
+    matches!(type_class(&value.ty), TypeClass::Date | TypeClass::DateTime)
 }
 
-fn is_text(value: &Typed) -> bool {
-    class(&value.ty) == Class::Text && value.ty != ColumnType::Json
+fn is_text(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Text && value.ty != ColumnType::Json
 }
 
-/// A text that is written there and says a time.
-fn is_written_time(value: &Typed) -> bool {
-    value.letters().is_some_and(|text| temporal::parse_time(text).is_some())
+/// Returns whether the value is a string literal that parses as a TIME.
+fn is_time_literal(value: &TypedExpr) -> bool {
+    value.string_literal().is_some_and(|text| temporal::parse_time(text).is_some())
 }
 
-/// One of several texts beside a date: one that is none counts as `0000-00-00`, where a single one is an error.
-pub(crate) fn beside_date(text: &Typed, date: &Typed) -> Typed {
+/// Replaces an invalid date literal by `0000-00-00` when it is one of several strings compared with a date.
+/// In a two-operand comparison it would be an error.
+pub(crate) fn invalid_date_as_zero(text: &TypedExpr, date: &TypedExpr) -> TypedExpr {
     let zero = match date.ty {
-        ColumnType::Date => temporal::DateTime::default().date_text(),
+        ColumnType::Date => temporal::DateTime::default().format_date(),
         ColumnType::DateTime(digits) | ColumnType::Timestamp(digits) => {
-            temporal::DateTime::default().text(digits)
+            temporal::DateTime::default().format(digits)
         }
         _ => return text.clone(),
     };
-    match text.letters() {
+    match text.string_literal() {
         Some(written)
-            if class(&text.ty) == Class::Text
-                && temporal::begin_of_datetime(written).is_none()
-                && temporal::parse_zero_date(written, temporal::ZeroDates::ALL).is_none() =>
+            if type_class(&text.ty) == TypeClass::Text
+                && temporal::parse_datetime_prefix(written).is_none()
+                && temporal::parse_zero_date(written, temporal::AllowedZeroDates::ALL).is_none() =>
         {
-            Typed::literal(Value::Text(zero), date.ty.clone())
+            TypedExpr::literal(Value::Text(zero), date.ty.clone())
         }
         _ => text.clone(),
     }
 }
 
-/// Where a date and a text are compared that both differ from row to row, the text's time of day does not count.
-pub(super) fn read_as_days(written: [&Expr; 2], left: Typed, right: Typed) -> (Typed, Typed) {
-    let day =
-        |text: &Typed| Typed::new(sql!("substr(datetime_or_zero({}),1,10)", text.moment()), ColumnType::Date);
+/// Drops the time of day from a string that is compared with a DATE, if both operands reference columns.
+pub(super) fn truncate_string_to_date(
+    written: [&Expr; 2],
+    left: TypedExpr,
+    right: TypedExpr,
+) -> (TypedExpr, TypedExpr) {
+    let day = |text: &TypedExpr| {
+        TypedExpr::new(sql!("substr(datetime_or_zero({}),1,10)", text.as_datetime()), ColumnType::Date)
+    };
     match (&left.ty, &right.ty) {
-        _ if !written.into_iter().all(names_columns) => (left, right),
+        _ if !written.into_iter().all(references_columns) => (left, right),
         (ColumnType::Date, _) if is_text(&right) => {
             let right = day(&right);
             (left, right)
@@ -63,76 +69,78 @@ pub(super) fn read_as_days(written: [&Expr; 2], left: Typed, right: Typed) -> (T
     }
 }
 
-fn constant_text(text: String) -> Sql {
-    Typed::literal(Value::Text(text), ColumnType::varchar(26)).sql()
+fn string_literal_sql(text: String) -> Sql {
+    TypedExpr::literal(Value::Text(text), ColumnType::varchar(26)).sql()
 }
 
-fn compare_dates(left: &Typed, right: &Typed) -> (Sql, Sql) {
-    if class(&left.ty) == class(&right.ty) && fsp(&left.ty) == fsp(&right.ty) {
+fn compare_dates(left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
+    if type_class(&left.ty) == type_class(&right.ty) && fsp(&left.ty) == fsp(&right.ty) {
         return (left.sql(), right.sql());
     }
     let digits = fsp(&left.ty).max(fsp(&right.ty));
-    // Of a moment that is written beside a column of times only the time counts.
-    let is_time = |one: &Typed| class(&one.ty) == Class::Time && one.is_stored();
-    let is_moment = |one: &Typed| class(&one.ty) == Class::DateTime && one.is_literal();
-    if is_time(left) && is_moment(right) || is_time(right) && is_moment(left) {
-        let time = |side: &Typed| sql!("to_time({},{})", side.sql(), digits);
+    // When a DATETIME literal is compared with a TIME column, only its time part is used.
+    let is_time = |one: &TypedExpr| type_class(&one.ty) == TypeClass::Time && one.is_table_column();
+    let is_datetime = |one: &TypedExpr| type_class(&one.ty) == TypeClass::DateTime && one.is_literal();
+    if is_time(left) && is_datetime(right) || is_time(right) && is_datetime(left) {
+        let time = |side: &TypedExpr| sql!("to_time({},{})", side.sql(), digits);
         return (time(left).collate("time"), time(right));
     }
     let ty = ColumnType::DateTime(digits);
-    (left.in_type(&ty), right.in_type(&ty))
+    (left.coerce_to(&ty), right.coerce_to(&ty))
 }
 
 impl Binder<'_> {
-    pub(super) fn compare_temporal(&mut self, left: &Typed, right: &Typed) -> SqlResult<(Sql, Sql)> {
-        let (l, r) = (class(&left.ty), class(&right.ty));
+    pub(super) fn compare_temporal(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
+        let (l, r) = (type_class(&left.ty), type_class(&right.ty));
         if !l.is_temporal() {
             let (r, l) = self.compare_temporal(right, left)?;
             return Ok((l, r));
         }
-        if (l, r) == (Class::Time, Class::Text) && !(left.is_column() && is_written_time(right)) {
-            // Only what is written beside a column is read as a time.
-            let left = self.as_letters(left);
-            return self.operands_of(&left, right);
+        if (l, r) == (TypeClass::Time, TypeClass::Text) && !(left.is_column() && is_time_literal(right)) {
+            // A string is compared as a TIME only if it is a literal and the other operand is a column.
+            let left = self.as_connection_string(left);
+            return self.coerce_operands(&left, right);
         }
-        if l == Class::Time && (r == Class::Time || r == Class::Text) {
+        if l == TypeClass::Time && (r == TypeClass::Time || r == TypeClass::Text) {
             let digits = fsp(&left.ty).max(fsp(&right.ty));
             let ty = ColumnType::Time(digits);
             let other = match r {
-                Class::Time => right.in_type(&ty),
+                TypeClass::Time => right.coerce_to(&ty),
                 _ => sql!("time_or_zero({},{})", right.sql(), digits),
             };
-            let implied = fsp(&left.ty) == digits && left.is_stored();
-            let time = left.in_type(&ty);
+            let implied = fsp(&left.ty) == digits && left.is_table_column();
+            let time = left.coerce_to(&ty);
             return Ok((if implied { time } else { time.collate("time") }, other));
         }
         match r {
-            Class::Text => self.compare_with_text(left, right),
-            Class::Date | Class::DateTime | Class::Time => Ok(compare_dates(left, right)),
-            _ => match right.integer().and_then(|digits| temporal::parse_datetime(&digits.to_string())) {
-                Some(parsed) => {
-                    let text = Typed::literal(Value::Text(parsed.text(0)), ColumnType::varchar(19));
-                    self.compare_with_text(left, &text)
+            TypeClass::Text => self.compare_date_with_string(left, right),
+            TypeClass::Date | TypeClass::DateTime | TypeClass::Time => Ok(compare_dates(left, right)),
+            _ => {
+                match right.integer_literal().and_then(|digits| temporal::parse_datetime(&digits.to_string()))
+                {
+                    Some(parsed) => {
+                        let text = TypedExpr::literal(Value::Text(parsed.format(0)), ColumnType::varchar(19));
+                        self.compare_date_with_string(left, &text)
+                    }
+                    None => Ok(self.compare_numbers(&left.as_number(), &right.as_number())),
                 }
-                None => Ok(self.compare_numbers(&left.number(), &right.number())),
-            },
+            }
         }
     }
 
-    /// A date beside a text.
-    fn compare_with_text(&mut self, left: &Typed, right: &Typed) -> SqlResult<(Sql, Sql)> {
+    fn compare_date_with_string(&mut self, left: &TypedExpr, right: &TypedExpr) -> SqlResult<(Sql, Sql)> {
         let digits = fsp(&left.ty);
-        let date = class(&left.ty) == Class::Date;
-        let Some(text) = right.letters() else {
-            let right = sql!("datetime_or_zero({})", right.moment());
-            return Ok((left.in_type(&ColumnType::DateTime(6)), right));
+        let date = type_class(&left.ty) == TypeClass::Date;
+        let Some(text) = right.string_literal() else {
+            let right = sql!("datetime_or_zero({})", right.as_datetime());
+            return Ok((left.coerce_to(&ColumnType::DateTime(6)), right));
         };
         let zeros = self.zero_dates();
-        let local = self.local_text(text);
+        let local = self.shift_to_session_time_zone(text);
         let text = &*local;
         let parsed = temporal::parse_datetime(text)
             .or_else(|| temporal::parse_zero_date(text, zeros))
-            .or_else(|| Some(temporal::begin_of_datetime(text)?.value));
+            .or_else(|| Some(temporal::parse_datetime_prefix(text)?.value));
         let Some(parsed) = parsed else {
             let kind = match left.ty {
                 ColumnType::Date => "DATE",
@@ -143,66 +151,70 @@ impl Binder<'_> {
         };
         let midnight = parsed.hour == 0 && parsed.minute == 0 && parsed.second == 0 && parsed.micros == 0;
         if date && midnight {
-            return Ok((left.sql(), constant_text(parsed.date_text())));
+            return Ok((left.sql(), string_literal_sql(parsed.format_date())));
         }
         if !date && parsed.round(digits).micros == parsed.micros {
-            return Ok((left.sql(), constant_text(parsed.text(digits))));
+            return Ok((left.sql(), string_literal_sql(parsed.format(digits))));
         }
-        Ok((left.in_type(&ColumnType::DateTime(6)), constant_text(parsed.text(6))))
+        Ok((left.coerce_to(&ColumnType::DateTime(6)), string_literal_sql(parsed.format(6))))
     }
 
-    /// The text of a moment without the offset that it may end with.
-    pub(crate) fn local_text<'t>(&mut self, text: &'t str) -> Cow<'t, str> {
-        let local = local(Cow::Borrowed(text), || self.ctx.session.variables.zone());
-        // It holds in this time zone only.
+    /// Converts a datetime literal that ends in a time zone offset to the session's time zone.
+    pub(crate) fn shift_to_session_time_zone<'t>(&mut self, text: &'t str) -> Cow<'t, str> {
+        let local = apply_utc_offset(Cow::Borrowed(text), || self.ctx.session.variables.zone());
+        // A converted literal depends on the session's time zone, so the plan cannot be cached.
         self.cacheable &= matches!(local, Cow::Borrowed(_));
         local
     }
 
-    /// A text beside a date is read before there are rows, if it is made of literals.
-    pub(crate) fn read_before_rows(&self, left: Typed, right: Typed) -> (Typed, Typed) {
+    /// Folds a constant string operand into a literal if the other operand is a date.
+    pub(crate) fn fold_date_operands(&self, left: TypedExpr, right: TypedExpr) -> (TypedExpr, TypedExpr) {
         match (is_date(&left), is_date(&right)) {
             (true, _) => {
-                let right = self.known(&right);
+                let right = self.fold_string_constant(&right);
                 (left, right)
             }
-            (_, true) => (self.known(&left), right),
+            (_, true) => (self.fold_string_constant(&left), right),
             _ => (left, right),
         }
     }
 
-    /// Of several operands that are compared with the first one: texts among dates are dates, if only `0000-00-00`, and a
-    /// time among texts that are none is a text.
-    pub(super) fn hold_to_dates(&self, all: &mut [Typed]) {
-        let is_text = |value: &Typed| is_text(value) && !value.is_parameter();
-        let dated = all.iter().any(is_date);
+    /// Converts the first of several compared operands. A string compared with dates becomes a date
+    /// (`0000-00-00` if invalid), and a TIME compared with strings that are not times becomes a string.
+    pub(super) fn unify_temporal_operands(&self, all: &mut [TypedExpr]) {
+        let is_text = |value: &TypedExpr| is_text(value) && !value.is_parameter();
+        let has_dates = all.iter().any(is_date);
         let Some((value, others)) = all.split_first_mut() else { return };
-        let texts = others.iter().any(|other| is_text(other) && (dated || !is_written_time(other)));
-        if class(&value.ty) == Class::Time && texts {
-            let moment = ColumnType::DateTime(6);
-            *value = match dated {
-                true => Typed::new(value.in_type(&moment), moment),
-                false => self.as_letters(value),
+        let texts = others.iter().any(|other| is_text(other) && (has_dates || !is_time_literal(other)));
+        if type_class(&value.ty) == TypeClass::Time && texts {
+            let datetime = ColumnType::DateTime(6);
+            *value = match has_dates {
+                true => TypedExpr::new(value.coerce_to(&datetime), datetime),
+                false => self.as_connection_string(value),
             };
         }
         if !is_text(value) || !others.iter().any(is_date) {
             return;
         }
-        // Beside nothing but dates a text that is one is compared so that an index can be used.
-        let known = value.letters().is_some_and(|text| temporal::begin_of_datetime(text).is_some());
-        if !known || others.iter().any(is_text) {
-            *value = Typed::new(sql!("datetime_or_zero({})", value.moment()), ColumnType::DateTime(6));
+        // Leave a valid date literal as it is if all other operands are dates, so that an index can be used.
+        let is_date_literal =
+            value.string_literal().is_some_and(|text| temporal::parse_datetime_prefix(text).is_some());
+        if !is_date_literal || others.iter().any(is_text) {
+            *value =
+                TypedExpr::new(sql!("datetime_or_zero({})", value.as_datetime()), ColumnType::DateTime(6));
         }
     }
 
-    /// Of several operands: beside dates, binary strings are texts.
-    pub(super) fn read_bytes(&self, all: &mut [Typed]) {
-        let others = |value: &Typed| class(&value.ty).is_number() || value.ty == ColumnType::Json;
+    /// Converts binary strings to character strings if another operand is a date.
+    pub(super) fn binary_operands_as_strings(&self, all: &mut [TypedExpr]) {
+        let others = |value: &TypedExpr| type_class(&value.ty).is_number() || value.ty == ColumnType::Json;
         if !all.iter().any(is_date) || all.iter().any(others) {
             return;
         }
-        for bytes in all.iter_mut().filter(|value| class(&value.ty) == Class::Blob && !value.is_literal()) {
-            *bytes = self.text_of_bytes(bytes);
+        for bytes in
+            all.iter_mut().filter(|value| type_class(&value.ty) == TypeClass::Blob && !value.is_literal())
+        {
+            *bytes = self.binary_as_string(bytes);
         }
     }
 }

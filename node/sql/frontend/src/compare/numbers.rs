@@ -1,132 +1,147 @@
-//! Numbers beside each other, beside texts and beside parameters.
+//! Comparison of numbers with each other, with strings and with parameters.
 
 use node_sql_types::types::{ColumnType, Value};
 
 use super::super::binder::Binder;
-use super::super::forms::integer_literal;
+use super::super::coerce::integer_literal;
 use super::super::sql::{Sql, sql};
-use super::super::typed::{Node, Typed};
-use super::super::typing::{Class, class, fsp};
-use super::{collated, years};
+use super::super::type_rules::{TypeClass, fsp, type_class};
+use super::super::typed_expr::{TypedExpr, TypedNode};
+use super::{apply_collation, years};
 
-/// Whether a value is an integer with as many digits as SQLite's have. (What is wide is compared as a double.)
-pub(super) fn is_long(value: &Typed) -> bool {
-    class(&value.ty) == Class::Int && !value.ty.is_wide()
+/// Returns whether the value is an integer that fits SQLite's signed 64 bits. Wider integers are compared
+/// with strings as doubles.
+pub(super) fn fits_sqlite_integer(value: &TypedExpr) -> bool {
+    type_class(&value.ty) == TypeClass::Int && !value.ty.can_exceed_i64()
 }
 
-/// A string beside a number.
-pub(super) fn beside(value: &Typed, other: &Typed) -> Typed {
-    if class(&value.ty).is_number() {
-        return value.exact();
+/// Converts a value to a number for comparison with the number `other`.
+pub(super) fn as_numeric_operand(value: &TypedExpr, other: &TypedExpr) -> TypedExpr {
+    if type_class(&value.ty).is_number() {
+        return value.unrounded();
     }
-    if let Some(text) = value.letters().map(str::trim) {
+    if let Some(text) = value.string_literal().map(str::trim) {
         if let Ok(value) = text.parse::<i64>() {
-            return Typed::literal(Value::Int(value), ColumnType::BIGINT);
+            return TypedExpr::literal(Value::Int(value), ColumnType::BIGINT);
         }
         if let Ok(value) = text.parse::<u64>() {
             return integer_literal(value);
         }
         let point = text.trim_start_matches('-').bytes().all(|b| b.is_ascii_digit() || b == b'.');
-        if point && class(&other.ty) == Class::Decimal && text.parse::<f64>().is_ok() {
+        if point && type_class(&other.ty) == TypeClass::Decimal && text.parse::<f64>().is_ok() {
             let ty = ColumnType::Decimal { precision: 65, scale: 30, unsigned: false, zerofill: false };
-            return Typed::literal(Value::Text(text.to_owned()), ty);
+            return TypedExpr::literal(Value::Text(text.to_owned()), ty);
         }
     }
-    if is_long(other) && !other.is_literal() { value.whole_number() } else { value.number() }
+    if fits_sqlite_integer(other) && !other.is_literal() {
+        value.as_exact_number()
+    } else {
+        value.as_number()
+    }
 }
 
-/// A literal with a point beside an integer: one itself, if nothing but zeros follows.
-fn whole_or_double(literal: &Typed) -> Sql {
-    if let Some((whole, fraction)) = literal.letters().and_then(|digits| digits.split_once('.'))
+/// Converts a decimal literal for comparison with an integer: to an integer if its fraction is zero,
+/// otherwise to a double.
+fn as_integer_or_double(literal: &TypedExpr) -> Sql {
+    if let Some((integer_part, fraction)) = literal.string_literal().and_then(|digits| digits.split_once('.'))
         && fraction.bytes().all(|c| c == b'0')
-        && let Ok(whole) = whole.parse::<i64>()
+        && let Ok(integer_part) = integer_part.parse::<i64>()
     {
-        return Typed::literal(Value::Int(whole), ColumnType::BIGINT).sql();
+        return TypedExpr::literal(Value::Int(integer_part), ColumnType::BIGINT).sql();
     }
-    literal.real()
+    literal.as_real()
 }
 
-/// An integer as the text that it is as a decimal.
-fn as_decimal(value: &Typed) -> Typed {
-    match (value.value(), class(&value.ty)) {
+/// Converts an integer to the text representation that DECIMAL values have in SQLite.
+fn as_decimal(value: &TypedExpr) -> TypedExpr {
+    match (value.literal_value(), type_class(&value.ty)) {
         (Some(number @ (Value::Int(_) | Value::UInt(_))), _) => {
-            Typed::literal(Value::Text(number.text().into_owned()), value.ty.clone())
+            TypedExpr::literal(Value::Text(number.text().into_owned()), value.ty.clone())
         }
-        // SQLite takes the collation of a column through a CAST of it.
-        (None, Class::Int) => {
+        // SQLite propagates a column's collation through CAST, so override it.
+        (None, TypeClass::Int) => {
             let text = sql!("CAST({} AS TEXT)", value.sql()).collate("dec");
-            Typed { node: Node::Computed(text), ..value.clone() }
+            TypedExpr { node: TypedNode::Computed(text), ..value.clone() }
         }
         _ => value.clone(),
     }
 }
 
 impl Binder<'_> {
-    pub(super) fn compare_numbers(&self, left: &Typed, right: &Typed) -> (Sql, Sql) {
-        let (l, r) = (class(&left.ty), class(&right.ty));
+    pub(super) fn compare_numbers(&self, left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
+        let (l, r) = (type_class(&left.ty), type_class(&right.ty));
         if let Some(left) = years::as_year(left, right) {
             return (left.sql(), right.sql());
         }
         if let Some(right) = years::as_year(right, left) {
             return (left.sql(), right.sql());
         }
-        if l == Class::Int && r == Class::Int {
-            // Two columns that may have text bring their collation along.
-            let named = !(left.ty.is_wide() && right.ty.is_wide()) || left.is_stored() || right.is_stored();
+        if l == TypeClass::Int && r == TypeClass::Int {
+            // Wide integers may be stored as text. They need an explicit collation unless a column supplies
+            // it.
+            let named = !(left.ty.can_exceed_i64() && right.ty.can_exceed_i64())
+                || left.is_table_column()
+                || right.is_table_column();
             return (if named { left.sql() } else { left.sql().collate("dec") }, right.sql());
         }
-        let double = l == Class::Double || r == Class::Double;
-        // Of wide ones neither is a literal: those are compared as below.
-        let wide = left.ty.is_wide() && !right.is_literal() || right.ty.is_wide() && !left.is_literal();
-        let inexact = |side: &Typed| side.integer().is_some_and(|value| value.unsigned_abs() > 1 << 53);
-        if wide && double || l == Class::Double && inexact(right) || r == Class::Double && inexact(left) {
-            return (left.real(), right.real());
+        let double = l == TypeClass::Double || r == TypeClass::Double;
+        // Comparisons of a wide integer with a literal are handled below.
+        let wide = left.ty.can_exceed_i64() && !right.is_literal()
+            || right.ty.can_exceed_i64() && !left.is_literal();
+        let inexact =
+            |side: &TypedExpr| side.integer_literal().is_some_and(|value| value.unsigned_abs() > 1 << 53);
+        if wide && double
+            || l == TypeClass::Double && inexact(right)
+            || r == TypeClass::Double && inexact(left)
+        {
+            return (left.as_real(), right.as_real());
         }
-        if l != Class::Decimal && r != Class::Decimal {
+        if l != TypeClass::Decimal && r != TypeClass::Decimal {
             return (left.sql(), right.sql());
         }
         if double {
-            return (left.real(), right.real());
+            return (left.as_real(), right.as_real());
         }
-        // An integer column and a literal with a point: as integers or doubles, so that an index can be used.
-        if l == Class::Int && right.is_literal() {
-            return (left.sql(), whole_or_double(right));
+        // Compare an integer column with a decimal literal as integers or doubles, so that an index can be
+        // used.
+        if l == TypeClass::Int && right.is_literal() {
+            return (left.sql(), as_integer_or_double(right));
         }
-        if r == Class::Int && left.is_literal() {
-            return (whole_or_double(left), right.sql());
+        if r == TypeClass::Int && left.is_literal() {
+            return (as_integer_or_double(left), right.sql());
         }
-        collated(&as_decimal(left), &as_decimal(right), "dec")
+        apply_collation(&as_decimal(left), &as_decimal(right), "dec")
     }
 
-    pub(super) fn compare_with_parameter(&self, left: &Typed, right: &Typed) -> (Sql, Sql) {
+    pub(super) fn compare_with_parameter(&self, left: &TypedExpr, right: &TypedExpr) -> (Sql, Sql) {
         let (parameter, other, swapped) =
             if left.is_parameter() { (left, right, true) } else { (right, left, false) };
         let value = parameter.sql();
-        let mut typed = other.exact().sql();
-        let plain = other.is_stored();
-        let value = match class(&other.ty) {
-            Class::Int if other.ty.is_wide() => sql!("unsigned_operand({})", value),
-            Class::Int | Class::Double if !plain => sql!("CAST({} AS NUMERIC)", value),
-            Class::Decimal => {
+        let mut typed = other.unrounded().sql();
+        let plain = other.is_table_column();
+        let value = match type_class(&other.ty) {
+            TypeClass::Int if other.ty.can_exceed_i64() => sql!("unsigned_operand({})", value),
+            TypeClass::Int | TypeClass::Double if !plain => sql!("CAST({} AS NUMERIC)", value),
+            TypeClass::Decimal => {
                 if !plain {
                     typed = typed.collate("dec");
                 }
                 sql!("CAST({} AS TEXT)", value)
             }
-            Class::Blob => sql!("CAST({} AS BLOB)", value),
-            // A date beside a value that may have a time of day: compared as what the column is, if it can.
-            Class::Date => sql!("date_operand({},{})", value, fsp(&other.ty)),
-            Class::DateTime => sql!("datetime_operand({},{})", value, fsp(&other.ty)),
-            Class::Time => {
+            TypeClass::Blob => sql!("CAST({} AS BLOB)", value),
+            // The parameter may include a time of day. Convert it to the column's type where possible.
+            TypeClass::Date => sql!("date_operand({},{})", value, fsp(&other.ty)),
+            TypeClass::DateTime => sql!("datetime_operand({},{})", value, fsp(&other.ty)),
+            TypeClass::Time => {
                 if !plain {
                     typed = typed.collate("time");
                 }
                 sql!("to_time({},{})", value, fsp(&other.ty))
             }
-            Class::Text => {
-                let wanted = self.common_collation(&[other]).sqlite_name();
-                if other.is_parameter() || other.implied_collation() != Some(wanted) {
-                    typed = typed.collate(wanted);
+            TypeClass::Text => {
+                let required = self.common_collation(&[other]).sqlite_name();
+                if other.is_parameter() || other.implied_collation() != Some(required) {
+                    typed = typed.collate(required);
                 }
                 if plain { value } else { sql!("my_text({})", value) }
             }

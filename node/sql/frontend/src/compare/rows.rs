@@ -1,4 +1,4 @@
-//! Rows beside rows, and beside subqueries of several columns.
+//! Comparison of row constructors with each other and with multi-column subqueries.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnType;
@@ -6,14 +6,14 @@ use node_sql_types::types::ColumnType;
 use super::super::ast::{BinaryOp, Expr, ExprKind};
 use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
-use super::super::typed::Typed;
-use super::super::typing::{Class, class, text_length, varchar};
+use super::super::type_rules::{TypeClass, max_char_length, type_class, varchar};
+use super::super::typed_expr::TypedExpr;
 
-/// Compares two columns of rows, by their place.
-type Compare<'c, 'a> = &'c mut dyn FnMut(&mut Binder<'a>, BinaryOp, usize) -> SqlResult<Sql>;
+/// A callback that compares the columns at one index of two rows.
+type ColumnComparator<'c, 'a> = &'c mut dyn FnMut(&mut Binder<'a>, BinaryOp, usize) -> SqlResult<Sql>;
 
-/// The columns that an operand has.
-pub(super) fn operands(value: &Expr) -> &[Expr] {
+/// Returns the elements of a row constructor. A scalar is a row of one element.
+pub(super) fn row_elements(value: &Expr) -> &[Expr] {
     match &value.kind {
         ExprKind::Row(items) => items,
         _ => std::slice::from_ref(value),
@@ -21,22 +21,22 @@ pub(super) fn operands(value: &Expr) -> &[Expr] {
 }
 
 impl<'a> Binder<'a> {
-    /// Rows of which one is a subquery's, or both are.
-    pub(super) fn compare_with_row_query(
+    /// Binds a row comparison in which one or both operands are subqueries.
+    pub(super) fn bind_row_subquery_comparison(
         &mut self,
         op: BinaryOp,
         left: &Expr,
         right: &Expr,
-    ) -> SqlResult<Typed> {
+    ) -> SqlResult<TypedExpr> {
         let mut tables = Vec::new();
-        let mut side = |binder: &mut Self, expr: &Expr| -> SqlResult<Vec<Typed>> {
+        let mut side = |binder: &mut Self, expr: &Expr| -> SqlResult<Vec<TypedExpr>> {
             let ExprKind::Subquery(query) = &expr.kind else {
-                return operands(expr).iter().map(|item| binder.operand(item)).collect();
+                return row_elements(expr).iter().map(|item| binder.bind_operand(item)).collect();
             };
-            let selected = binder.subquery(query)?;
+            let selected = binder.bind_subquery(query)?;
             let alias = binder.new_alias("s");
             tables.push(sql!("({}) AS {}", selected.sql, &alias));
-            let column = |(n, meta)| Typed::column(&alias, n, meta);
+            let column = |(n, meta)| TypedExpr::derived_column(&alias, n, meta);
             Ok(selected.columns.iter().enumerate().map(column).collect())
         };
         let (l, r) = (side(self, left)?, side(self, right)?);
@@ -47,16 +47,16 @@ impl<'a> Binder<'a> {
             binder.compare_values(op, &l[at], &r[at]).map(|test| test.sql())
         })?;
         let sql = sql!("(SELECT only_row({}) FROM {})", test.sql(), Sql::join(tables, ","));
-        Ok(Typed::new(sql, ColumnType::BIGINT))
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }
 
-    /// Rows of so many columns, each two of which `compare` compares.
+    /// Builds the comparison of two rows of `width` columns from the comparisons of their columns.
     pub(super) fn compare_rows(
         &mut self,
         op: BinaryOp,
         width: usize,
-        compare: Compare<'_, 'a>,
-    ) -> SqlResult<Typed> {
+        compare: ColumnComparator<'_, 'a>,
+    ) -> SqlResult<TypedExpr> {
         let strict = match op {
             BinaryOp::LessEqual => BinaryOp::Less,
             BinaryOp::GreaterEqual => BinaryOp::Greater,
@@ -76,25 +76,26 @@ impl<'a> Binder<'a> {
             terms.push(compare(self, if at + 1 == width { op } else { strict }, at)?);
             parts.push(sql!("({})", Sql::join(terms, " AND ")));
         }
-        let word = if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual) { " AND " } else { " OR " };
-        Ok(Typed::new(sql!("({})", Sql::join(parts, word)), ColumnType::BIGINT))
+        let connective =
+            if matches!(op, BinaryOp::Equal | BinaryOp::NullSafeEqual) { " AND " } else { " OR " };
+        Ok(TypedExpr::new(sql!("({})", Sql::join(parts, connective)), ColumnType::BIGINT))
     }
 
-    /// Among several rows the columns of the first one say how all are compared: with an integer as integers, with a text
-    /// as texts.
-    pub(super) fn like_left(&self, left: &Typed, right: Typed) -> Typed {
+    /// Coerces a column of a row in an IN list to the type of the left row's column: to an integer or to a
+    /// string.
+    pub(super) fn coerce_to_left_type(&self, left: &TypedExpr, right: TypedExpr) -> TypedExpr {
         if left.is_parameter() || right.is_parameter() {
             return right;
         }
-        match (class(&left.ty), class(&right.ty)) {
-            (Class::Int, Class::Double) => Typed::new(right.bits(), ColumnType::BIGINT),
-            (Class::Int, Class::Text) if right.has_own_number() => {
-                Typed::new(right.bits(), ColumnType::BIGINT)
+        match (type_class(&left.ty), type_class(&right.ty)) {
+            (TypeClass::Int, TypeClass::Double) => TypedExpr::new(right.as_bits(), ColumnType::BIGINT),
+            (TypeClass::Int, TypeClass::Text) if right.has_separate_number() => {
+                TypedExpr::new(right.as_bits(), ColumnType::BIGINT)
             }
-            (Class::Int, Class::Decimal | Class::Text) => right.cast(&ColumnType::BIGINT),
-            (Class::Text | Class::Blob, r) if r.is_number() || r.is_temporal() => {
-                let text = sql!("my_text({})", right.text());
-                Typed::new(text, varchar(text_length(&right.ty), self.collation))
+            (TypeClass::Int, TypeClass::Decimal | TypeClass::Text) => right.cast(&ColumnType::BIGINT),
+            (TypeClass::Text | TypeClass::Blob, r) if r.is_number() || r.is_temporal() => {
+                let text = sql!("my_text({})", right.as_string());
+                TypedExpr::new(text, varchar(max_char_length(&right.ty), self.collation))
             }
             _ => right,
         }

@@ -1,101 +1,107 @@
-//! CAST, CONVERT … USING, introducers and COLLATE.
+//! Binding of CAST, CONVERT … USING, character set introducers and COLLATE.
 
-use node_sql_types::charset::{Charset, fitted};
+use node_sql_types::charset::{Charset, replace_unrepresentable};
 use node_sql_types::coercibility::Coercibility;
-use node_sql_types::collation::{Collation, charset_named, collation_named};
+use node_sql_types::collation::{Collation, charset_default_collation, collation_by_name};
 use node_sql_types::error::{SqlError, SqlResult};
-use node_sql_types::literals::hex_text;
-use node_sql_types::types::{ColumnType, LobKind, Storage, Value};
+use node_sql_types::literals::upper_hex;
+use node_sql_types::types::{ColumnType, LobKind, StorageClass, Value};
 
 use super::super::ast::{Expr, ExprKind};
 use super::super::binder::Binder;
 use super::super::sql::{Sql, sql};
-use super::super::typed::Typed;
-use super::super::typing::{Class, class, decimal, fsp, is_numbered, text_length, varchar};
+use super::super::type_rules::{
+    TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
+};
+use super::super::typed_expr::TypedExpr;
 
-impl Typed {
-    /// CAST.
+impl TypedExpr {
+    /// Converts the value to `ty` with the semantics of MySQL's CAST.
     pub(crate) fn cast(&self, ty: &ColumnType) -> Self {
         if self.is_null_literal() {
             return Self::null(ty.clone()).with_coercibility(Coercibility::Implicit);
         }
-        // Dates as their digits, members of an ENUM by their places, hexadecimal literals as what they say.
-        let numeric = matches!(ty.storage(), Storage::Integer | Storage::Decimal);
-        if let (ColumnType::Bit(_), Storage::Text | Storage::Blob) = (&self.ty, ty.storage())
-            && !class(ty).is_temporal()
+        // In a numeric cast, dates become their digits, ENUM members their index, and hexadecimal literals
+        // their value.
+        let numeric = matches!(ty.storage_class(), StorageClass::Integer | StorageClass::Decimal);
+        if let (ColumnType::Bit(_), StorageClass::Text | StorageClass::Blob) = (&self.ty, ty.storage_class())
+            && !type_class(ty).is_temporal()
         {
             return self.bit_as_bytes().cast(ty);
         }
         if numeric && self.ty == ColumnType::Json {
-            // Rounded, unlike the digits of a string.
+            // JSON numbers are rounded, whereas strings are truncated.
             return Self::new(sql!("json_scalar({})", self.sql()), decimal(65, 30)).cast(ty);
         }
-        if *ty == ColumnType::Year && class(&self.ty).is_temporal() {
-            return Self::new(sql!("my_year({})", self.moment()), ty.clone());
+        if *ty == ColumnType::Year && type_class(&self.ty).is_temporal() {
+            return Self::new(sql!("my_year({})", self.as_datetime()), ty.clone());
         }
-        // What was chosen is a text that integers are read from.
-        let is_text = matches!(class(&self.ty), Class::Text | Class::Blob);
-        let read =
-            (self.has_own_number() || self.has_moment()) && is_text && ty.storage() == Storage::Integer;
-        if numeric && self.has_number() && !read {
-            return self.number().cast(ty);
+        // A cast to an integer parses the string form of a conditional expression.
+        let is_text = matches!(type_class(&self.ty), TypeClass::Text | TypeClass::Blob);
+        let read = (self.has_separate_number() || self.has_separate_temporal())
+            && is_text
+            && ty.storage_class() == StorageClass::Integer;
+        if numeric && self.has_special_numeric_value() && !read {
+            return self.as_number().cast(ty);
         }
-        // A cast string has the collation of the connection.
+        // A cast string has implicit coercibility, like a column.
         let mut result = Self::new(self.cast_sql(ty), ty.clone()).with_coercibility(Coercibility::Implicit);
         result.nullable = self.nullable;
         result
     }
 
     fn cast_sql(&self, ty: &ColumnType) -> Sql {
-        let from = class(&self.ty);
-        let known = !self.is_parameter();
-        let sql = match ty.storage() {
-            _ if (from == Class::Time || self.has_moment())
-                && class(ty) != Class::Time
-                && class(ty).is_temporal() =>
+        let from = type_class(&self.ty);
+        let is_typed = !self.is_parameter();
+        let sql = match ty.storage_class() {
+            _ if (from == TypeClass::Time || self.has_separate_temporal())
+                && type_class(ty) != TypeClass::Time
+                && type_class(ty).is_temporal() =>
             {
-                self.moment()
+                self.as_datetime()
             }
-            Storage::Blob => self.bytes(),
-            Storage::Text => self.text(),
-            _ => self.exact().sql(),
+            StorageClass::Blob => self.as_bytes(),
+            StorageClass::Text => self.as_string(),
+            _ => self.unrounded().sql(),
         };
         match ty {
             ColumnType::Year => sql!("to_year({})", sql),
             ColumnType::Int { unsigned: false, .. } => match from {
-                Class::Int if known && !self.ty.is_unsigned() => sql,
-                Class::Decimal => sql!("cast_int({})", sql),
-                _ => sql!("to_bits({})", self.in_bigint(sql)),
+                TypeClass::Int if is_typed && !self.ty.is_unsigned() => sql,
+                TypeClass::Decimal => sql!("cast_int({})", sql),
+                _ => sql!("to_bits({})", self.check_bigint_range(sql)),
             },
-            ColumnType::Int { .. } if from == Class::Decimal => sql!("cast_unsigned({})", sql),
-            ColumnType::Int { .. } => sql!("of_bits(to_bits({}))", self.in_bigint(sql)),
+            ColumnType::Int { .. } if from == TypeClass::Decimal => sql!("cast_unsigned({})", sql),
+            ColumnType::Int { .. } => sql!("of_bits(to_bits({}))", self.check_bigint_range(sql)),
             ColumnType::Decimal { precision, scale, .. } => {
                 sql!("dec_cast({},{},{})", sql, *precision, *scale)
             }
-            ColumnType::Float { .. } => sql!("to_float({})", self.real()),
-            ColumnType::Double { .. } => self.real(),
-            // All its digits are one of a date.
-            ColumnType::Date | ColumnType::DateTime(_) if matches!(from, Class::Decimal | Class::Double) => {
-                let ours = if *ty == ColumnType::Date { "my_date" } else { "to_datetime" };
-                sql!("{}(date_number({}),{})", ours, sql, fsp(ty))
+            ColumnType::Float { .. } => sql!("to_float({})", self.as_real()),
+            ColumnType::Double { .. } => self.as_real(),
+            // The whole integer part of the number is read as a date.
+            ColumnType::Date | ColumnType::DateTime(_)
+                if matches!(from, TypeClass::Decimal | TypeClass::Double) =>
+            {
+                let sql_function = if *ty == ColumnType::Date { "my_date" } else { "to_datetime" };
+                sql!("{}(date_number({}),{})", sql_function, sql, fsp(ty))
             }
             ColumnType::Date => match from {
-                Class::Date if known => sql,
+                TypeClass::Date if is_typed => sql,
                 _ => sql!("my_date({})", sql),
             },
             ColumnType::DateTime(digits) => sql!("to_datetime({},{})", sql, *digits),
-            ColumnType::Time(digits) => sql!("to_time({},{})", self.time(), *digits),
+            ColumnType::Time(digits) => sql!("to_time({},{})", self.as_time(), *digits),
             ColumnType::VarChar { length, .. } => sql!("cast_char({},{})", sql, *length),
             ColumnType::Binary(length) => sql!("cast_binary({},{})", sql, *length),
             ColumnType::VarBinary(_) => match from {
-                Class::Blob if known => sql,
+                TypeClass::Blob if is_typed => sql,
                 _ => sql!("my_bytes({})", sql),
             },
             ColumnType::Json => sql!("json({})", sql),
             _ => match from {
-                Class::Text | Class::Decimal if known => sql,
-                // NULL if the bytes are no text.
-                Class::Blob => {
+                TypeClass::Text | TypeClass::Decimal if is_typed => sql,
+                // The result is NULL if the bytes are invalid in the character set.
+                TypeClass::Blob => {
                     let charset = ty.collation().unwrap_or_default().info().charset;
                     sql!("text_in('{}',{})", charset, sql)
                 }
@@ -106,28 +112,29 @@ impl Typed {
 }
 
 impl Binder<'_> {
-    /// CAST(x AS type).
-    pub(super) fn cast_to(&mut self, inner: &Expr, ty: &ColumnType) -> SqlResult<Typed> {
-        let value = self.expr(inner)?;
-        let text = matches!(class(&value.ty), Class::Text | Class::Null) && !is_numbered(&value.ty);
+    /// Binds `CAST(x AS type)`.
+    pub(super) fn bind_cast(&mut self, inner: &Expr, ty: &ColumnType) -> SqlResult<TypedExpr> {
+        let value = self.bind_expr(inner)?;
+        let text =
+            matches!(type_class(&value.ty), TypeClass::Text | TypeClass::Null) && !is_enum_or_set(&value.ty);
         if *ty == ColumnType::Json && !text {
-            let document = self.json_list(std::slice::from_ref(&value), std::slice::from_ref(inner));
-            return Ok(Typed::new(sql!("json_made_of({})", document), ColumnType::Json));
+            let document = self.json_argument_list(std::slice::from_ref(&value), std::slice::from_ref(inner));
+            return Ok(TypedExpr::new(sql!("json_made_of({})", document), ColumnType::Json));
         }
-        let ty = &self.own_cast(ty);
+        let ty = &self.resolve_cast_type(ty);
         let cast = value.cast(ty);
-        // As long as what it is made of can be.
+        // Without an explicit length, the result has the maximum length of the operand.
         let ty = match ty {
-            _ if value.ty.is_large() || value.is_parameter() => return Ok(cast),
-            ColumnType::Text { collation, .. } => varchar(text_length(&value.ty), *collation),
+            _ if value.ty.is_lob() || value.is_parameter() => return Ok(cast),
+            ColumnType::Text { collation, .. } => varchar(max_char_length(&value.ty), *collation),
             ColumnType::VarBinary(_) => ColumnType::VarBinary(value.ty.protocol_length()),
             _ => return Ok(cast),
         };
-        Ok(Typed { ty, nullable: true, ..cast })
+        Ok(TypedExpr { ty, nullable: true, ..cast })
     }
 
-    /// The type of a CAST: without a character set a text is one of the connection.
-    fn own_cast(&self, ty: &ColumnType) -> ColumnType {
+    /// Resolves the target type of a CAST. CHAR without a character set uses the connection's.
+    fn resolve_cast_type(&self, ty: &ColumnType) -> ColumnType {
         let own = Some(self.collation).filter(|own| *own != Collation::binary()).unwrap_or_default();
         match *ty {
             ColumnType::Char { length: u32::MAX, .. } => {
@@ -138,79 +145,85 @@ impl Binder<'_> {
         }
     }
 
-    /// CONVERT(x USING charset): what that does not have becomes a question mark.
-    pub(super) fn using(&mut self, inner: &Expr, charset: &str) -> SqlResult<Typed> {
-        let collation = charset_named(charset)?;
+    /// Binds `CONVERT(x USING charset)`. Characters that the character set lacks become `?`.
+    pub(super) fn bind_convert_using(&mut self, inner: &Expr, charset: &str) -> SqlResult<TypedExpr> {
+        let collation = charset_default_collation(charset)?;
         let charset = collation.info().charset;
-        let value = self.expr(inner)?;
+        let value = self.bind_expr(inner)?;
         if collation == Collation::binary() {
             return Ok(value.cast(&ColumnType::VarBinary(value.ty.protocol_length())));
         }
-        let ty = varchar(text_length(&value.ty), collation);
-        if let Some(text) = value.letters() {
-            let text = Value::Text(fitted(charset, text).into_owned());
-            return Ok(Typed::literal(text, ty).with_coercibility(Coercibility::Implicit));
+        let ty = varchar(max_char_length(&value.ty), collation);
+        if let Some(text) = value.string_literal() {
+            let text = Value::Text(replace_unrepresentable(charset, text).into_owned());
+            return Ok(TypedExpr::literal(text, ty).with_coercibility(Coercibility::Implicit));
         }
-        if class(&value.ty) == Class::Blob {
-            // NULL if the bytes are none of its texts.
+        if type_class(&value.ty) == TypeClass::Blob {
+            // The result is NULL if the bytes are invalid in the character set.
             let text = sql!("text_in('{}',{})", charset, value.sql());
-            return Ok(Typed::new(text, ty).with_coercibility(Coercibility::Implicit));
+            return Ok(TypedExpr::new(text, ty).with_coercibility(Coercibility::Implicit));
         }
-        let text = value.cast(&varchar(text_length(&value.ty).max(16_384), collation));
+        let text = value.cast(&varchar(max_char_length(&value.ty).max(16_384), collation));
         let own = value.collation().map(|own| own.info().charset);
         let text = match own.is_none_or(|own| own == charset) || charset == "utf8mb4" {
             true => text,
             false => {
                 let fitted = sql!("fitted('{}',{})", charset, text.sql());
-                text.written_as(fitted)
+                text.with_sql(fitted)
             }
         };
-        Ok(Typed { ty, ..text })
+        Ok(TypedExpr { ty, ..text })
     }
 
-    /// `_charset'…'`: the bytes of a literal are a text in the character set.
-    pub(super) fn introduced(&mut self, inner: &Expr, charset: &str) -> SqlResult<Typed> {
-        let collation = charset_named(charset)?;
+    /// Binds `_charset'…'`, which interprets the literal's bytes in that character set.
+    pub(super) fn bind_introducer(&mut self, inner: &Expr, charset: &str) -> SqlResult<TypedExpr> {
+        let collation = charset_default_collation(charset)?;
         let bytes = match &inner.kind {
-            ExprKind::Str(text) => self.as_sent(text),
+            ExprKind::Str(text) => self.encode_in_client_charset(text),
             ExprKind::Bytes(bytes) => bytes.clone(),
-            _ => return Err(SqlError::syntax(&self.written(inner), 1)),
+            _ => return Err(SqlError::syntax(&self.source_text(inner), 1)),
         };
         if collation == Collation::binary() {
-            // No longer a literal that is a number as well.
+            // Unlike a hexadecimal literal, the result cannot be used as a number.
             let ty = ColumnType::VarBinary(bytes.len() as u32);
-            return Ok(Typed::new(Typed::literal(Value::Bytes(bytes), ty.clone()).sql(), ty).not_null());
+            return Ok(
+                TypedExpr::new(TypedExpr::literal(Value::Bytes(bytes), ty.clone()).sql(), ty).not_null()
+            );
         }
         let text = match Charset::by_name(collation.info().charset) {
             Some(charset) => charset.decode(&bytes).into_owned(),
             None => String::from_utf8(bytes).map_err(|error| {
-                let wrong = error.utf8_error().valid_up_to();
-                let shown = hex_text(&error.as_bytes()[wrong..]);
-                SqlError::no_text(charset, &shown)
+                let valid_len = error.utf8_error().valid_up_to();
+                let invalid_hex = upper_hex(&error.as_bytes()[valid_len..]);
+                SqlError::invalid_character_string(charset, &invalid_hex)
             })?,
         };
         let ty = varchar(u32::try_from(text.chars().count()).unwrap_or(u32::MAX), collation);
-        Ok(Typed::literal(Value::Text(text), ty))
+        Ok(TypedExpr::literal(Value::Text(text), ty))
     }
 
-    pub(super) fn collate(&mut self, inner: &Expr, name: &str) -> SqlResult<Typed> {
-        let collation = collation_named(name)?;
-        let mut value = self.expr(inner)?;
-        let own = match class(&value.ty) {
-            // What the session says has another character set in MySQL.
-            Class::Text if value.coercibility == Coercibility::Sysconst || value.is_parameter() => None,
-            Class::Text => value.collation(),
-            Class::Blob | Class::Null => Some(Collation::binary()),
+    pub(super) fn bind_collate(&mut self, inner: &Expr, name: &str) -> SqlResult<TypedExpr> {
+        let collation = collation_by_name(name)?;
+        let mut value = self.bind_expr(inner)?;
+        let own = match type_class(&value.ty) {
+            // System constants have a different character set in MySQL, so skip the check for them.
+            TypeClass::Text if value.coercibility == Coercibility::Sysconst || value.is_parameter() => None,
+            TypeClass::Text => value.collation(),
+            TypeClass::Blob | TypeClass::Null => Some(Collation::binary()),
             _ => Some(self.collation),
         };
         if let Some(own) = own.map(|own| own.info().charset).filter(|own| *own != collation.info().charset) {
             return Err(SqlError::wrong_collation(collation.name(), own));
         }
-        let length = text_length(&value.ty);
-        if class(&value.ty) != Class::Text && !value.is_parameter() {
+        let length = max_char_length(&value.ty);
+        if type_class(&value.ty) != TypeClass::Text && !value.is_parameter() {
             value = value.cast(&varchar(16_384, collation));
         }
-        // The collation given need not be the column's: SQLite must be told.
-        Ok(Typed { ty: varchar(length, collation), coercibility: Coercibility::Explicit, ..value.computed() })
+        // The collation may differ from the column's, so it must be emitted explicitly for SQLite.
+        Ok(TypedExpr {
+            ty: varchar(length, collation),
+            coercibility: Coercibility::Explicit,
+            ..value.into_computed()
+        })
     }
 }

@@ -1,247 +1,272 @@
-//! Functions of texts.
+//! String functions that need custom binding.
 
-use node_sql_functions::MANY;
+use node_sql_functions::UNLIMITED_ARGS;
 use node_sql_types::coercibility::Coercibility;
-use node_sql_types::collation::{Collation, charset_named};
+use node_sql_types::collation::{Collation, charset_default_collation};
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::{ColumnType, LobKind, Value};
 
-use super::super::ast::{BinaryOp, Call};
+use super::super::ast::{BinaryOp, FunctionCall};
 use super::super::binder::Binder;
 use super::super::sql::{Sql, quote_text, sql};
-use super::super::typed::Typed;
-use super::super::typing::{Class, class, text_length, varchar};
-use super::{Own, ours, own};
+use super::super::type_rules::{TypeClass, max_char_length, type_class, varchar};
+use super::super::typed_expr::TypedExpr;
+use super::{SpecialForm, build_call_sql, special_form};
 
-pub(super) const FUNCTIONS: &[Own] = &[
-    own("char", (1, MANY), |binder, call| binder.char(call)).never_null(),
-    own("charset collation", (1, 1), |binder, call| binder.collation_of(call)).never_null(),
-    own("coercibility", (1, 1), |binder, call| {
-        let args = binder.args(call)?;
+pub(super) const FUNCTIONS: &[SpecialForm] = &[
+    special_form("char", (1, UNLIMITED_ARGS), |binder, call| binder.bind_char_function(call)).never_null(),
+    special_form("charset collation", (1, 1), |binder, call| binder.bind_charset_or_collation(call))
+        .never_null(),
+    special_form("coercibility", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
         let number = if args[0].is_null_literal() { Coercibility::Ignorable } else { args[0].coercibility };
-        Ok(binder.said_of(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
+        Ok(binder.static_result(&args[0], Value::Int(number as i64), ColumnType::BIGINT))
     })
     .digits(10)
     .never_null(),
-    own("concat", (1, MANY), |binder, call| binder.concat(call)).null_with_operands(),
-    own("field", (2, MANY), |binder, call| binder.place_among(call)).digits(3),
-    own("find_in_set", (2, 2), |binder, call| binder.find_in_set(call)).digits(3).null_with_operands(),
-    own("hex", (1, 1), |binder, call| {
-        let mut args = binder.args(call)?;
-        if !class(&args[0].ty).is_number() {
-            return binder.by_signature(call, args);
+    special_form("concat", (1, UNLIMITED_ARGS), |binder, call| binder.bind_concat(call))
+        .null_if_any_operand_null(),
+    special_form("field", (2, UNLIMITED_ARGS), |binder, call| binder.bind_field_function(call)).digits(3),
+    special_form("find_in_set", (2, 2), |binder, call| binder.bind_find_in_set(call))
+        .digits(3)
+        .null_if_any_operand_null(),
+    special_form("hex", (1, 1), |binder, call| {
+        let mut args = binder.bind_args(call)?;
+        if !type_class(&args[0].ty).is_number() {
+            return binder.bind_by_signature(call, args);
         }
-        // Of a number its digits in another base, not those of its text.
-        args[0] = Typed::new(args[0].bits(), ColumnType::BIGINT);
-        let digits = binder.by_signature(call, args)?;
-        Ok(Typed { ty: varchar(16, binder.collation), ..digits })
+        // HEX of a number converts its value, not its string form.
+        args[0] = TypedExpr::new(args[0].as_bits(), ColumnType::BIGINT);
+        let digits = binder.bind_by_signature(call, args)?;
+        Ok(TypedExpr { ty: varchar(16, binder.collation), ..digits })
     }),
-    own("instr", (2, 3), |binder, call| binder.locate(call, 1, 0)).digits(11).null_with_operands(),
-    own("interval", (2, MANY), |binder, call| {
-        let numbers = binder.args(call)?.into_iter().map(|arg| arg.number().sql());
-        Ok(Typed::new(ours("my_interval", numbers), ColumnType::BIGINT).not_null())
+    special_form("instr", (2, 3), |binder, call| binder.bind_locate(call, 1, 0))
+        .digits(11)
+        .null_if_any_operand_null(),
+    special_form("interval", (2, UNLIMITED_ARGS), |binder, call| {
+        let numbers = binder.bind_args(call)?.into_iter().map(|arg| arg.as_number().sql());
+        Ok(TypedExpr::new(build_call_sql("my_interval", numbers), ColumnType::BIGINT).not_null())
     })
     .digits(2)
     .never_null(),
-    own("isnull", (1, 1), |binder, call| {
-        let args = binder.args(call)?;
-        Ok(Typed::new(sql!("(({}) IS NULL)", args[0].text()), ColumnType::BIGINT).not_null())
+    special_form("isnull", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
+        Ok(TypedExpr::new(sql!("(({}) IS NULL)", args[0].as_string()), ColumnType::BIGINT).not_null())
     })
     .digits(1)
     .never_null(),
-    own("locate", (2, 3), |binder, call| binder.locate(call, 0, 1)).digits(11).null_with_operands(),
-    own("regexp_instr", (2, 6), |binder, call| binder.regexp_call(call)),
-    own("regexp_like", (2, 3), |binder, call| binder.regexp_call(call)).digits(1),
-    own("regexp_replace", (3, 6), |binder, call| binder.regexp_call(call)),
-    own("regexp_substr", (2, 5), |binder, call| binder.regexp_call(call)),
-    own("strcmp", (2, 2), |binder, call| {
-        let args = binder.strings(call)?;
-        let collation = binder.collation_for(call, &args, true)?;
-        let list = Sql::join(args.iter().map(Typed::text), ",");
-        Ok(Typed::new(sql!("my_strcmp({},{})", list, quote_text(collation)), ColumnType::BIGINT))
+    special_form("locate", (2, 3), |binder, call| binder.bind_locate(call, 0, 1))
+        .digits(11)
+        .null_if_any_operand_null(),
+    special_form("regexp_instr", (2, 6), |binder, call| binder.bind_regexp_call(call)),
+    special_form("regexp_like", (2, 3), |binder, call| binder.bind_regexp_call(call)).digits(1),
+    special_form("regexp_replace", (3, 6), |binder, call| binder.bind_regexp_call(call)),
+    special_form("regexp_substr", (2, 5), |binder, call| binder.bind_regexp_call(call)),
+    special_form("strcmp", (2, 2), |binder, call| {
+        let args = binder.bind_string_args(call)?;
+        let collation = binder.argument_collation(call, &args, true)?;
+        let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
+        Ok(TypedExpr::new(sql!("my_strcmp({},{})", list, quote_text(collation)), ColumnType::BIGINT))
     })
     .digits(2)
-    .null_with_operands(),
-    own("trim", (1, 2), |binder, call| binder.trim(call)).null_with_operands(),
-    own("uuid", (0, 0), |binder, call| {
-        let uuid = binder.by_signature(call, Vec::new())?;
-        Ok(Typed { ty: varchar(36, Collation::of_system()), ..uuid })
+    .null_if_any_operand_null(),
+    special_form("trim", (1, 2), |binder, call| binder.bind_trim(call)).null_if_any_operand_null(),
+    special_form("uuid", (0, 0), |binder, call| {
+        let uuid = binder.bind_by_signature(call, Vec::new())?;
+        Ok(TypedExpr { ty: varchar(36, Collation::system()), ..uuid })
     }),
-    own("uuid_to_bin", (1, 2), |binder, call| {
-        let list = Sql::join(binder.args(call)?.iter().map(Typed::text), ",");
-        Ok(Typed::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16)))
+    special_form("uuid_to_bin", (1, 2), |binder, call| {
+        let list = Sql::join(binder.bind_args(call)?.iter().map(TypedExpr::as_string), ",");
+        Ok(TypedExpr::new(sql!("uuid_to_bin({})", list), ColumnType::VarBinary(16)))
     }),
-    own("weight_string", (1, 1), |binder, call| {
-        let args = binder.args(call)?;
+    special_form("weight_string", (1, 1), |binder, call| {
+        let args = binder.bind_args(call)?;
         let collation =
             if any_binary(&args) { "BINARY" } else { binder.common_collation(&args).sqlite_name() };
-        let sql = sql!("weight_string({},{})", args[0].text(), quote_text(collation));
-        Ok(Typed::new(sql, ColumnType::Blob(LobKind::Long)))
+        let sql = sql!("weight_string({},{})", args[0].as_string(), quote_text(collation));
+        Ok(TypedExpr::new(sql, ColumnType::Blob(LobKind::Long)))
     }),
 ];
 
-/// Whether case matters to what SQLite knows by this name.
-fn is_sensitive(collation: &str) -> bool {
+/// Returns whether the SQLite collation with this name is case-sensitive.
+fn is_case_sensitive(collation: &str) -> bool {
     collation.to_ascii_lowercase().starts_with("bin")
 }
 
-fn any_binary(args: &[Typed]) -> bool {
-    args.iter().any(|arg| class(&arg.ty) == Class::Blob)
+fn any_binary(args: &[TypedExpr]) -> bool {
+    args.iter().any(|arg| type_class(&arg.ty) == TypeClass::Blob)
 }
 
 impl Binder<'_> {
-    /// The arguments of a function of strings.
-    fn strings(&mut self, call: &Call) -> SqlResult<Vec<Typed>> {
-        Ok(self.args(call)?.iter().map(Typed::bit_as_bytes).collect())
+    /// Binds the arguments of a string function, converting BIT values to bytes.
+    fn bind_string_args(&mut self, call: &FunctionCall) -> SqlResult<Vec<TypedExpr>> {
+        Ok(self.bind_args(call)?.iter().map(TypedExpr::bit_as_bytes).collect())
     }
 
-    /// SQLite's name of the collation of all arguments. `compares`: it needs one order.
-    fn collation_for(&self, call: &Call, args: &[Typed], compares: bool) -> SqlResult<&'static str> {
+    /// Returns the SQLite name of the arguments' common collation. `compares` is set if the function compares
+    /// its arguments.
+    fn argument_collation(
+        &self,
+        call: &FunctionCall,
+        args: &[TypedExpr],
+        compares: bool,
+    ) -> SqlResult<&'static str> {
         if any_binary(args) {
             return Ok("BINARY");
         }
-        self.agreed_collation(args, &call.name, compares)?;
+        self.require_common_collation(args, &call.name, compares)?;
         Ok(self.common_collation(args).sqlite_name())
     }
 
-    fn concat(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.strings(call)?;
-        let length = args.iter().fold(0u32, |n, arg| n.saturating_add(arg.characters()));
-        let sql = ours("my_concat", args.iter().map(Typed::text));
+    fn bind_concat(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_string_args(call)?;
+        let length = args.iter().fold(0u32, |n, arg| n.saturating_add(arg.max_chars()));
+        let sql = build_call_sql("my_concat", args.iter().map(TypedExpr::as_string));
         if any_binary(&args) {
-            return Ok(Typed::new(sql!("CAST({} AS BLOB)", sql), varchar(length, Collation::binary())));
+            return Ok(TypedExpr::new(sql!("CAST({} AS BLOB)", sql), varchar(length, Collation::binary())));
         }
-        self.agreed_collation(&args, &call.name, false)?;
-        Ok(self.text_result(sql, length, &args))
+        self.require_common_collation(&args, &call.name, false)?;
+        Ok(self.string_result(sql, length, &args))
     }
 
-    /// LOCATE and INSTR. `what`, `text`: the places of what is looked for, and of where.
-    fn locate(&mut self, call: &Call, what: usize, text: usize) -> SqlResult<Typed> {
-        let args = self.strings(call)?;
-        // Only the text that is searched says whether case matters.
-        let collation = match class(&args[text].ty) {
-            Class::Blob => "BINARY",
+    /// Binds LOCATE or INSTR. `needle` and `text` are the indexes of the substring and of the string to
+    /// search.
+    fn bind_locate(&mut self, call: &FunctionCall, needle: usize, text: usize) -> SqlResult<TypedExpr> {
+        let args = self.bind_string_args(call)?;
+        // Only the collation of the searched string determines case sensitivity.
+        let collation = match type_class(&args[text].ty) {
+            TypeClass::Blob => "BINARY",
             _ => args[text].collation().unwrap_or(self.collation).sqlite_name(),
         };
-        let from = args.get(2).map_or_else(|| Sql::from(1), Typed::text);
-        let sql =
-            sql!("my_locate({},{},{},{})", args[what].text(), args[text].text(), from, quote_text(collation));
-        Ok(Typed::new(sql, ColumnType::BIGINT))
+        let from = args.get(2).map_or_else(|| Sql::from(1), TypedExpr::as_string);
+        let sql = sql!(
+            "my_locate({},{},{},{})",
+            args[needle].as_string(),
+            args[text].as_string(),
+            from,
+            quote_text(collation)
+        );
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }
 
-    fn find_in_set(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.strings(call)?;
-        let by = quote_text(self.collation_for(call, &args, true)?);
-        let (what, set) = (args[0].text(), args[1].text());
-        let found = sql!("find_in_set({},{},{})", &what, set, &by);
+    fn bind_find_in_set(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_string_args(call)?;
+        let collation_name = quote_text(self.argument_collation(call, &args, true)?);
+        let (needle, set) = (args[0].as_string(), args[1].as_string());
+        let found = sql!("find_in_set({},{},{})", &needle, set, &collation_name);
         let sql = match &args[1].ty {
-            // In a SET it is the place among all of its members.
+            // For a SET column, the result is the position among all members of the type.
             ColumnType::Set { labels, .. } => {
-                let among = sql!("find_in_set({},{},{})", what, quote_text(&labels.join(",")), by);
+                let among =
+                    sql!("find_in_set({},{},{})", needle, quote_text(&labels.join(",")), collation_name);
                 sql!("(CASE WHEN {} THEN {} ELSE {} END)", &found, among, &found)
             }
             _ => found,
         };
-        Ok(Typed::new(sql, ColumnType::BIGINT))
+        Ok(TypedExpr::new(sql, ColumnType::BIGINT))
     }
 
-    fn place_among(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.args(call)?;
-        // Texts and numbers together are compared as numbers, dates as texts.
-        let numbers = args.iter().any(|arg| class(&arg.ty).is_number());
-        let form = |arg: &Typed| match class(&arg.ty) {
-            _ if numbers => arg.number(),
-            ty if ty.is_temporal() => self.as_letters(arg),
+    fn bind_field_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        // If any argument is a number, all are compared as numbers. Otherwise dates are compared as strings.
+        let numbers = args.iter().any(|arg| type_class(&arg.ty).is_number());
+        let form = |arg: &TypedExpr| match type_class(&arg.ty) {
+            _ if numbers => arg.as_number(),
+            ty if ty.is_temporal() => self.as_connection_string(arg),
             _ => arg.clone(),
         };
-        let args: Vec<Typed> = args.iter().map(form).collect();
+        let args: Vec<TypedExpr> = args.iter().map(form).collect();
         let mut cases = Vec::new();
         for (n, item) in args.iter().enumerate().skip(1) {
-            let test = self.compare_freely(BinaryOp::Equal, &args[0], item)?.sql();
+            let test = self.compare_without_collation_check(BinaryOp::Equal, &args[0], item)?.sql();
             cases.push(sql!(" WHEN {} THEN {}", test, n));
         }
-        Ok(Typed::new(sql!("(CASE{} ELSE 0 END)", Sql::join(cases, "")), ColumnType::BIGINT).not_null())
+        Ok(TypedExpr::new(sql!("(CASE{} ELSE 0 END)", Sql::join(cases, "")), ColumnType::BIGINT).not_null())
     }
 
-    fn trim(&mut self, call: &Call) -> SqlResult<Typed> {
-        let mut args = self.strings(call)?;
+    fn bind_trim(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let mut args = self.bind_string_args(call)?;
         let side = call.keyword.as_deref().unwrap_or("BOTH");
-        // `TRIM(what FROM text)` has the text last, which says what the other is.
+        // In `TRIM(remove FROM text)`, the last argument determines the character set of the first.
         let last = args.len() - 1;
-        if class(&args[last].ty) != Class::Blob {
-            self.read_as_texts(&mut args[..last]);
+        if type_class(&args[last].ty) != TypeClass::Blob {
+            self.convert_binary_arguments(&mut args[..last]);
         }
-        let what = if last > 0 { args[0].text() } else { Sql::text("' '") };
-        let trimmed = sql!("my_trim({},{},'{}')", args[last].text(), what, side);
-        let length = text_length(&args[last].ty);
+        let needle = if last > 0 { args[0].as_string() } else { Sql::text("' '") };
+        let trimmed = sql!("my_trim({},{},'{}')", args[last].as_string(), needle, side);
+        let length = max_char_length(&args[last].ty);
         Ok(match any_binary(&args) {
-            true => Typed::new(sql!("CAST({} AS BLOB)", trimmed), varchar(length, Collation::binary())),
-            false => self.text_result(trimmed, length, &args[last..]),
+            true => TypedExpr::new(sql!("CAST({} AS BLOB)", trimmed), varchar(length, Collation::binary())),
+            false => self.string_result(trimmed, length, &args[last..]),
         })
     }
 
-    fn char(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.args(call)?;
+    fn bind_char_function(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
         let length = 4 * args.len() as u32;
-        let char = ours("my_char", args.iter().map(|arg| arg.number().sql()));
+        let char = build_call_sql("my_char", args.iter().map(|arg| arg.as_number().sql()));
         match &call.keyword {
             Some(charset) if charset != "binary" => {
                 if !matches!(charset.as_str(), "utf16" | "ucs2" | "utf32") {
-                    charset_named(charset)?;
+                    charset_default_collation(charset)?;
                 }
                 let text = sql!("text_in({},{})", quote_text(charset), char);
-                Ok(Typed::new(text, varchar(length, self.collation)))
+                Ok(TypedExpr::new(text, varchar(length, self.collation)))
             }
-            _ => Ok(Typed::new(char, ColumnType::VarBinary(length))),
+            _ => Ok(TypedExpr::new(char, ColumnType::VarBinary(length))),
         }
     }
 
-    /// CHARSET and COLLATION.
-    fn collation_of(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.args(call)?;
-        let of = match (&args[0].ty, class(&args[0].ty)) {
-            (ColumnType::Json, _) if !args[0].is_stored() => {
+    fn bind_charset_or_collation(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let charset_collation = match (&args[0].ty, type_class(&args[0].ty)) {
+            (ColumnType::Json, _) if !args[0].is_table_column() => {
                 Collation::by_name("utf8mb4_bin").unwrap_or(self.collation)
             }
             (ColumnType::Json, _) => Collation::binary(),
-            (_, Class::Text) => args[0].collation().unwrap_or(self.collation),
+            (_, TypeClass::Text) => args[0].collation().unwrap_or(self.collation),
             _ => Collation::binary(),
         };
-        let text = if call.name == "collation" { of.name() } else { of.info().charset };
-        let ty = varchar(64, Collation::of_system());
-        let said = self.said_of(&args[0], Value::Text(text.to_owned()), ty.clone());
-        Ok(Typed { stored_type: Some(ty), nullable: true, ..said })
+        let text = if call.name == "collation" {
+            charset_collation.name()
+        } else {
+            charset_collation.info().charset
+        };
+        let ty = varchar(64, Collation::system());
+        let result = self.static_result(&args[0], Value::Text(text.to_owned()), ty.clone());
+        Ok(TypedExpr { stored_type: Some(ty), nullable: true, ..result })
     }
 
-    /// What is known of an operand without its value. An aggregate is evaluated all the same: it makes one row of many.
-    fn said_of(&self, operand: &Typed, value: Value, ty: ColumnType) -> Typed {
-        let literal = Typed::literal(value, ty.clone());
+    /// Returns a result that depends only on the operand's type. In a query with aggregates the operand is
+    /// still evaluated, because dropping an aggregate would change the number of rows.
+    fn static_result(&self, operand: &TypedExpr, value: Value, ty: ColumnType) -> TypedExpr {
+        let literal = TypedExpr::literal(value, ty.clone());
         if !self.has_aggregates() || operand.is_literal() || operand.is_parameter() {
             return literal;
         }
-        Typed::new(sql!("iif({} IS NULL,{},{})", operand.sql(), literal.sql(), literal.sql()), ty)
+        TypedExpr::new(sql!("iif({} IS NULL,{},{})", operand.sql(), literal.sql(), literal.sql()), ty)
     }
 
-    /// `'c'` or `'i'`: whether case matters to a regular expression.
-    pub(crate) fn how_matched(&self, args: &[Typed], name: &str) -> SqlResult<&'static str> {
-        let text = |arg: &Typed| class(&arg.ty) == Class::Text && !arg.is_parameter();
-        let collation = self.agreed_collation(args, name, true)?;
+    /// Returns the regular expression flag for the arguments' collation: `'c'` (case-sensitive) or `'i'`.
+    pub(crate) fn regexp_case_flag(&self, args: &[TypedExpr], name: &str) -> SqlResult<&'static str> {
+        let text = |arg: &TypedExpr| type_class(&arg.ty) == TypeClass::Text && !arg.is_parameter();
+        let collation = self.require_common_collation(args, name, true)?;
         let binary = any_binary(args);
         if binary && args.iter().any(text) {
-            let of = collation.name();
-            return Err(SqlError::character_set_mismatch(of, name));
+            let charset_collation = collation.name();
+            return Err(SqlError::character_set_mismatch(charset_collation, name));
         }
-        Ok(if binary || is_sensitive(collation.sqlite_name()) { "'c'" } else { "'i'" })
+        Ok(if binary || is_case_sensitive(collation.sqlite_name()) { "'c'" } else { "'i'" })
     }
 
-    fn regexp_call(&mut self, call: &Call) -> SqlResult<Typed> {
-        let args = self.args(call)?;
-        let how = self.how_matched(&args[..2], &call.name)?;
-        let list = Sql::join(args.iter().map(Typed::text), ",");
-        let sql = sql!("{}({},{})", call.name.as_str(), how, list);
+    fn bind_regexp_call(&mut self, call: &FunctionCall) -> SqlResult<TypedExpr> {
+        let args = self.bind_args(call)?;
+        let case_flag = self.regexp_case_flag(&args[..2], &call.name)?;
+        let list = Sql::join(args.iter().map(TypedExpr::as_string), ",");
+        let sql = sql!("{}({},{})", call.name.as_str(), case_flag, list);
         Ok(match call.name.as_str() {
-            "regexp_like" | "regexp_instr" => Typed::new(sql, ColumnType::BIGINT),
-            _ => self.text_result(sql, u32::MAX / 4, &args[..2]),
+            "regexp_like" | "regexp_instr" => TypedExpr::new(sql, ColumnType::BIGINT),
+            _ => self.string_result(sql, u32::MAX / 4, &args[..2]),
         })
     }
 }

@@ -1,97 +1,103 @@
-//! The tables, columns and functions that a statement uses, and the privileges that each use requires.
+//! Tracks the tables, columns and functions that a statement accesses, and the privileges that each access
+//! requires.
 //!
-//! The binder records uses as it resolves names, and they are checked together at the end. A view keeps the uses of its own
-//! query. What a statement does to a column of a merged view also applies to the column behind it, for the view's definer or
-//! invoker, down to the base table.
+//! The binder records accesses as it resolves names, and checks them together at the end. A view records the
+//! accesses of its own query separately. An access to a column of a merged view also applies to the
+//! underlying column, down to the base table, and is checked for the view's definer or invoker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use node_sql_catalog::accounts::{Privileges, Who};
-use node_sql_catalog::catalog::{Mode, TableDef};
+use node_sql_catalog::accounts::{AccountName, Privileges};
+use node_sql_catalog::catalog::{ParameterMode, TableDef};
 use node_sql_catalog::context::SessionState;
-use node_sql_catalog::plan::{SetItem, Statement, TableName, Target};
+use node_sql_catalog::plan::{AssignmentTarget, SetItem, Statement, TableName};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Actor;
+use super::Principal;
 use crate::ast::Select;
 use crate::binder::Binder;
-use crate::system_tables::{self, Requirement};
-use crate::views::invalid_view;
+use crate::system_tables::{self, ReadRequirement};
+use crate::views::invalid_view_error;
 
-/// A database, and a table or function in it.
-type Names = (String, String);
+/// The database and name of a table or function.
+type ObjectName = (String, String);
 
 /// A table or view, and one of its columns.
-pub(crate) type ColumnSource = (Names, String);
+pub(crate) type ColumnSource = (ObjectName, String);
 
-/// How a statement names a table.
+/// How a statement uses a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Usage {
+pub(crate) enum TableUsage {
     Read,
-    /// `FOR UPDATE`.
+    /// The table is read with `FOR UPDATE`.
     Lock,
-    /// As a possible target of a change. If nothing is written to it in the end, it counts as read.
+    /// The table is a possible target of DML. If nothing is written to it, it counts as read.
     Change,
 }
 
-/// What a statement, or the query of a view, uses.
+/// The tables, columns and functions that a statement or a view's query accesses.
 #[derive(Debug, Default)]
-pub(crate) struct Accesses {
-    tables: BTreeMap<Names, TableAccess>,
-    functions: BTreeSet<Names>,
-    /// The table or view that INSERT names.
-    inserted: Option<Names>,
-    /// The names being resolved are not the client's reads.
+pub(crate) struct AccessSet {
+    tables: BTreeMap<ObjectName, TableAccess>,
+    functions: BTreeSet<ObjectName>,
+    /// The target table or view of an INSERT.
+    insert_target: Option<ObjectName>,
+    /// Whether column reads are currently not recorded, because the client did not request them.
     muted: bool,
-    /// In a merged view: the address of its outermost SELECT, and the source of each item that is a plain column.
+    /// For a merged view: the address of its outermost SELECT. `sources` has the origin of each select item
+    /// that is a plain column.
     outermost: Option<usize>,
     sources: Vec<Option<ColumnSource>>,
 }
 
 #[derive(Debug, Default)]
 struct TableAccess {
-    /// What a system table requires of its readers.
-    system: Option<Requirement>,
+    /// The extra requirements for reading the table, if it is a system table.
+    system: Option<ReadRequirement>,
     read: bool,
     locked: bool,
-    changeable: bool,
-    /// Required on the whole table.
-    whole: Privileges,
+    is_write_target: bool,
+    /// The privileges required on the table as a whole.
+    table_privileges: Privileges,
     columns: BTreeMap<String, Privileges>,
-    /// Of a view: its query, once for each time that it was translated.
+    /// For a view: the accesses of its query, once for each time it was expanded.
     bodies: Vec<ViewBody>,
 }
 
 #[derive(Debug)]
 struct ViewBody {
     view: Arc<TableDef>,
-    /// By the names of the view's columns.
+    /// The underlying column of each view column, by name.
     sources: BTreeMap<String, ColumnSource>,
-    accesses: Accesses,
+    accesses: AccessSet,
 }
 
 impl TableAccess {
     fn require(&mut self, column: &str, privileges: Privileges) {
         match self.columns.get_mut(column) {
-            Some(required) => *required = required.and(privileges),
+            Some(required) => *required = required.union(privileges),
             None => _ = self.columns.insert(column.to_owned(), privileges),
         }
     }
 
-    fn writes(&self) -> Privileges {
-        self.columns.values().fold(self.whole, |all, more| all.and(*more)).without(Privileges::SELECT)
+    fn write_privileges(&self) -> Privileges {
+        self.columns
+            .values()
+            .fold(self.table_privileges, |all, more| all.union(*more))
+            .without(Privileges::SELECT)
     }
 }
 
-impl Accesses {
-    /// For a query that the translator writes itself, and whose uses are then discarded.
+impl AccessSet {
+    /// Creates a set for an internally generated query, whose accesses are discarded.
     pub(crate) fn muted() -> Self {
         Self { muted: true, ..Self::default() }
     }
 
-    /// For the query of a view; `merged` is its SELECT if only the columns that the statement uses are read.
-    pub(crate) fn of_view(merged: Option<&Select>) -> Self {
+    /// Creates a set for a view's query. `merged` is its SELECT if the view reads only the columns that the
+    /// statement uses.
+    pub(crate) fn for_view(merged: Option<&Select>) -> Self {
         Self { outermost: merged.map(|select| std::ptr::from_ref(select).addr()), ..Self::default() }
     }
 
@@ -99,12 +105,12 @@ impl Accesses {
         self.muted
     }
 
-    /// Returns the previous state.
-    pub(crate) fn mute(&mut self, muted: bool) -> bool {
+    /// Stops or resumes the recording of column reads, and returns the previous state.
+    pub(crate) fn set_muted(&mut self, muted: bool) -> bool {
         std::mem::replace(&mut self.muted, muted)
     }
 
-    /// Whether the plain columns in this SELECT's list are read only when the view's columns are.
+    /// Returns whether the plain columns in this select list count as read only when the view's columns are.
     pub(crate) fn defers_items_of(&self, select: &Select) -> bool {
         self.outermost == Some(std::ptr::from_ref(select).addr())
     }
@@ -113,8 +119,11 @@ impl Accesses {
         self.sources = sources;
     }
 
-    pub(crate) fn table(&mut self, table: &TableDef, usage: Usage, session: &SessionState) {
-        if table.temporary.as_ref().is_some_and(|stored| session.temporary.values().any(|own| own == stored))
+    pub(crate) fn record_table(&mut self, table: &TableDef, usage: TableUsage, session: &SessionState) {
+        if table
+            .temporary
+            .as_ref()
+            .is_some_and(|stored| session.temporary_tables.values().any(|own| own == stored))
         {
             return;
         }
@@ -122,17 +131,18 @@ impl Accesses {
         if table.id == 0 {
             access.system = system_tables::requirement(&table.database, &table.name);
         }
-        access.read |= usage != Usage::Change;
-        access.locked |= usage == Usage::Lock;
-        access.changeable |= usage == Usage::Change;
+        access.read |= usage != TableUsage::Change;
+        access.locked |= usage == TableUsage::Lock;
+        access.is_write_target |= usage == TableUsage::Change;
     }
 
-    /// Attaches the uses of a view's query to the view, which has been recorded with [`Self::table`].
-    pub(crate) fn view<'n>(
+    /// Attaches the accesses of a view's query to the view, which must have been recorded with
+    /// [`Self::record_table`].
+    pub(crate) fn record_view<'n>(
         &mut self,
         view: &Arc<TableDef>,
         columns: impl Iterator<Item = &'n str>,
-        mut accesses: Accesses,
+        mut accesses: AccessSet,
     ) {
         let sources = columns.zip(std::mem::take(&mut accesses.sources));
         let sources = sources.filter_map(|(column, source)| Some((column.to_owned(), source?))).collect();
@@ -140,46 +150,46 @@ impl Accesses {
         access.bodies.push(ViewBody { view: view.clone(), sources, accesses });
     }
 
-    /// A column is read.
-    pub(crate) fn column(&mut self, table: Option<&Names>, column: &str) {
+    pub(crate) fn record_column_read(&mut self, table: Option<&ObjectName>, column: &str) {
         if !self.muted {
             self.require(table, column, Privileges::SELECT);
         }
     }
 
-    /// Derived and temporary tables have no entry, and need no privilege.
-    pub(crate) fn require(&mut self, table: Option<&Names>, column: &str, privileges: Privileges) {
+    /// Records that privileges are required on a column. Derived and temporary tables have no entry and need
+    /// none.
+    pub(crate) fn require(&mut self, table: Option<&ObjectName>, column: &str, privileges: Privileges) {
         if let Some(access) = table.and_then(|table| self.tables.get_mut(table)) {
             access.require(column, privileges);
         }
     }
 
-    /// Rows are deleted; `read`: the statement also counts as reading the table.
-    pub(crate) fn delete(&mut self, table: Option<&Names>, read: bool) {
+    /// Records that rows are deleted. If `read` is set, the statement also counts as reading the table.
+    pub(crate) fn record_delete(&mut self, table: Option<&ObjectName>, read: bool) {
         if let Some(access) = table.and_then(|table| self.tables.get_mut(table)) {
-            access.whole = access.whole.and(Privileges::DELETE);
+            access.table_privileges = access.table_privileges.union(Privileges::DELETE);
             access.read |= read;
         }
     }
 
-    pub(crate) fn insert_into(&mut self, table: &TableDef, session: &SessionState) {
-        self.table(table, Usage::Change, session);
-        self.inserted = Some((table.database.clone(), table.name.clone()));
+    pub(crate) fn record_insert_target(&mut self, table: &TableDef, session: &SessionState) {
+        self.record_table(table, TableUsage::Change, session);
+        self.insert_target = Some((table.database.clone(), table.name.clone()));
     }
 
-    /// The table or view that INSERT names.
-    pub(crate) fn inserted(&self) -> Option<Names> {
-        self.inserted.clone()
+    pub(crate) fn insert_target(&self) -> Option<ObjectName> {
+        self.insert_target.clone()
     }
 
-    pub(crate) fn function(&mut self, database: &str, name: &str) {
+    pub(crate) fn record_function_call(&mut self, database: &str, name: &str) {
         self.functions.insert((database.to_owned(), name.to_owned()));
     }
 
-    /// Applies what is done to a view to the tables in its query. Returns whether a change can reach any of them.
-    fn inherit(&mut self, view: &TableAccess, sources: &BTreeMap<String, ColumnSource>) -> bool {
-        let changeable = self.tables.values().any(|table| table.changeable);
-        let mut whole = view.whole;
+    /// Applies the accesses to a view to the tables in its query. Returns whether a write can reach any of
+    /// them.
+    fn propagate_from_view(&mut self, view: &TableAccess, sources: &BTreeMap<String, ColumnSource>) -> bool {
+        let changeable = self.tables.values().any(|table| table.is_write_target);
+        let mut table_privileges = view.table_privileges;
         for (column, &privileges) in &view.columns {
             let writes = privileges.without(Privileges::SELECT);
             match sources.get(column) {
@@ -187,121 +197,146 @@ impl Accesses {
                     let privileges = if changeable { privileges } else { privileges.without(writes) };
                     self.require(Some(table), column, privileges);
                 }
-                // Its reads were recorded with the view's query. It is not known which column a write reaches.
-                None => whole = whole.and(writes),
+                // The reads of a computed column were recorded with the view's query. A write cannot be
+                // traced to one column, so it applies to the whole table.
+                None => table_privileges = table_privileges.union(writes),
             }
         }
-        for table in self.tables.values_mut().filter(|table| table.changeable) {
-            table.whole = table.whole.and(whole);
+        for table in self.tables.values_mut().filter(|table| table.is_write_target) {
+            table.table_privileges = table.table_privileges.union(table_privileges);
         }
         changeable
     }
 
-    /// Whether the account may see every table and view definition that EXPLAIN would reveal.
-    fn may_be_explained(&self, actor: &Actor, in_view: bool) -> bool {
+    /// Returns whether the account may see every table and view definition that EXPLAIN would reveal.
+    fn may_be_explained(&self, principal: &Principal, in_view: bool) -> bool {
         self.tables.iter().all(|((database, table), access)| {
-            let granted = actor.rights.on_some_column(database, table);
+            let granted = principal.privileges.on_any_column(database, table);
             match access.bodies.as_slice() {
                 [] => {
-                    !in_view || granted.has(Privileges::SELECT) || system_tables::is_public(database, table)
+                    !in_view
+                        || granted.contains(Privileges::SELECT)
+                        || system_tables::is_public(database, table)
                 }
                 bodies => {
-                    granted.has(Privileges::SELECT.and(Privileges::SHOW_VIEW))
-                        && bodies.iter().all(|body| body.accesses.may_be_explained(actor, true))
+                    granted.contains(Privileges::SELECT.union(Privileges::SHOW_VIEW))
+                        && bodies.iter().all(|body| body.accesses.may_be_explained(principal, true))
                 }
             }
         })
     }
 }
 
-impl Actor {
-    /// `invoker` runs the statement: no view lends it a global privilege.
-    fn access(&self, (database, table): &Names, access: &TableAccess, invoker: &Actor) -> SqlResult<()> {
-        if self.rights.is_all() && access.system.is_none() {
+impl Principal {
+    /// Checks all recorded accesses to one table. Global privileges are checked for `invoker`, because a
+    /// view's definer does not lend them.
+    fn require_table_access(
+        &self,
+        (database, table): &ObjectName,
+        access: &TableAccess,
+        invoker: &Principal,
+    ) -> SqlResult<()> {
+        if self.privileges.is_superuser() && access.system.is_none() {
             return Ok(());
         }
         let name = TableName { database: database.clone(), table: table.clone() };
-        let writes = access.writes();
+        let writes = access.write_privileges();
         let public = access.system.is_some_and(|system| system.public);
-        self.some_column(writes, &name)?;
-        self.table(access.whole, &name)?;
+        self.require_on_any_column(writes, &name)?;
+        self.require_on_table(access.table_privileges, &name)?;
         if !public && (access.read || writes.is_empty()) {
-            self.some_column(Privileges::SELECT, &name)?;
+            self.require_on_any_column(Privileges::SELECT, &name)?;
         }
-        let locks = Privileges::UPDATE.and(Privileges::DELETE).and(Privileges::LOCK_TABLES);
+        let locks = Privileges::UPDATE.union(Privileges::DELETE).union(Privileges::LOCK_TABLES);
         if access.locked
-            && !self.rights.is_all()
-            && (public || !self.rights.on_some_column(database, table).has_any(locks))
+            && !self.privileges.is_superuser()
+            && (public || !self.privileges.on_any_column(database, table).intersects(locks))
         {
-            return Err(self.table_denied("SELECT with locking clause", table));
+            return Err(self.table_denied_error("SELECT with locking clause", table));
         }
         for (column, &required) in &access.columns {
             let required = if public { required.without(Privileges::SELECT) } else { required };
             if let Some(command) =
-                required.without(self.rights.on_column(database, table, column)).names().next()
+                required.without(self.privileges.on_column(database, table, column)).names().next()
             {
                 return Err(SqlError::columnaccess_denied_error(command, &self.name, column, table));
             }
         }
         let Some(system) = access.system else { return Ok(()) };
         if !system.global.is_empty() {
-            invoker.server(system.global)?;
+            invoker.require_global(system.global)?;
         }
-        let denied = system.instruments && self.database(Privileges::SELECT, "performance_schema").is_err()
-            || system.functions && self.database(Privileges::EXECUTE, "sys").is_err();
+        let denied = system.needs_performance_schema
+            && self.require_on_database(Privileges::SELECT, "performance_schema").is_err()
+            || system.needs_sys_execute && self.require_on_database(Privileges::EXECUTE, "sys").is_err();
         match system_tables::table(database, table) {
-            Some(view) if denied => Err(invalid_view(&view)),
+            Some(view) if denied => Err(invalid_view_error(&view)),
             _ => Ok(()),
         }
     }
 }
 
 impl Binder<'_> {
-    /// Checks everything that has been recorded for the statement.
+    /// Checks all accesses that have been recorded for the statement.
     pub(crate) fn authorize_accesses(&mut self, statement: &Statement) -> SqlResult<()> {
-        self.record_assigned_rows(statement)?;
+        self.record_assigned_trigger_columns(statement)?;
         let accesses = std::mem::take(&mut self.accesses);
         if accesses.tables.is_empty() && accesses.functions.is_empty() {
             return Ok(());
         }
-        let actor = self.actor()?;
+        let principal = self.current_principal()?;
         let explainable =
-            !matches!(statement, Statement::Explain(_)) || accesses.may_be_explained(&actor, false);
-        self.check(accesses, &actor, &actor)?;
+            !matches!(statement, Statement::Explain(_)) || accesses.may_be_explained(&principal, false);
+        self.check_accesses(accesses, &principal, &principal)?;
         if explainable {
             return Ok(());
         }
         Err(SqlError::new(1345, "EXPLAIN/SHOW can not be issued; lacking privileges for underlying table"))
     }
 
-    fn check(&self, accesses: Accesses, actor: &Actor, invoker: &Actor) -> SqlResult<()> {
-        // Changes first, so that the error names the statement's own privilege.
+    fn check_accesses(
+        &self,
+        accesses: AccessSet,
+        principal: &Principal,
+        invoker: &Principal,
+    ) -> SqlResult<()> {
+        // Check written tables first, so that the error names the statement's own privilege.
         let mut tables: Vec<_> = accesses.tables.into_iter().collect();
-        tables.sort_by_key(|(_, access)| access.writes().is_empty());
+        tables.sort_by_key(|(_, access)| access.write_privileges().is_empty());
         for (name, mut access) in tables {
-            actor.access(&name, &access, invoker)?;
+            principal.require_table_access(&name, &access, invoker)?;
             let mut unreached = None;
-            let mut reached = access.writes().is_empty();
+            let mut reached = access.write_privileges().is_empty();
             for ViewBody { view, sources, mut accesses } in std::mem::take(&mut access.bodies) {
-                reached |= accesses.inherit(&access, &sources);
+                reached |= accesses.propagate_from_view(&access, &sources);
                 let definer = view.view.as_ref().filter(|view| !view.invoker);
-                let definer =
-                    definer.map(|view| self.definer_actor(&Who::of_definer(&view.definer))).transpose()?;
-                self.check(accesses, definer.as_ref().unwrap_or(actor), invoker).map_err(|error| {
-                    if matches!(error.code, 1142 | 1143 | 1370) { invalid_view(&view) } else { error }
-                })?;
+                let definer = definer
+                    .map(|view| self.definer_principal(&AccountName::from_definer(&view.definer)))
+                    .transpose()?;
+                self.check_accesses(accesses, definer.as_ref().unwrap_or(principal), invoker).map_err(
+                    |error| {
+                        if matches!(error.code, 1142 | 1143 | 1370) {
+                            invalid_view_error(&view)
+                        } else {
+                            error
+                        }
+                    },
+                )?;
                 unreached = Some(view);
             }
-            // A change whose base table was not checked is refused.
+            // Fail closed if a write through the view reached no base table.
             if let Some(view) = unreached.filter(|_| !reached) {
-                return Err(invalid_view(&view));
+                return Err(invalid_view_error(&view));
             }
         }
         let mut functions = accesses.functions.iter();
-        functions.try_for_each(|(database, name)| actor.routine(Privileges::EXECUTE, database, name, true))
+        functions.try_for_each(|(database, name)| {
+            principal.require_on_routine(Privileges::EXECUTE, database, name, true)
+        })
     }
 
-    /// A trigger's `NEW.column` and `OLD.column` need the same privileges as the column itself.
+    /// Records an access to a trigger's `NEW.column` or `OLD.column`, which needs the same privileges as the
+    /// column itself.
     pub(crate) fn record_trigger_column(&mut self, variable: &str, privilege: Privileges) {
         let (Some(table), Some((_, column))) = (&self.trigger_table, variable.split_once('.')) else {
             return;
@@ -311,11 +346,11 @@ impl Binder<'_> {
     }
 
     /// Records the columns of `NEW` that a trigger's statement assigns.
-    fn record_assigned_rows(&mut self, statement: &Statement) -> SqlResult<()> {
+    fn record_assigned_trigger_columns(&mut self, statement: &Statement) -> SqlResult<()> {
         if self.trigger_table.is_none() {
             return Ok(());
         }
-        let mut targets: Vec<&Target> = Vec::new();
+        let mut targets: Vec<&AssignmentTarget> = Vec::new();
         if let Statement::Set(items) = statement {
             targets.extend(items.iter().filter_map(|item| match item {
                 SetItem::Local { target, .. } => Some(target),
@@ -323,14 +358,15 @@ impl Binder<'_> {
             }));
         } else if let Statement::SelectInto(_, into) = statement {
             targets.extend(into);
-        } else if let Statement::Call(call) = statement
+        } else if let Statement::CallProcedure(call) = statement
             && let Some(called) = self.ctx.catalog.routine(&call.database, &call.name, false)?
         {
             let arguments = called.routine.parameters.iter().zip(&call.arguments);
-            let written = arguments.filter(|(parameter, _)| parameter.mode != Mode::In);
+            let written = arguments.filter(|(parameter, _)| parameter.mode != ParameterMode::In);
             targets.extend(written.filter_map(|(_, (_, target))| target.as_ref()));
         }
-        for local in self.locals.clone().iter().filter(|local| targets.contains(&&Target::Local(local.place)))
+        for local in
+            self.locals.clone().iter().filter(|local| targets.contains(&&AssignmentTarget::Local(local.slot)))
         {
             self.record_trigger_column(&local.name, Privileges::UPDATE);
         }

@@ -1,211 +1,249 @@
-//! What CREATE USER, GRANT and similar statements require, and which definers an account may name.
+//! Privilege checks for account management statements and DEFINER clauses.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use node_sql_catalog::accounts::{Grant, Level, Privileges, Who};
+use node_sql_catalog::accounts::{AccountName, Grant, GrantLevel, Privileges};
 use node_sql_catalog::plan::{AccountChange, AccountSpec};
 use node_sql_types::error::{SqlError, SqlResult};
 
-use super::Actor;
-use crate::ast::Name;
+use super::Principal;
+use crate::ast::QualifiedName;
 use crate::binder::{Binder, canonical_database};
 
-impl Actor {
+impl Principal {
     /// Requires CREATE USER, or this privilege on the database `mysql`, where MySQL stores accounts.
-    fn administer(&self, on_mysql: Privileges) -> SqlResult<()> {
-        self.database(on_mysql, "mysql").or_else(|_| self.server(Privileges::CREATE_USER))
+    fn require_account_admin(&self, on_mysql: Privileges) -> SqlResult<()> {
+        self.require_on_database(on_mysql, "mysql").or_else(|_| self.require_global(Privileges::CREATE_USER))
     }
 
     /// Requires the privileges themselves and GRANT OPTION.
-    fn grant(&self, Grant { on, privileges }: &Grant) -> SqlResult<()> {
-        let required = privileges.and(Privileges::GRANT);
+    fn require_grant_option(&self, Grant { on, privileges }: &Grant) -> SqlResult<()> {
+        let required = privileges.union(Privileges::GRANT);
         let (granted, denied) = match on {
-            Level::Server => (self.rights.on_server(), SqlError::access_denied_error(&self.name)),
-            Level::Database(pattern) if canonical_database(pattern) == "information_schema" => {
-                return Err(self.database_denied(pattern));
+            GrantLevel::Server => (self.privileges.global(), SqlError::access_denied_error(&self.name)),
+            GrantLevel::Database(pattern) if canonical_database(pattern) == "information_schema" => {
+                return Err(self.database_denied_error(pattern));
             }
-            Level::Database(pattern) => (self.rights.on_databases(pattern), self.database_denied(pattern)),
-            Level::Table(database, table) => {
-                (self.rights.on_table(database, table), self.table_denied("GRANT", table))
+            GrantLevel::Database(pattern) => {
+                (self.privileges.on_database_pattern(pattern), self.database_denied_error(pattern))
             }
-            Level::Column(database, table, column) => {
-                (self.rights.on_column(database, table, column), self.table_denied("GRANT", table))
+            GrantLevel::Table(database, table) => {
+                (self.privileges.on_table(database, table), self.table_denied_error("GRANT", table))
             }
-            Level::Routine(database, name, function) => {
-                return self.routine(required, database, name, *function);
+            GrantLevel::Column(database, table, column) => {
+                (self.privileges.on_column(database, table, column), self.table_denied_error("GRANT", table))
+            }
+            GrantLevel::Routine(database, name, function) => {
+                return self.require_on_routine(required, database, name, *function);
             }
         };
-        if granted.has(required) { Ok(()) } else { Err(denied) }
+        if granted.contains(required) { Ok(()) } else { Err(denied) }
     }
 }
 
 impl Binder<'_> {
-    pub(super) fn authorize_accounts(&self, actor: &Actor, change: &AccountChange) -> SqlResult<()> {
+    pub(super) fn authorize_accounts(&self, principal: &Principal, change: &AccountChange) -> SqlResult<()> {
         // Every account may change its own password, but not its plugin or anything else.
         let own_password = |account: &AccountSpec| {
-            let AccountSpec { who, credential, replaces, .. } = account.clone();
-            who == actor.account
+            let AccountSpec { name: account_name, credential, current_password: replaces, .. } =
+                account.clone();
+            account_name == principal.account
                 && credential.is_some()
-                && *account == AccountSpec { who, credential, replaces, ..AccountSpec::default() }
+                && *account
+                    == AccountSpec {
+                        name: account_name,
+                        credential,
+                        current_password: replaces,
+                        ..AccountSpec::default()
+                    }
         };
         let all = self.ctx.catalog.accounts()?;
-        let changed: Vec<&Who> = match change {
+        let changed: Vec<&AccountName> = match change {
             AccountChange::Create { accounts, role, .. } => {
                 match role {
-                    true => actor.server(Privileges::CREATE_USER.and(Privileges::CREATE_ROLE))?,
-                    false => actor.administer(Privileges::INSERT)?,
+                    true => {
+                        principal.require_global(Privileges::CREATE_USER.union(Privileges::CREATE_ROLE))?
+                    }
+                    false => principal.require_account_admin(Privileges::INSERT)?,
                 }
                 for account in accounts.iter().filter(|account| !account.default_roles.is_empty()) {
-                    self.authorize_roles(actor, &account.default_roles)?;
+                    self.authorize_roles(principal, &account.default_roles)?;
                 }
-                let new = accounts.iter().map(|account| &account.who).filter(|who| all.get(who).is_none());
-                return self.refuse_definers(actor, if *role { "CREATE ROLE" } else { "CREATE USER" }, new);
+                let new = accounts
+                    .iter()
+                    .map(|account| &account.name)
+                    .filter(|account_name| all.get(account_name).is_none());
+                return self.check_not_definers(
+                    principal,
+                    if *role { "CREATE ROLE" } else { "CREATE USER" },
+                    new,
+                );
             }
             AccountChange::Alter { accounts, .. } if accounts.iter().all(own_password) => Vec::new(),
             AccountChange::Alter { accounts, sets_password, .. } => {
                 match sets_password {
-                    true => actor.database(Privileges::UPDATE, "mysql")?,
-                    false => actor.administer(Privileges::UPDATE)?,
+                    true => principal.require_on_database(Privileges::UPDATE, "mysql")?,
+                    false => principal.require_account_admin(Privileges::UPDATE)?,
                 }
-                accounts.iter().map(|account| &account.who).collect()
+                accounts.iter().map(|account| &account.name).collect()
             }
             AccountChange::Drop { accounts, role, .. } => {
-                // An account that can log in is no mere role.
-                let logs_in = |who: &Who| all.get(who).is_some_and(|account| !account.locked);
+                // Dropping an account that can log in requires CREATE USER, even with DROP ROLE.
+                let logs_in =
+                    |account_name: &AccountName| all.get(account_name).is_some_and(|account| !account.locked);
                 match role {
-                    true if accounts.iter().any(logs_in) => actor.server(Privileges::CREATE_USER)?,
-                    true => actor.server(Privileges::CREATE_USER.and(Privileges::DROP_ROLE))?,
-                    false => actor.administer(Privileges::DELETE)?,
+                    true if accounts.iter().any(logs_in) => {
+                        principal.require_global(Privileges::CREATE_USER)?
+                    }
+                    true => principal.require_global(Privileges::CREATE_USER.union(Privileges::DROP_ROLE))?,
+                    false => principal.require_account_admin(Privileges::DELETE)?,
                 }
-                let existing = accounts.iter().filter(|who| all.get(who).is_some());
-                self.refuse_definers(actor, if *role { "DROP ROLE" } else { "DROP USER" }, existing)?;
+                let existing = accounts.iter().filter(|account_name| all.get(account_name).is_some());
+                self.check_not_definers(principal, if *role { "DROP ROLE" } else { "DROP USER" }, existing)?;
                 accounts.iter().collect()
             }
             AccountChange::Rename(pairs) => {
-                actor.administer(Privileges::UPDATE)?;
-                self.refuse_definers(actor, "RENAME USER", pairs.iter().flat_map(|(from, to)| [from, to]))?;
+                principal.require_account_admin(Privileges::UPDATE)?;
+                self.check_not_definers(
+                    principal,
+                    "RENAME USER",
+                    pairs.iter().flat_map(|(from, to)| [from, to]),
+                )?;
                 pairs.iter().map(|(from, _)| from).collect()
             }
-            AccountChange::DefaultRoles { to, .. } if to.iter().all(|who| *who == actor.account) => {
+            AccountChange::DefaultRoles { to, .. }
+                if to.iter().all(|account_name| *account_name == principal.account) =>
+            {
                 Vec::new()
             }
             AccountChange::DefaultRoles { to: accounts, .. } | AccountChange::RevokeAll(accounts) => {
-                actor.administer(Privileges::UPDATE)?;
+                principal.require_account_admin(Privileges::UPDATE)?;
                 accounts.iter().collect()
             }
             AccountChange::Grant { grants, to: accounts }
             | AccountChange::Revoke { grants, from: accounts } => {
-                grants.iter().try_for_each(|grant| actor.grant(grant))?;
+                grants.iter().try_for_each(|grant| principal.require_grant_option(grant))?;
                 accounts.iter().collect()
             }
             AccountChange::GrantRoles { roles, to: accounts, .. }
             | AccountChange::RevokeRoles { roles, from: accounts } => {
-                self.authorize_roles(actor, roles)?;
+                self.authorize_roles(principal, roles)?;
                 accounts.iter().collect()
             }
         };
-        changed.into_iter().try_for_each(|who| self.protect_system_user(actor, who))
+        changed.into_iter().try_for_each(|account_name| self.protect_system_user(principal, account_name))
     }
 
     /// Granting or revoking a role requires its ADMIN OPTION, or ROLE_ADMIN.
-    fn authorize_roles(&self, actor: &Actor, roles: &[Who]) -> SqlResult<()> {
-        if !roles.iter().all(|role| actor.rights.administers(role)) {
-            actor.server(Privileges::SUPER.and(Privileges::ROLE_ADMIN))?;
+    fn authorize_roles(&self, principal: &Principal, roles: &[AccountName]) -> SqlResult<()> {
+        if !roles.iter().all(|role| principal.privileges.has_admin_option(role)) {
+            principal.require_global(Privileges::SUPER.union(Privileges::ROLE_ADMIN))?;
         }
-        roles.iter().try_for_each(|role| self.protect_system_user(actor, role))
+        roles.iter().try_for_each(|role| self.protect_system_user(principal, role))
     }
 
     /// Only an account with SYSTEM_USER may change another that has it, directly or through a role.
-    fn protect_system_user(&self, actor: &Actor, who: &Who) -> SqlResult<()> {
-        if actor.rights.on_server().has(Privileges::SYSTEM_USER)
-            || !self.ctx.catalog.accounts()?.is_system_user(who)
+    fn protect_system_user(&self, principal: &Principal, account_name: &AccountName) -> SqlResult<()> {
+        if principal.privileges.global().contains(Privileges::SYSTEM_USER)
+            || !self.ctx.catalog.accounts()?.is_system_user(account_name)
         {
             return Ok(());
         }
-        actor.server(Privileges::SYSTEM_USER)
+        principal.require_global(Privileges::SYSTEM_USER)
     }
 
-    /// The same applies to the views and programs that such an account defines.
-    pub(super) fn protect_definer(&self, actor: &Actor, definer: Option<&str>) -> SqlResult<()> {
-        definer.map_or(Ok(()), |definer| self.protect_system_user(actor, &Who::of_definer(definer)))
+    /// Requires SYSTEM_USER to change a view or stored program whose definer has that privilege.
+    pub(super) fn protect_definer(&self, principal: &Principal, definer: Option<&str>) -> SqlResult<()> {
+        definer.map_or(Ok(()), |definer| {
+            self.protect_system_user(principal, &AccountName::from_definer(definer))
+        })
     }
 
-    /// Without SET_USER_ID, an account may neither orphan views and programs nor adopt orphaned ones.
-    fn refuse_definers<'w>(
+    /// Requires SET_USER_ID for an account operation that would orphan views or stored programs, or adopt
+    /// orphaned ones.
+    fn check_not_definers<'w>(
         &self,
-        actor: &Actor,
+        principal: &Principal,
         operation: &str,
-        mut accounts: impl Iterator<Item = &'w Who>,
+        mut accounts: impl Iterator<Item = &'w AccountName>,
     ) -> SqlResult<()> {
-        if actor.server(Privileges::SUPER.and(Privileges::SET_USER_ID)).is_ok() {
+        if principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID)).is_ok() {
             return Ok(());
         }
         let definers = self.ctx.catalog.definers()?;
-        match accounts.find_map(|who| Some((who, definers.get(who)?))) {
-            Some((who, kind)) => {
-                let who = who.grantee();
-                let why = format!("as it is referenced as a definer account in {kind}");
-                Err(SqlError::new(4006, format!("Operation {operation} failed for {who} {why}.")))
+        match accounts.find_map(|account_name| Some((account_name, definers.get(account_name)?))) {
+            Some((account_name, kind)) => {
+                let account_name = account_name.grantee();
+                let reason = format!("as it is referenced as a definer account in {kind}");
+                Err(SqlError::new(4006, format!("Operation {operation} failed for {account_name} {reason}.")))
             }
             None => Ok(()),
         }
     }
 
-    /// `user@host` of the definer of a new view or program. Naming another account requires SET_USER_ID.
-    pub(crate) fn definer_of(&self, given: Option<Who>) -> SqlResult<String> {
-        let actor = self.actor()?;
-        let Some(given) = given.filter(|given| *given != actor.account) else {
-            return Ok(actor.account.to_string());
+    /// Returns the `user@host` definer of a new view or stored program. Naming another account requires
+    /// SET_USER_ID.
+    pub(crate) fn resolve_definer(&self, requested: Option<AccountName>) -> SqlResult<String> {
+        let principal = self.current_principal()?;
+        let Some(requested) = requested.filter(|requested| *requested != principal.account) else {
+            return Ok(principal.account.to_string());
         };
-        actor.server(Privileges::SUPER.and(Privileges::SET_USER_ID))?;
-        self.protect_system_user(&actor, &given)?;
-        Ok(given.to_string())
+        principal.require_global(Privileges::SUPER.union(Privileges::SET_USER_ID))?;
+        self.protect_system_user(&principal, &requested)?;
+        Ok(requested.to_string())
     }
 
-    /// GRANT must not reveal whether a hidden table or column exists.
-    pub(super) fn refuse_hidden_grant(&self, routine: Option<bool>, on: &Name) -> SqlResult<()> {
+    /// Requires GRANT OPTION on a table before name resolution can reveal whether the table or a column
+    /// exists.
+    pub(super) fn check_grant_target_visible(
+        &self,
+        routine: Option<bool>,
+        on: &QualifiedName,
+    ) -> SqlResult<()> {
         if routine.is_some() || on.name.is_empty() || on.database.as_deref() == Some("") {
             return Ok(());
         }
-        let (actor, database) = (self.actor()?, self.database_of(on.database.as_deref())?);
-        let allowed = actor.rights.on_table(&database, &on.name).has(Privileges::GRANT);
-        if allowed { Ok(()) } else { Err(actor.table_denied("GRANT", &on.name)) }
+        let (principal, database) =
+            (self.current_principal()?, self.resolve_database(on.database.as_deref())?);
+        let allowed = principal.privileges.on_table(&database, &on.name).contains(Privileges::GRANT);
+        if allowed { Ok(()) } else { Err(principal.table_denied_error("GRANT", &on.name)) }
     }
 
-    /// What GRANT and REVOKE are about.
-    pub(crate) fn grants(
+    /// Resolves the privilege list and object of GRANT or REVOKE into individual grants.
+    pub(crate) fn resolve_grants(
         &self,
         privileges: Vec<(Option<Privileges>, Vec<String>)>,
         routine: Option<bool>,
-        on: &Name,
+        on: &QualifiedName,
         option: bool,
     ) -> SqlResult<Vec<Grant>> {
-        let database = || self.database_of(on.database.as_deref());
+        let database = || self.resolve_database(on.database.as_deref());
         let level = match (routine, on.database.as_deref(), on.name.as_str()) {
-            (Some(function), ..) => Level::Routine(database()?, on.name.clone(), function),
-            (None, Some(""), "") => Level::Server,
+            (Some(function), ..) => GrantLevel::Routine(database()?, on.name.clone(), function),
+            (None, Some(""), "") => GrantLevel::Server,
             (None, Some(""), _) => return Err(SqlError::syntax(&on.name, 1)),
-            (None, _, "") => Level::Database(database()?),
-            (None, ..) => Level::Table(database()?, on.name.clone()),
+            (None, _, "") => GrantLevel::Database(database()?),
+            (None, ..) => GrantLevel::Table(database()?, on.name.clone()),
         };
-        let possible = Privileges::of_level(level.letter()).and(Privileges::GRANT);
-        let mut own = if option { Privileges::GRANT } else { Privileges::NONE };
+        let possible = Privileges::valid_at_level(level.code()).union(Privileges::GRANT);
+        let mut level_privileges = if option { Privileges::GRANT } else { Privileges::NONE };
         let mut grants = Vec::new();
         for (privilege, columns) in privileges {
-            let privilege = privilege.unwrap_or_else(|| Privileges::of_level(level.letter()));
-            if !possible.has(privilege) {
+            let privilege = privilege.unwrap_or_else(|| Privileges::valid_at_level(level.code()));
+            if !possible.contains(privilege) {
                 return Err(match &level {
-                    Level::Database(_) => SqlError::wrong_usage("DB GRANT", "GLOBAL PRIVILEGES"),
-                    Level::Server | Level::Table(..) | Level::Column(..) | Level::Routine(..) => {
-                        SqlError::illegal_grant_for_table()
-                    }
+                    GrantLevel::Database(_) => SqlError::wrong_usage("DB GRANT", "GLOBAL PRIVILEGES"),
+                    GrantLevel::Server
+                    | GrantLevel::Table(..)
+                    | GrantLevel::Column(..)
+                    | GrantLevel::Routine(..) => SqlError::illegal_grant_for_table(),
                 });
             }
             if columns.is_empty() {
-                own = own.and(privilege);
+                level_privileges = level_privileges.union(privilege);
             }
             for column in columns {
-                let (Level::Table(database, table), true) =
-                    (&level, Privileges::of_level('c').has(privilege))
+                let (GrantLevel::Table(database, table), true) =
+                    (&level, Privileges::valid_at_level('c').contains(privilege))
                 else {
                     return Err(SqlError::wrong_usage("COLUMN GRANT", "GLOBAL PRIVILEGES"));
                 };
@@ -213,18 +251,18 @@ impl Binder<'_> {
                 if found.is_some_and(|found| found.column(&column).is_none()) {
                     return Err(SqlError::unknown_column(&column, table));
                 }
-                let on = Level::Column(database.clone(), table.clone(), column);
+                let on = GrantLevel::Column(database.clone(), table.clone(), column);
                 grants.push(Grant { on, privileges: privilege });
             }
         }
-        if let Level::Table(database, table) = &level
-            && !own.has(Privileges::CREATE)
+        if let GrantLevel::Table(database, table) = &level
+            && !level_privileges.contains(Privileges::CREATE)
             && self.ctx.catalog.table(database, table)?.is_none()
         {
             return Err(SqlError::no_such_table(database, table));
         }
-        if !own.is_empty() || grants.is_empty() {
-            grants.push(Grant { on: level, privileges: own });
+        if !level_privileges.is_empty() || grants.is_empty() {
+            grants.push(Grant { on: level, privileges: level_privileges });
         }
         Ok(grants)
     }

@@ -1,17 +1,19 @@
 //! The privileges that SET requires.
 
 use node_sql_catalog::accounts::Privileges;
-use node_sql_catalog::plan::Scope;
+use node_sql_catalog::plan::VariableScope;
 
-/// Any one of these allows SET GLOBAL.
-pub(super) const SET_GLOBAL: Privileges = Privileges::SUPER.and(Privileges::SYSTEM_VARIABLES_ADMIN);
+/// The privileges that allow SET GLOBAL; any one is enough.
+pub(super) const SET_GLOBAL: Privileges = Privileges::SUPER.union(Privileges::SYSTEM_VARIABLES_ADMIN);
 
-const ADMIN: Privileges = Privileges::SYSTEM_VARIABLES_ADMIN.and(Privileges::SESSION_VARIABLES_ADMIN);
+const VARIABLES_ADMIN: Privileges =
+    Privileges::SYSTEM_VARIABLES_ADMIN.union(Privileges::SESSION_VARIABLES_ADMIN);
 
-/// The session variables that MySQL restricts, by the privileges of which any one is enough.
-const RESTRICTED: [(Privileges, &[&str]); 4] = [
+/// The session variables that MySQL restricts, grouped by the privileges that allow setting them. Any one
+/// privilege is enough.
+const RESTRICTED_SESSION_VARIABLES: [(Privileges, &[&str]); 4] = [
     (
-        ADMIN.and(Privileges::SUPER),
+        VARIABLES_ADMIN.union(Privileges::SUPER),
         &[
             "binlog_direct_non_transactional_updates",
             "binlog_format",
@@ -37,7 +39,7 @@ const RESTRICTED: [(Privileges, &[&str]); 4] = [
         ],
     ),
     (
-        ADMIN.and(Privileges::SUPER).and(Privileges::REPLICATION_APPLIER),
+        VARIABLES_ADMIN.union(Privileges::SUPER).union(Privileges::REPLICATION_APPLIER),
         &[
             "gtid_next",
             "immediate_server_version",
@@ -48,7 +50,7 @@ const RESTRICTED: [(Privileges, &[&str]); 4] = [
         ],
     ),
     (
-        ADMIN,
+        VARIABLES_ADMIN,
         &[
             "innodb_strict_mode",
             "internal_tmp_mem_storage_engine",
@@ -66,13 +68,17 @@ const RESTRICTED: [(Privileges, &[&str]); 4] = [
     (Privileges::FILE, &["innodb_tmpdir"]),
 ];
 
-/// The privileges of which setting this variable requires any one; `None`: every account may set it.
-pub(super) fn required_to_set(scope: Scope, name: &str) -> Option<Privileges> {
+/// Returns the privileges that allow setting a variable (any one is enough), or `None` if every account may
+/// set it.
+pub(super) fn privileges_required_to_set(scope: VariableScope, name: &str) -> Option<Privileges> {
     match scope {
-        Scope::Global => Some(SET_GLOBAL),
-        Scope::Session => {
+        VariableScope::Global => Some(SET_GLOBAL),
+        VariableScope::Session => {
             let lists = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-            RESTRICTED.iter().find(|(_, names)| lists(names)).map(|(privileges, _)| *privileges)
+            RESTRICTED_SESSION_VARIABLES
+                .iter()
+                .find(|(_, names)| lists(names))
+                .map(|(privileges, _)| *privileges)
         }
     }
 }

@@ -1,184 +1,200 @@
-//! The list of a SELECT.
+//! Binding of the select list.
 
 use node_sql_types::error::{SqlError, SqlResult};
 use node_sql_types::types::ColumnMeta;
 
-use super::super::ast::{Expr, ExprKind, Item, Select};
+use super::super::ast::{Expr, ExprKind, Select, SelectListItem};
 use super::super::binder::Binder;
-use super::super::grouping::first_of_group;
-use super::super::lexer::{LexMode, Tok, narrow, tokens};
+use super::super::grouping::first_value_in_group;
+use super::super::lexer::{LexMode, TokenKind, replace_non_bmp, tokenize};
 use super::super::privileges::ColumnSource;
-use super::super::scope::Place;
-use super::super::typed::Typed;
-use super::super::windows::function_of_window;
+use super::super::scope::ColumnRef;
+use super::super::typed_expr::TypedExpr;
+use super::super::windows::find_window_function;
 
-/// An item of a list, or a column of its `*`.
-pub(crate) struct SelectItem {
-    /// As written; `None` for what `*` gave.
+/// One result column of a SELECT: an expression, or a column that `*` expanded to.
+pub(crate) struct BoundSelectItem {
+    /// The item's syntax tree, or `None` if it comes from `*`.
     pub(crate) expr: Option<Expr>,
     pub(super) alias: Option<String>,
-    pub(crate) value: Typed,
+    pub(crate) value: TypedExpr,
     pub(super) meta: ColumnMeta,
-    /// The column that it is, if it is one.
-    pub(crate) place: Option<Place>,
+    /// The referenced column, if the item is a plain column.
+    pub(crate) column_ref: Option<ColumnRef>,
 }
 
-impl SelectItem {
-    pub(super) fn is_of_window(&self) -> bool {
-        self.expr.as_ref().and_then(function_of_window).is_some()
+impl BoundSelectItem {
+    pub(super) fn has_window_function(&self) -> bool {
+        self.expr.as_ref().and_then(find_window_function).is_some()
     }
 }
 
 impl Binder<'_> {
-    /// The items, of which columns with several values in a group have the first row's.
-    pub(super) fn items_of_groups(&mut self, select: &Select) -> SqlResult<Vec<SelectItem>> {
-        let items = self.items(select)?;
-        let arbitrary = self.arbitrary(select, &items);
+    /// Binds the select list. Columns that can have several values in a group take the first row's value.
+    pub(super) fn bind_grouped_select_list(&mut self, select: &Select) -> SqlResult<Vec<BoundSelectItem>> {
+        let items = self.bind_select_list(select)?;
+        let arbitrary = self.nondeterministic_columns(select, &items);
         if arbitrary.is_empty() {
             return Ok(items);
         }
-        self.scope_mut().arbitrary = arbitrary;
-        self.items(select)
+        self.scope_mut().nondeterministic_columns = arbitrary;
+        self.bind_select_list(select)
     }
 
-    pub(super) fn items(&mut self, select: &Select) -> SqlResult<Vec<SelectItem>> {
+    pub(super) fn bind_select_list(&mut self, select: &Select) -> SqlResult<Vec<BoundSelectItem>> {
         let mut items = Vec::new();
         let scope = self.scope_mut();
         scope.aliases.clear();
-        scope.seen.clear();
-        scope.ahead = select.items.iter().filter_map(Item::alias).collect();
+        scope.column_uses.clear();
+        scope.all_aliases = select.items.iter().filter_map(SelectListItem::alias).collect();
         // A merged view reads a plain column only if the statement uses it.
         let defers = self.accesses.defers_items_of(select);
         for item in &select.items {
-            self.scope_mut().number = items.len() + 1;
-            let deferred = defers && item.expr().is_none_or(|expr| self.column_of(expr).is_some());
-            let muted = self.accesses.mute(deferred || self.accesses.is_muted());
+            self.scope_mut().item_number = items.len() + 1;
+            let deferred = defers && item.expr().is_none_or(|expr| self.find_column_ref(expr).is_some());
+            let muted = self.accesses.set_muted(deferred || self.accesses.is_muted());
             match item {
-                Item::Star(qualifier) => self.star(qualifier, &mut items)?,
-                Item::Expr(expr, alias) => {
-                    let item = self.item(select, expr, alias.as_ref())?;
+                SelectListItem::Star(qualifier) => self.bind_star(qualifier, &mut items)?,
+                SelectListItem::Expr(expr, alias) => {
+                    let item = self.bind_select_item(select, expr, alias.as_ref())?;
                     items.push(item);
                 }
             }
-            self.accesses.mute(muted);
+            self.accesses.set_muted(muted);
         }
         if defers {
-            let sources = items.iter().map(|item| self.source_of(item.place?)).collect();
+            let sources = items.iter().map(|item| self.column_source(item.column_ref?)).collect();
             self.accesses.set_sources(sources);
         }
         Ok(items)
     }
 
-    fn source_of(&self, place: Place) -> Option<ColumnSource> {
-        Some((self.scope().tables[place.0].source.clone()?, self.scope().name_of(place).to_owned()))
+    fn column_source(&self, column_ref: ColumnRef) -> Option<ColumnSource> {
+        Some((
+            self.scope().tables[column_ref.0].source.clone()?,
+            self.scope().column_name(column_ref).to_owned(),
+        ))
     }
 
-    /// An item that is no `*`.
-    fn item(&mut self, select: &Select, expr: &Expr, alias: Option<&String>) -> SqlResult<SelectItem> {
-        let seen = self.scope().seen.len();
-        let value = self.grouped_or_not(expr)?;
+    /// Binds a select item other than `*`.
+    fn bind_select_item(
+        &mut self,
+        select: &Select,
+        expr: &Expr,
+        alias: Option<&String>,
+    ) -> SqlResult<BoundSelectItem> {
+        let use_count = self.scope().column_uses.len();
+        let value = self.bind_groupable_expr(expr)?;
         if self.is_grouped_by(select, expr) {
-            self.scope_mut().seen.truncate(seen);
+            self.scope_mut().column_uses.truncate(use_count);
         }
-        let place = self.column_of(expr);
-        let mut meta = value.meta(narrow(self.item_name(expr, alias, &value, place)));
-        if !value.is_stored()
+        let column_ref = self.find_column_ref(expr);
+        let mut meta =
+            value.result_metadata(replace_non_bmp(self.result_column_name(expr, alias, &value, column_ref)));
+        if !value.is_table_column()
             && let ExprKind::Column { qualifier, name } = &expr.kind
             && let Ok(Some((table, column))) = self.scope().find_column(qualifier, name)
         {
-            self.scope().tables[table].name_origin(column, &mut meta);
+            self.scope().tables[table].set_origin_metadata(column, &mut meta);
         }
         self.scope_mut().aliases.extend(alias.cloned().zip(Some(expr.clone())));
-        Ok(SelectItem { expr: Some(expr.clone()), alias: alias.cloned(), value, meta, place })
+        Ok(BoundSelectItem { expr: Some(expr.clone()), alias: alias.cloned(), value, meta, column_ref })
     }
 
-    /// The name of the result column.
-    fn item_name(&self, expr: &Expr, alias: Option<&String>, value: &Typed, place: Option<Place>) -> String {
+    fn result_column_name(
+        &self,
+        expr: &Expr,
+        alias: Option<&String>,
+        value: &TypedExpr,
+        column_ref: Option<ColumnRef>,
+    ) -> String {
         let literal = match &expr.kind {
             ExprKind::Introduced(inner, _) => &inner.kind,
             kind => kind,
         };
         match (alias, literal) {
-            // Blanks in front are no part of it.
+            // MySQL strips leading whitespace from aliases.
             (Some(alias), _) => alias.trim_start_matches(|c: char| c <= ' ').to_owned(),
             (None, ExprKind::Null) => "NULL".to_owned(),
-            (None, ExprKind::Column { name, .. }) => match (value.stored(), place) {
+            (None, ExprKind::Column { name, .. }) => match (value.table_column(), column_ref) {
                 (Some(column), _) => column.name.clone(),
-                // What is read as a part of this query names its columns itself.
-                (None, Some(place)) if self.scope().tables[place.0].defined_names => {
-                    self.scope().name_of(place).to_owned()
+                // A merged view or derived table supplies its declared column names.
+                (None, Some(column_ref)) if self.scope().tables[column_ref.0].uses_declared_names => {
+                    self.scope().column_name(column_ref).to_owned()
                 }
                 _ => name.clone(),
             },
-            // Of several that stand side by side the first.
-            (None, ExprKind::Str(text)) => match tokens(&self.written(expr), LexMode::default()) {
+            // Adjacent string literals are named after the first one.
+            (None, ExprKind::Str(text)) => match tokenize(&self.source_text(expr), LexMode::default()) {
                 Ok(parts) if parts.len() > 2 => match &parts[0].tok {
-                    Tok::Str(first) => first.clone(),
+                    TokenKind::Str(first) => first.clone(),
                     _ => text.clone(),
                 },
                 _ => text.clone(),
             },
-            (None, _) => self.written(expr),
+            (None, _) => self.source_text(expr),
         }
     }
 
-    fn star(&mut self, qualifier: &[String], items: &mut Vec<SelectItem>) -> SqlResult<()> {
-        let scope = self.scopes.last().unwrap_or(&self.outside);
+    fn bind_star(&mut self, qualifier: &[String], items: &mut Vec<BoundSelectItem>) -> SqlResult<()> {
+        let scope = self.scopes.last().unwrap_or(&self.root_scope);
         if scope.tables.is_empty() {
             return Err(SqlError::no_tables_used());
         }
-        let places = scope.shown_by(qualifier);
-        if places.is_empty() {
+        let column_refs = scope.expand_star(qualifier);
+        if column_refs.is_empty() {
             return Err(SqlError::unknown_table(qualifier.join(".")));
         }
-        for (t, c) in places.iter().copied() {
+        for (t, c) in column_refs.iter().copied() {
             let column = &scope.tables[t].columns[c];
-            self.accesses.column(scope.tables[t].source.as_ref(), &column.name);
+            self.accesses.record_column_read(scope.tables[t].source.as_ref(), &column.name);
             let mut value = scope.tables[t].column(c);
-            if self.rolled.iter().flat_map(|rolled| &rolled.gone).any(|(_, sql)| *sql == column.sql) {
-                value = Typed::null(value.ty);
+            if self.rollup.iter().flat_map(|rolled| &rolled.rolled_up).any(|(_, sql)| *sql == column.sql) {
+                value = TypedExpr::null(value.ty);
             }
-            let mut meta = value.meta(column.name.clone());
-            if scope.arbitrary.contains(&(t, c)) {
-                value = first_of_group(value);
+            let mut meta = value.result_metadata(column.name.clone());
+            if scope.nondeterministic_columns.contains(&(t, c)) {
+                value = first_value_in_group(value);
             }
-            scope.tables[t].name_origin(c, &mut meta);
-            items.push(SelectItem { expr: None, alias: None, value, meta, place: Some((t, c)) });
+            scope.tables[t].set_origin_metadata(c, &mut meta);
+            items.push(BoundSelectItem { expr: None, alias: None, value, meta, column_ref: Some((t, c)) });
         }
-        let first = items.len() - places.len();
-        for (n, place) in places.into_iter().enumerate() {
-            self.scope_mut().number = first + n + 1;
-            self.scope_mut().see(place, false);
+        let first = items.len() - column_refs.len();
+        for (n, column_ref) in column_refs.into_iter().enumerate() {
+            self.scope_mut().item_number = first + n + 1;
+            self.scope_mut().record_column_use(column_ref, false);
         }
         Ok(())
     }
 
-    /// The place (from 1) of a select item that a term of ORDER BY or GROUP BY means.
-    pub(super) fn item_place(
+    /// Returns the 1-based position of the select item that an ORDER BY or GROUP BY term refers to.
+    pub(super) fn find_select_item_position(
         &self,
         expr: &Expr,
-        items: &[SelectItem],
-        place: &str,
+        items: &[BoundSelectItem],
+        clause: &str,
     ) -> SqlResult<Option<usize>> {
         match &expr.kind {
             ExprKind::Int(n) => match usize::try_from(*n) {
                 Ok(n) if (1..=items.len()).contains(&n) => return Ok(Some(n)),
-                _ => return Err(SqlError::unknown_column(n.to_string(), place)),
+                _ => return Err(SqlError::unknown_column(n.to_string(), clause)),
             },
             ExprKind::Column { qualifier, name } if qualifier.is_empty() => {
-                // An expression under that name, or a column that is shown under it.
-                let expression = |item: &SelectItem| {
-                    item.place.is_none() && item.alias.as_ref().is_some_and(|a| a.eq_ignore_ascii_case(name))
+                // Match an aliased expression first, then a column with that result name.
+                let expression = |item: &BoundSelectItem| {
+                    item.column_ref.is_none()
+                        && item.alias.as_ref().is_some_and(|a| a.eq_ignore_ascii_case(name))
                 };
                 if let Some(n) = items.iter().position(expression) {
                     return Ok(Some(n + 1));
                 }
-                let shown =
-                    |item: &SelectItem| item.place.is_some() && item.meta.name.eq_ignore_ascii_case(name);
-                if let Some(first) = items.iter().position(shown) {
+                let is_named_column = |item: &BoundSelectItem| {
+                    item.column_ref.is_some() && item.meta.name.eq_ignore_ascii_case(name)
+                };
+                if let Some(first) = items.iter().position(is_named_column) {
                     let sql = items[first].value.sql();
-                    if items[first..].iter().any(|item| shown(item) && item.value.sql() != sql) {
-                        return Err(SqlError::ambiguous_column(name, place));
+                    if items[first..].iter().any(|item| is_named_column(item) && item.value.sql() != sql) {
+                        return Err(SqlError::ambiguous_column(name, clause));
                     }
                     return Ok(Some(first + 1));
                 }
@@ -188,17 +204,17 @@ impl Binder<'_> {
         Ok(items.iter().position(|i| i.expr.as_ref() == Some(expr)).map(|n| n + 1))
     }
 
-    /// Whether MySQL puts the rows into a table before it shows them: for DISTINCT, windows, and groups by what is computed,
-    /// unless an aggregate needs them sorted.
-    pub(super) fn is_stored(&self, select: &Select, items: &[SelectItem]) -> SqlResult<bool> {
+    /// Returns whether MySQL would use a temporary table for the result: for DISTINCT, window functions, and
+    /// grouping by an expression unless an aggregate needs sorted input.
+    pub(super) fn uses_temporary_table(&self, select: &Select, items: &[BoundSelectItem]) -> SqlResult<bool> {
         let (mut windows, mut sorted) = (false, false);
         for expr in items.iter().filter_map(|item| item.expr.as_ref()) {
-            expr.each(&mut |part| {
+            expr.walk(&mut |part| {
                 if let ExprKind::Function(call) = &part.kind {
                     windows |= call.over.is_some();
-                    let gathers =
+                    let concatenates =
                         matches!(call.name.as_str(), "group_concat" | "json_arrayagg" | "json_objectagg");
-                    sorted |= call.distinct || gathers;
+                    sorted |= call.distinct || concatenates;
                 }
             });
         }
@@ -206,8 +222,8 @@ impl Binder<'_> {
             return Ok(true);
         }
         for term in select.group_by.iter().filter(|_| !sorted) {
-            let place = self.item_place(&term.expr, items, "group statement")?;
-            if place.is_some_and(|place| !items[place - 1].value.is_stored()) {
+            let position = self.find_select_item_position(&term.expr, items, "group statement")?;
+            if position.is_some_and(|position| !items[position - 1].value.is_table_column()) {
                 return Ok(true);
             }
         }

@@ -1,39 +1,47 @@
-//! What reading a system table requires: `privileges.txt` declares it for each one.
+//! The privileges required to read each system table, loaded from `privileges.txt`.
 
 use std::collections::HashMap;
 
 use node_sql_catalog::accounts::Privileges;
 
-/// What reading a system table requires.
+/// The privileges required to read one system table.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Requirement {
-    /// It needs no SELECT.
+pub(crate) struct ReadRequirement {
+    /// Whether the table can be read without SELECT.
     pub(crate) public: bool,
-    /// A global privilege that it needs.
+    /// A global privilege that is also required.
     pub(crate) global: Privileges,
-    /// It needs SELECT on `performance_schema`.
-    pub(crate) instruments: bool,
-    /// It needs EXECUTE on `sys`.
-    pub(crate) functions: bool,
+    /// Whether SELECT on `performance_schema` is required.
+    pub(crate) needs_performance_schema: bool,
+    /// Whether EXECUTE on `sys` is required.
+    pub(crate) needs_sys_execute: bool,
 }
 
-/// The requirements by database and table.
-pub(super) fn declared() -> HashMap<(&'static str, &'static str), Requirement> {
+/// Parses `privileges.txt` into a map keyed by database and table.
+pub(super) fn load_requirements() -> HashMap<(&'static str, &'static str), ReadRequirement> {
     let lines =
         include_str!("privileges.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let declaration = |line: &'static str| {
-        let (name, words) = line.split_once(' ').expect("a table and its requirements");
-        let mut required = Requirement::default();
+        let (name, words) = line
+            .split_once(' ')
+            .expect("each line of privileges.txt should have a table name followed by its requirements");
+        let mut required = ReadRequirement::default();
         for word in words.split_whitespace() {
             match word {
                 "public" => required.public = true,
                 "select" => {}
-                "instruments" => required.instruments = true,
-                "functions" => required.functions = true,
-                name => required.global = Privileges::by_name(name).expect("the name of a privilege"),
+                "instruments" => required.needs_performance_schema = true,
+                "functions" => required.needs_sys_execute = true,
+                name => {
+                    required.global = Privileges::by_name(name)
+                        .expect("privileges.txt should contain only known privilege names")
+                }
             }
         }
-        (name.split_once('.').expect("a database and a table"), required)
+        (
+            name.split_once('.').expect("table names in privileges.txt should have the form database.table"),
+            required,
+        )
     };
     lines.map(declaration).collect()
 }

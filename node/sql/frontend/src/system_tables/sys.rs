@@ -1,14 +1,14 @@
-//! The views of `sys`: `sys.txt` says what they show.
+//! The views of the `sys` schema, whose queries are loaded from `sys.txt`.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use node_sql_catalog::catalog::{MadeWith, View};
+use node_sql_catalog::catalog::{CreationContext, View};
 
-/// A statement as its view shows it: on one line, and not too long.
-const SHORT: &str = "IF(CHAR_LENGTH({}) > 64, CONCAT(LEFT(REPLACE({}, '\\n', ' '), 30), ' ... ', RIGHT(REPLACE({}, '\\n', ' '), 30)), REPLACE({}, '\\n', ' '))";
+/// The SQL template that formats a statement on one line and abbreviates it if it is long.
+const ABBREVIATED_STATEMENT: &str = "IF(CHAR_LENGTH({}) > 64, CONCAT(LEFT(REPLACE({}, '\\n', ' '), 30), ' ... ', RIGHT(REPLACE({}, '\\n', ' '), 30)), REPLACE({}, '\\n', ' '))";
 
-/// The queries by the names of their views.
+/// The query of each `sys` view, by view name.
 static QUERIES: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
     let mut all = HashMap::new();
     for part in include_str!("sys.txt").split("\n\n").filter(|part| !part.starts_with('#')) {
@@ -20,39 +20,40 @@ static QUERIES: LazyLock<HashMap<String, String>> = LazyLock::new(|| {
         let readable = [
             ("TIME_", "FORMAT_PICO_TIME({})"),
             ("BYTES_", "FORMAT_BYTES({})"),
-            ("QUERY_", SHORT),
+            ("QUERY_", ABBREVIATED_STATEMENT),
             ("ONLY_X", ""),
         ];
-        let in_numbers = [("TIME_", "{}"), ("BYTES_", "{}"), ("QUERY_", "{}"), ("ONLY_X", "{}")];
-        all.insert(name.to_owned(), filled(query, &readable).replace("OTHER_", ""));
-        all.insert(format!("x${name}"), filled(query, &in_numbers).replace("OTHER_", "x$"));
+        let raw = [("TIME_", "{}"), ("BYTES_", "{}"), ("QUERY_", "{}"), ("ONLY_X", "{}")];
+        all.insert(name.to_owned(), expand_macros(query, &readable).replace("OTHER_", ""));
+        all.insert(format!("x${name}"), expand_macros(query, &raw).replace("OTHER_", "x$"));
     }
     all
 });
 
-/// Puts what stands in parentheses behind each word into its place.
-fn filled(query: &str, words: &[(&str, &str)]) -> String {
+/// Expands each `MACRO(argument)` in the query by substituting the argument into the macro's template.
+fn expand_macros(query: &str, macros: &[(&str, &str)]) -> String {
     let mut query = query.to_owned();
-    for (word, with) in words {
-        while let Some(start) = query.find(&format!("{word}(")) {
-            let inner = start + word.len() + 1;
+    for (macro_name, template) in macros {
+        while let Some(start) = query.find(&format!("{macro_name}(")) {
+            let inner = start + macro_name.len() + 1;
             let mut depth = 1;
-            let end = query[inner..].find(|letter| {
-                depth += i32::from(letter == '(') - i32::from(letter == ')');
+            let end = query[inner..].find(|character| {
+                depth += i32::from(character == '(') - i32::from(character == ')');
                 depth == 0
             });
             let end = inner + end.unwrap_or(query.len() - inner);
-            let filled = with.replace("{}", &query[inner..end]);
-            query.replace_range(start..(end + 1).min(query.len()), &filled);
+            let expand_macros = template.replace("{}", &query[inner..end]);
+            query.replace_range(start..(end + 1).min(query.len()), &expand_macros);
         }
     }
     query
 }
 
-/// What a view of `sys` shows; `None`: nothing that is measured here, or no query can tell it.
-pub(super) fn view(name: &str, columns: Vec<String>) -> Option<View> {
+/// Returns the definition of a `sys` view, or `None` if its data is not measured or cannot be expressed as a
+/// query.
+pub(super) fn sys_view(name: &str, columns: Vec<String>) -> Option<View> {
     let query = QUERIES.get(name)?.clone();
-    let (definer, made_with) = ("mysql.sys@localhost".to_owned(), MadeWith::default());
+    let (definer, made_with) = ("mysql.sys@localhost".to_owned(), CreationContext::default());
     Some(View {
         query,
         columns,
@@ -64,6 +65,6 @@ pub(super) fn view(name: &str, columns: Vec<String>) -> Option<View> {
         updatable: false,
         temptable: true,
         merge: false,
-        made_with,
+        creation_context: made_with,
     })
 }

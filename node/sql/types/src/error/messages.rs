@@ -1,4 +1,5 @@
-//! MySQL's errors by their numbers: what each is called here, what it is about, and its words.
+//! Constructors for MySQL's errors. Each line has the error number, the constructor with its parameters, and
+//! the message.
 
 use std::fmt::Display;
 
@@ -22,7 +23,7 @@ messages! {
     1007 database_exists(name) "Can't create database '{name}'; database exists"
     1008 no_database_to_drop(name) "Can't drop database '{name}'; database doesn't exist"
     1031 illegal_ha(table) "Table storage engine for '{table}' doesn't have this option"
-    /// `who` is quoted: see `context::SessionState::who`.
+    /// `who` must already be quoted; see `SessionState::account_for_errors`.
     1044 database_denied(who, database) "Access denied for user {who} to database '{database}'"
     1045 access_denied_error(name) "Access denied for user {name} (using password: YES)"
     1046 no_database_selected() "No database selected"
@@ -31,7 +32,7 @@ messages! {
     1050 table_exists(table) "Table '{table}' already exists"
     1051 unknown_table(name) "Unknown table '{name}'"
     1052 ambiguous_column(column, place) "Column '{column}' in {place} is ambiguous"
-    /// `place` is MySQL's name of the clause: `field list`, `where clause`, `on clause`, `order clause`.
+    /// `place` is MySQL's name for the clause: `field list`, `where clause`, `on clause` or `order clause`.
     1054 unknown_column(column, place) "Unknown column '{column}' in '{place}'"
     1055 wrong_field_with_group(number, clause, name) "Expression #{number} of {clause} is not in GROUP BY clause and contains nonaggregated column '{name}' which is not functionally dependent on columns in GROUP BY clause; this is incompatible with sql_mode=only_full_group_by"
     1056 wrong_group_field(name) "Can't group on '{name}'"
@@ -40,9 +41,9 @@ messages! {
     1063 wrong_field_spec(name) "Incorrect column specifier for column '{name}'"
     1064 misplaced_default() "DEFAULT is not allowed here"
     1065 empty_query() "Query was empty"
-    1066 not_unique(alias) "Not unique table/alias: '{alias}'"
+    1066 non_unique_table_alias(alias) "Not unique table/alias: '{alias}'"
     1067 invalid_default(column) "Invalid default value for '{column}'"
-    /// An index names a column that is not there.
+    /// An index refers to a column that does not exist.
     1072 unknown_key_column(name) "Key column '{name}' doesn't exist in table"
     1074 too_big_fieldlength(name, most) "Column length too big for column '{name}' (max = {most}); use BLOB or TEXT instead"
     1075 wrong_auto_key() "Incorrect table definition; there can be only one auto column and it must be defined as a key"
@@ -50,54 +51,54 @@ messages! {
     1093 update_table_used(alias) "You can't specify target table '{alias}' for update in FROM clause"
     1096 no_tables_used() "No tables used"
     1099 locked_for_reading(table) "Table '{table}' was locked with a READ lock and can't be updated"
-    /// LOCK TABLES does not name it.
+    /// The table was not named in LOCK TABLES.
     1100 not_locked(table) "Table '{table}' was not locked with LOCK TABLES"
     1101 blob_cant_have_default(name) "BLOB, TEXT, GEOMETRY or JSON column '{name}' can't have a default value"
     1102 wrong_db_name(name) "Incorrect database name '{name}'"
     1103 wrong_table_name(name) "Incorrect table name '{name}'"
-    /// A bug or a damaged row; never a client's mistake.
+    /// The query would exceed `max_join_size`.
     1104 too_big_select() "The SELECT would examine more than MAX_JOIN_SIZE rows; check your WHERE and use SET SQL_BIG_SELECTS=1 or SET MAX_JOIN_SIZE=# if the SELECT is okay"
     1105 internal(what) "Unknown error: {what}"
     1109 unknown_handler(name) "Unknown table '{name}' in HANDLER"
     1110 field_specified_twice(name) "Column '{name}' specified twice"
-    /// An aggregate where there are no groups of rows.
+    /// An aggregate function is used where rows are not grouped.
     1111 misused_aggregate() "Invalid use of group function"
     1116 too_many_tables() "Too many tables; MySQL can only use 61 tables in a join"
     1118 too_big_rowsize(row_bytes_max) "Row size too large. The maximum row size for the used table type, not counting BLOBs, is {row_bytes_max}. This includes storage overhead, check the manual. You have to change some columns to TEXT or BLOBs"
     1128 function_not_defined(parser) "Function '{parser}' is not defined"
-    /// Rows are counted from 1.
+    /// Row numbers start at 1.
     1136 column_count(row) "Column count doesn't match value count at row {row}"
     1140 mix_of_group_func_and_fields(number, clause, name) "In aggregated query without GROUP BY, expression #{number} of {clause} contains nonaggregated column '{name}'; this is incompatible with sql_mode=only_full_group_by"
-    /// `who` is quoted.
+    /// `who` must already be quoted.
     1142 command_denied(command, who, table) "{command} command denied to user {who} for table '{table}'"
     1143 columnaccess_denied_error(command, user, column, table) "{command} command denied to user {user} for column '{column}' in table '{table}'"
     1144 illegal_grant_for_table() "Illegal GRANT/REVOKE command; please consult the manual to see which privileges can be used"
     1146 no_such_table(database, table) "Table '{database}.{table}' doesn't exist"
     1166 wrong_column_name(name) "Incorrect column name '{name}'"
     1171 primary_cant_have_null() "All parts of a PRIMARY KEY must be NOT NULL; if you need NULL in a key, use UNIQUE instead"
-    /// Of INTO.
-    1172 several_rows() "Result consisted of more than one row"
-    /// `sql_safe_updates`.
+    /// SELECT … INTO returned more than one row.
+    1172 too_many_rows() "Result consisted of more than one row"
+    /// Raised when `sql_safe_updates` is on.
     1175 safe_update() "You are using safe update mode and you tried to update a table without a WHERE that uses a KEY column. "
     1176 no_such_index(name, table) "Key '{name}' doesn't exist in table '{table}'"
-    /// MATCH needs one.
+    /// MATCH requires a FULLTEXT index on its columns.
     1191 no_fulltext_index() "Can't find FULLTEXT index matching the column list"
-    /// LOCK TABLES is in force.
+    /// The statement is not allowed while LOCK TABLES is in effect.
     1192 has_locked_tables() "Can't execute the given command because you have active locked tables or an active transaction"
     1193 unknown_variable(name) "Unknown system variable '{name}'"
     1200 bad_replica() "The server is not configured as replica; fix in config file or with CHANGE REPLICATION SOURCE TO"
     1205 lock_timeout() "Lock wait timeout exceeded; try restarting transaction"
-    /// `what` is a statement or a function.
+    /// `what` names a statement or a function.
     1210 wrong_arguments(what) "Incorrect arguments to {what}"
-    1215 no_foreign_key() "Cannot add foreign key constraint"
-    /// The one does not go with the other.
+    1215 cannot_add_foreign_key() "Cannot add foreign key constraint"
+    /// Two clauses cannot be combined.
     1221 wrong_usage(what, with) "Incorrect usage of {what} and {with}"
     1222 wrong_number_of_columns_in_select() "The used SELECT statements have a different number of columns"
     1223 conflicting_read_lock() "Can't execute the query because you have a conflicting read lock"
     1227 specific_access_denied_error(names) "Access denied; you need (at least one of) the {names} privilege(s) for this operation"
     1231 wrong_variable_value(name, value) "Variable '{name}' can't be set to the value of '{value}'"
     1234 cant_use_option_here(option) "Incorrect usage/placement of '{option}'"
-    /// Something MySQL has and this server does not (yet).
+    /// A MySQL feature that Borealis does not implement.
     1235 unsupported(what) "This version of MySQL doesn't yet support '{what}'"
     1238 read_only_variable(name) "Variable '{name}' is a read only variable"
     1241 operand_columns(count) "Operand should contain {count} column(s)"
@@ -106,27 +107,27 @@ messages! {
     1248 derived_must_have_alias() "Every derived table must have its own alias"
     1250 tablename_not_allowed_here(table, why) "Table '{table}' {why}"
     1253 wrong_collation(collation, charset) "COLLATION '{collation}' is not valid for CHARACTER SET '{charset}'"
-    /// Rows are counted from 1.
+    /// Row numbers start at 1.
     1264 out_of_range(column, row) "Out of range value for column '{column}' at row {row}"
     1265 truncated(column, row) "Data truncated for column '{column}' at row {row}"
     1271 cant_aggregate_ncollations() "Illegal mix of collations for operation 'UNION'"
     1286 unknown_storage_engine(name) "Unknown storage engine '{name}'"
     1288 non_updatable_table(table, statement) "The target table {table} of the {statement} is not updatable"
     1289 feature_disabled(what, with) "The '{what}' feature is disabled; you need MySQL built with '{with}' to have it working"
-    /// There is no `secure_file_priv` on Aurora that would let it read or write files of its own.
-    1290 no_server_files() "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"
-    /// The instance may not write.
+    /// As on Aurora, the server cannot read or write files of its own.
+    1290 secure_file_priv_denied() "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"
+    /// The instance is read-only.
     1290 read_only_server() "The MySQL server is running with the --read-only option so it cannot execute this statement"
     1291 duplicated_value_in_type(name, twin, kind) "Column '{name}' has duplicated value '{twin}' in {kind}"
     1292 truncated_wrong_value(text) "Truncated incorrect DOUBLE value: '{text}'"
     1294 invalid_on_update(name) "Invalid ON UPDATE clause for '{name}' column"
     1295 not_preparable() "This command is not supported in the prepared statement protocol yet"
-    /// Bytes that are no text of a character set.
-    1300 no_text(charset, shown) "Invalid {charset} character string: '{shown}'"
+    /// The bytes are not valid in the character set.
+    1300 invalid_character_string(charset, shown) "Invalid {charset} character string: '{shown}'"
     1301 warn_allowed_packet_overflowed(what) "{what} - truncated"
     1302 conflicting_declarations(one, other) "Conflicting declarations: 'CHARACTER SET {one}' and 'CHARACTER SET {other}'"
     1303 sp_no_recursive_create(what) "Can't create a {what} from within another stored routine"
-    /// A FUNCTION, PROCEDURE or SAVEPOINT.
+    /// `kind` is FUNCTION, PROCEDURE or SAVEPOINT.
     1305 does_not_exist(kind, name) "{kind} {name} does not exist"
     1308 sp_lilabel_mismatch(word, label) "{word} with no matching label: {label}"
     1309 sp_label_redefine(label) "Redefining label {label}"
@@ -138,14 +139,14 @@ messages! {
     1320 sp_noreturn(name) "No RETURN found in FUNCTION {name}"
     1323 sp_bad_cursor_select() "Cursor SELECT must not have INTO"
     1324 sp_cursor_mismatch(name) "Undefined CURSOR: {name}"
-    /// A stored program has no such variable.
-    1327 undeclared(name) "Undeclared variable: {name}"
-    /// `what` would reach beyond the statement that the function or trigger is part of.
-    1336 not_within(what) "{what} is not allowed in stored function or trigger"
+    /// A stored program uses a variable that it has not declared.
+    1327 undeclared_variable(name) "Undeclared variable: {name}"
+    /// `what` would have effects beyond the statement that invoked the function or trigger.
+    1336 not_allowed_in_function_or_trigger(what) "{what} is not allowed in stored function or trigger"
     1337 sp_varcond_after_curshndlr() "Variable or condition declaration after cursor or handler declaration"
     1338 sp_cursor_after_handler() "Cursor declaration after handler declaration"
-    /// A view where a table is wanted, or the other way round; `wanted` is `BASE TABLE` or `VIEW`.
-    1347 wrong_kind(database, name, wanted) "'{database}.{name}' is not {wanted}"
+    /// A view was given where a table is required, or the reverse. `wanted` is `BASE TABLE` or `VIEW`.
+    1347 wrong_object_type(database, name, wanted) "'{database}.{name}' is not {wanted}"
     1348 not_updatable(column) "Column '{column}' is not updatable"
     1350 view_select_clause() "View's SELECT contains a 'INTO' clause"
     1351 view_select_variable() "View's SELECT contains a variable or parameter"
@@ -171,18 +172,18 @@ messages! {
     1413 sp_dup_handler() "Duplicate handler declared in the same block"
     1415 sp_no_retset(kind) "Not allowed to return a result set from a {kind}"
     1422 commit_not_allowed_in_sf_or_trg() "Explicit or implicit commit is not allowed in stored function or trigger."
-    /// The same for a row that is put into a view.
-    1423 no_default_behind(database, name) "Field of view '{database}.{name}' underlying table doesn't have a default value"
+    /// The counterpart of error 1364 for a row inserted through a view.
+    1423 no_default_for_view_field(database, name) "Field of view '{database}.{name}' underlying table doesn't have a default value"
     1425 too_big_scale(scale, name) "Too big scale {scale} specified for column '{name}'. Maximum is 30."
     1427 m_bigger_than_d(name) "For float(M,D), double(M,D) or decimal(M,D), M must be >= D (column '{name}')."
-    /// A trigger is where its table is.
-    1435 trigger_elsewhere() "Trigger in wrong schema"
-    /// A client drives a recursion further than the stack of its thread has room for.
+    /// A trigger must be in the same database as its table.
+    1435 trigger_in_wrong_schema() "Trigger in wrong schema"
+    /// The statement's nesting would overflow the thread's stack.
     1436 nested_too_deeply() "Thread stack overrun: the statement is nested too deeply"
     1439 too_big_displaywidth(defines, most) "Display width out of range for column '{defines}' (max = {most})"
     1443 view_prevent_update(by, statement, alias) "The definition of table '{by}' prevents operation {statement} on table '{alias}'."
     1445 sp_cant_set_autocommit() "Not allowed to set autocommit from a stored function or trigger"
-    /// Whom a program or view runs as is gone; `who` is quoted.
+    /// The definer of a stored program or view does not exist. `who` must already be quoted.
     1449 unknown_definer(who) "The user specified as a definer ({who}) does not exist"
     1458 sp_wrong_name(name) "Incorrect routine name '{name}'"
     1470 wrong_string_length(text, what, most) "String '{text}' is too long for {what} name (should be no longer than {most})"
@@ -194,7 +195,7 @@ messages! {
     1500 subpartition_error() "It is only possible to mix RANGE/LIST partitioning with HASH/KEY partitioning for subpartitioning"
     1504 no_parts_error() "Number of partitions = 0 is not an allowed value"
     1524 plugin_is_not_loaded(written) "Plugin '{written}' is not loaded"
-    /// A row has no partition.
+    /// A row matches no partition.
     1526 no_partition(value) "Table has no partition for value {value}"
     1539 unknown_event(name) "Unknown event '{name}'"
     1564 partition_function_is_not_allowed() "This partition function is not allowed"
@@ -218,7 +219,7 @@ messages! {
     1827 password_format() "The password hash doesn't have the expected format."
     1882 aes_invalid_iv() "The initialization vector supplied to aes_encrypt is too short. Must be at least 16 bytes long"
     3013 invalid_field_size(defines) "Invalid size for column '{defines}'."
-    3024 out_of_time() "Query execution was interrupted, maximum statement execution time exceeded"
+    3024 query_timeout() "Query execution was interrupted, maximum statement execution time exceeded"
     3033 gis_different_srids(name, srid, srid_2) "Binary geometry function {name} given two geometries of different srids: {srid} and {srid_2}, which should have been identical."
     3064 incorrect_type() "Incorrect type for argument 1 in function json_quote."
     3065 field_in_order_not_select(number, name) "Expression #{number} of ORDER BY clause is not in SELECT list, references column '{name}' which is not in SELECT list; this is incompatible with DISTINCT"
@@ -238,7 +239,7 @@ messages! {
     3513 invalid_bitwise_operands_size() "Binary operands of bitwise operators must be of equal length"
     3516 unexpected_geometry_type(what, kind, name) "{what} value is a geometry of unexpected type {kind} in {name}."
     3568 unresolved_table_lock(name) "Unresolved table name `{name}` in locking clause."
-    3572 no_wait() "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set."
+    3572 lock_nowait() "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set."
     3580 window_circularity_in_window_graph() "There is a circularity in the window dependency graph."
     3581 window_no_child_partitioning() "A window which depends on another cannot define partitioning."
     3593 window_invalid_window_func_use(name) "You cannot use the window function '{name}' in this context.'"
@@ -283,7 +284,7 @@ messages! {
     3822 check_constraint_dup_name(name) "Duplicate check constraint name '{name}'."
     3882 geometry_in_unknown_length_unit(name, unit) "The geometry passed to function {name} is in SRID 0, which doesn't specify a length unit. Can't convert to '{unit}'."
     3887 regexp_invalid_capture_group_name() "A capture group has an invalid name."
-    3948 no_local_files() "Loading local data is disabled; this must be enabled on both the client and server sides"
+    3948 local_infile_disabled() "Loading local data is disabled; this must be enabled on both the client and server sides"
     3953 multiple_into_clauses() "Multiple INTO clauses in one query block."
     3954 misplaced_into() "Misplaced INTO clause, INTO is not allowed inside subqueries, and must be placed at end of UNION clauses."
     3995 character_set_mismatch(of, name) "Character set 'binary' cannot be used in conjunction with '{of}' in call to {name}."

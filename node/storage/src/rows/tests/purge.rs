@@ -1,4 +1,4 @@
-//! Purging, and the disk space that it gives back.
+//! Tests of purging and disk space reclamation.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 use node_core::purge::base_on_floor;
 
 use super::*;
-use crate::reclaim::{Conditions, Reclaimer};
-use crate::records::Records;
+use crate::bulk_payloads::BulkPayloadStore;
+use crate::reclaim::{ReclaimInputs, Reclaimer};
 
-/// A row store that purges, written by one seat whose writer has purged every tombstone at once.
-struct Volume {
-    rows: Rows,
+/// A purging row store with a single writer that treats every tombstone as already purged.
+struct TestVolume {
+    rows: TestRowStore,
     seq: u64,
-    live: BTreeMap<Key, Ver>,
-    /// The oldest snapshot; `None`: the present.
-    held_at: Option<u64>,
+    live: BTreeMap<Key, KeyVersion>,
+    /// The oldest open snapshot. `None` means the latest state.
+    oldest_snapshot: Option<u64>,
     random: u64,
 }
 
@@ -28,23 +28,29 @@ fn bytes_on_disk(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => bytes_on_disk(&entry.path()),
         Ok(metadata) => metadata.blocks() * 512,
-        // The store has just deleted it.
+        // The row store deleted the file during the listing.
         Err(_) => 0,
     };
     std::fs::read_dir(dir).expect("a directory").flatten().map(size).sum()
 }
 
-impl Volume {
-    fn new(stage: Stage) -> Volume {
-        let mut rows = Rows::open();
-        rows.writer.reach_stage(stage).expect("stage");
-        Volume { rows, seq: 0, live: BTreeMap::new(), held_at: None, random: 0x9e37_79b9_7f4a_7c15 }
+impl TestVolume {
+    fn new(stage: PurgeStage) -> TestVolume {
+        let mut rows = TestRowStore::open();
+        rows.writer.advance_purge_stage(stage).expect("stage");
+        TestVolume {
+            rows,
+            seq: 0,
+            live: BTreeMap::new(),
+            oldest_snapshot: None,
+            random: 0x9e37_79b9_7f4a_7c15,
+        }
     }
-    fn at(seq: u64) -> Vector {
+    fn at(seq: u64) -> VersionVector {
         vector(&[(0, seq)])
     }
-    fn low(&self) -> Vector {
-        Volume::at(self.held_at.unwrap_or(self.seq))
+    fn low(&self) -> VersionVector {
+        TestVolume::at(self.oldest_snapshot.unwrap_or(self.seq))
     }
     fn below(&mut self, end: u64) -> u64 {
         self.random ^= self.random << 13;
@@ -52,7 +58,7 @@ impl Volume {
         self.random ^= self.random << 17;
         self.random % end
     }
-    /// Commits values of so many bytes, which cannot be compressed, or deletions.
+    /// Commits incompressible values of the given size, or deletions if `bytes` is `None`.
     fn commit(&mut self, keys: impl IntoIterator<Item = Key>, bytes: Option<usize>) {
         let mut writes = Vec::new();
         for key in keys {
@@ -60,8 +66,8 @@ impl Volume {
                 bytes.map(|bytes| (0..bytes / 8).flat_map(|_| self.below(u64::MAX).to_le_bytes()).collect());
             writes.push(Write { base: self.live.get(&key).copied(), key, value });
         }
-        let (id, deps) = (id(0, self.seq + 1), Volume::at(self.seq));
-        if self.rows.store.stage() == Stage::Active {
+        let (id, deps) = (id(0, self.seq + 1), TestVolume::at(self.seq));
+        if self.rows.store.purge_stage() == PurgeStage::Active {
             base_on_floor(&mut writes, &mut [], &deps);
         }
         for write in &writes {
@@ -74,37 +80,37 @@ impl Volume {
         let low = self.low();
         self.rows
             .writer
-            .take(&[FeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() }))], &low);
+            .apply(&[FeedItem::Commit(Arc::new(Txn { id, deps, writes, ..Txn::default() }))], &low);
     }
     fn flush(&mut self) {
         self.rows.writer.persist().expect("flush");
     }
     fn purge(&mut self) {
         let low = self.low();
-        self.rows.writer.take(&[], &low);
+        self.rows.writer.apply(&[], &low);
         self.rows.writer.purge_up_to(&low).expect("horizon");
         self.rows.writer.compact_rows().expect("compaction begins");
         self.rows.writer.await_compaction().expect("compaction ends");
     }
-    /// Loses what is not flushed.
-    fn crash(self) -> Volume {
-        let Rows { dir, store, writer } = self.rows;
+    /// Simulates a crash, losing all unflushed data.
+    fn crash(self) -> TestVolume {
+        let TestRowStore { dir, store, writer } = self.rows;
         drop((store, writer));
-        Volume { rows: Rows::open_in(dir), ..self }
+        TestVolume { rows: TestRowStore::open_in(dir), ..self }
     }
-    /// What a snapshot sees, if it is read in blocks of so many bytes for the oldest snapshot.
-    fn seen_at(&self, seq: u64, reverse: bool, bytes_max: u32) -> BTreeMap<Key, Ver> {
+    /// Returns the rows visible at `seq`, read in blocks of `bytes_max` from the oldest open snapshot.
+    fn visible_at(&self, seq: u64, reverse: bool, bytes_max: u32) -> BTreeMap<Key, KeyVersion> {
         let (mut seen, mut start, mut end) = (BTreeMap::new(), Key::new(), None);
         loop {
-            let asked = ReadBlock {
+            let asked = BlockRequest {
                 start: start.clone(),
                 end: end.clone(),
                 from: self.low(),
-                ..ReadBlock::default()
+                ..BlockRequest::default()
             };
-            let block = self.rows.read(ReadBlock { reverse, bytes_max, ..asked });
+            let block = self.rows.read(BlockRequest { reverse, bytes_max, ..asked });
             for row in &block.rows {
-                let version = row.versions.iter().find(|version| Volume::at(seq).sees(version.ver.txn));
+                let version = row.versions.iter().find(|version| TestVolume::at(seq).sees(version.ver.txn));
                 seen.extend(version.filter(|it| it.value.is_some()).map(|it| (row.key.clone(), it.ver)));
             }
             match (reverse, block.end) {
@@ -114,22 +120,22 @@ impl Volume {
             }
         }
     }
-    fn assert_right(&self) {
-        assert_eq!(self.seen_at(self.seq, false, 1 << 20), self.live);
+    fn assert_live_rows_match(&self) {
+        assert_eq!(self.visible_at(self.seq, false, 1 << 20), self.live);
     }
-    /// Keys in the store, deleted or not, beside the anchor.
+    /// Counts the keys in the LSM tree, including tombstones but not the anchor key.
     fn stored_keys(&self) -> usize {
         self.rows.store.latest.range(&b"A"[..]..).count()
     }
-    /// Takes the steps of five minutes in which nothing is written.
-    fn idle(&mut self, free_bytes: u64, delivered: &Vector) {
+    /// Runs the reclamation steps of five idle minutes.
+    fn idle(&mut self, free_bytes: u64, delivered: &VersionVector) {
         let dir = tempfile::tempdir().expect("temp dir");
-        let records = Records::open(dir.path(), None).expect("records");
+        let records = BulkPayloadStore::open(dir.path(), None).expect("records");
         let (mut reclaimer, mut now) = (Reclaimer::default(), Instant::now());
         let end = now + Duration::from_secs(300);
         while now < end {
             let (low, delivered) = (self.low(), delivered.clone());
-            let conditions = Conditions { now, low, delivered, free_bytes, reserve_bytes: 4 << 20 };
+            let conditions = ReclaimInputs { now, low, delivered, free_bytes, reserve_bytes: 4 << 20 };
             now += reclaimer.step(&mut self.rows.writer, &records, &conditions).expect("step");
             self.rows.writer.await_compaction().expect("compaction");
             self.rows.store.meta.rotate_memtable_and_wait().expect("flush");
@@ -151,9 +157,9 @@ impl Volume {
 }
 
 #[test]
-fn every_snapshot_reads_its_own_rows_whenever_they_are_flushed_and_purged() {
-    let mut volume = Volume::new(Stage::Active);
-    volume.held_at = Some(0);
+fn snapshots_stay_consistent_across_flushes_and_purges() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
+    volume.oldest_snapshot = Some(0);
     let mut truth = vec![BTreeMap::new()];
     for _ in 0..400 {
         let key = name('t', volume.below(4));
@@ -162,7 +168,10 @@ fn every_snapshot_reads_its_own_rows_whenever_they_are_flushed_and_purged() {
         truth.push(volume.live.clone());
         match volume.below(40) {
             0..10 => volume.flush(),
-            10..13 => volume.held_at = volume.held_at.max(Some(volume.seq.saturating_sub(volume.below(12)))),
+            10..13 => {
+                volume.oldest_snapshot =
+                    volume.oldest_snapshot.max(Some(volume.seq.saturating_sub(volume.below(12))))
+            }
             13..15 => volume.purge(),
             15 => {
                 volume.flush();
@@ -171,9 +180,9 @@ fn every_snapshot_reads_its_own_rows_whenever_they_are_flushed_and_purged() {
             _ => {}
         }
         let (reverse, bytes_max) = (volume.below(2) == 0, 1 + volume.below(60) as u32);
-        for seq in volume.held_at.unwrap_or(0)..=volume.seq {
+        for seq in volume.oldest_snapshot.unwrap_or(0)..=volume.seq {
             assert_eq!(
-                volume.seen_at(seq, reverse, bytes_max),
+                volume.visible_at(seq, reverse, bytes_max),
                 truth[seq as usize],
                 "{seq} of {}",
                 volume.seq
@@ -183,64 +192,70 @@ fn every_snapshot_reads_its_own_rows_whenever_they_are_flushed_and_purged() {
 }
 
 #[test]
-fn tombstones_of_an_earlier_release_stay_until_the_volume_purges_and_then_go() {
-    let mut volume = Volume::new(Stage::Inactive);
+fn old_tombstones_are_removed_once_purging_is_active() {
+    let mut volume = TestVolume::new(PurgeStage::Inactive);
     volume.commit((0..100).map(|number| name('t', number)), Some(8));
     volume.flush();
     volume.commit((1..100).map(|number| name('t', number)), None);
     volume.flush();
-    let format = |volume: &Volume| std::fs::read_to_string(volume.rows.dir.path().join(formats::ROWS_FILE));
-    for (stage, noted, kept) in
-        [(Stage::Inactive, "1\n", 100), (Stage::Prepared, "2\n", 100), (Stage::Active, "2\n", 1)]
-    {
-        volume.rows.writer.reach_stage(stage).expect("stage");
+    let format =
+        |volume: &TestVolume| std::fs::read_to_string(volume.rows.dir.path().join(formats::ROWS_FORMAT_FILE));
+    for (stage, noted, kept) in [
+        (PurgeStage::Inactive, "1\n", 100),
+        (PurgeStage::Prepared, "2\n", 100),
+        (PurgeStage::Active, "2\n", 1),
+    ] {
+        volume.rows.writer.advance_purge_stage(stage).expect("stage");
         volume = volume.crash();
-        assert_eq!((volume.rows.store.stage(), format(&volume).expect("noted")), (stage, noted.to_owned()));
-        let block = volume.rows.read(ReadBlock { from: volume.low(), ..read("", None) });
-        assert_eq!((block.rows.len(), block.purged), (kept, stage == Stage::Active));
+        assert_eq!(
+            (volume.rows.store.purge_stage(), format(&volume).expect("noted")),
+            (stage, noted.to_owned())
+        );
+        let block = volume.rows.read(BlockRequest { from: volume.low(), ..read("", None) });
+        assert_eq!((block.rows.len(), block.purged), (kept, stage == PurgeStage::Active));
         volume.purge();
         assert_eq!(volume.stored_keys(), kept);
     }
     let volume = volume.crash();
-    let older = volume.rows.store.read_block(&ReadBlock { from: Volume::at(1), ..read("", None) });
-    assert!(matches!(older, Err(RowsError::TooOld)), "{older:?}");
-    assert_eq!(volume.rows.store.horizon(), Volume::at(2));
+    let older = volume.rows.store.read_block(&BlockRequest { from: TestVolume::at(1), ..read("", None) });
+    assert!(matches!(older, Err(RowStoreError::SnapshotTooOld)), "{older:?}");
+    assert_eq!(volume.rows.store.horizon(), TestVolume::at(2));
 }
 
 #[test]
-fn a_row_that_was_copied_through_the_journal_does_not_come_back_after_it_is_purged() {
-    let mut volume = Volume::new(Stage::Active);
-    let ver = Ver { height: Height(1), txn: id(0, 1) };
-    volume.rows.writer.begin_copy(&Volume::at(1)).expect("begin");
+fn purged_row_is_not_resurrected_from_the_journal() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
+    let ver = KeyVersion { height: Height(1), txn: id(0, 1) };
+    volume.rows.writer.begin_copy(&TestVolume::at(1)).expect("begin");
     let versions = vec![RowVersion { ver, value: Some(key("copied")) }];
-    volume.rows.writer.copy(&[RowVersions { key: name('t', 1), versions }]).expect("copy");
-    volume.rows.writer.end_copy(&Volume::at(1)).expect("end");
-    assert_eq!(volume.rows.store.horizon(), Volume::at(1), "its source may have purged that far");
+    volume.rows.writer.insert_copied_rows(&[RowVersions { key: name('t', 1), versions }]).expect("copy");
+    volume.rows.writer.finish_copy(&TestVolume::at(1)).expect("end");
+    assert_eq!(volume.rows.store.horizon(), TestVolume::at(1), "its source may have purged that far");
     (volume.seq, volume.live) = (1, [(name('t', 1), ver)].into());
     volume.commit([name('t', 1)], None);
     volume.flush();
     volume.purge();
     assert_eq!(volume.stored_keys(), 0);
-    volume.crash().assert_right();
+    volume.crash().assert_live_rows_match();
 }
 
 #[test]
 fn nodes_that_purged_at_different_times_have_the_same_live_rows() {
-    let mut volumes = [Stage::Active, Stage::Active].map(Volume::new);
+    let mut volumes = [PurgeStage::Active, PurgeStage::Active].map(TestVolume::new);
     for volume in &mut volumes {
         volume.commit([name('t', 1), name('t', 2)], Some(8));
         volume.commit([name('t', 1)], None);
         volume.flush();
-        volume.held_at = Some(2);
+        volume.oldest_snapshot = Some(2);
         volume.commit([name('t', 3)], Some(8));
     }
     volumes[0].purge();
-    let range = |volume: &Volume, seq, live| {
-        volume.rows.store.range_at(&Key::new(), None, &Volume::at(seq), usize::MAX, live).expect("read")
+    let range = |volume: &TestVolume, seq, live| {
+        volume.rows.store.range_at(&Key::new(), None, &TestVolume::at(seq), usize::MAX, live).expect("read")
     };
     assert_eq!(range(&volumes[0], 2, true).map(|rows| rows.len()), Some(1));
     assert_eq!(range(&volumes[0], 2, true), range(&volumes[1], 2, true));
-    let newest = volumes[1].rows.read(ReadBlock { newest: true, ..read("", None) });
+    let newest = volumes[1].rows.read(BlockRequest { newest: true, ..read("", None) });
     assert_eq!(range(&volumes[0], 3, true), Some(newest.rows));
     assert_eq!(range(&volumes[0], 1, true), None, "the deleted row was there then");
     assert_eq!(range(&volumes[0], 2, false), None, "its tombstones are incomplete");
@@ -248,51 +263,51 @@ fn nodes_that_purged_at_different_times_have_the_same_live_rows() {
 
 #[test]
 fn a_row_whose_tombstone_was_dropped_before_it_stays_deleted_across_a_crash() {
-    let mut volume = Volume::new(Stage::Active);
+    let mut volume = TestVolume::new(PurgeStage::Active);
     volume.commit([name('a', 0), name('t', 1), name('t', 2), name('z', 0)], Some(8));
     volume.flush();
     volume.purge();
     volume.commit([name('t', 1), name('t', 2)], None);
     volume.flush();
-    volume.rows.writer.purge_up_to(&Volume::at(2)).expect("horizon");
+    volume.rows.writer.purge_up_to(&TestVolume::at(2)).expect("horizon");
     volume.rows.writer.drop_files(&(name('t', 1)..=name('t', 2))).expect("drop");
     let uncovered = volume.rows.writer.read_latest(&name('t', 2)).expect("read");
     assert!(uncovered.is_some_and(|version| version.value.is_some()), "only the tombstones' file is gone");
-    volume.assert_right();
+    volume.assert_live_rows_match();
     let mut volume = volume.crash();
-    volume.assert_right();
+    volume.assert_live_rows_match();
     volume.commit([name('t', 1)], Some(8));
     volume.flush();
     assert_eq!(volume.stored_keys(), 3);
-    volume.crash().assert_right();
+    volume.crash().assert_live_rows_match();
 }
 
 #[test]
-fn an_idle_store_gives_back_the_space_of_deleted_rows_once_nobody_needs_them() {
-    let mut volume = Volume::new(Stage::Active);
+fn idle_store_reclaims_the_space_of_deleted_rows() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
     volume.load('t');
-    volume.held_at = Some(volume.seq);
+    volume.oldest_snapshot = Some(volume.seq);
     let loaded = volume.live.clone();
     volume.delete('t');
-    volume.idle(u64::MAX / 4, &Vector::new());
-    assert_eq!(volume.seen_at(volume.seq - 1, false, 1 << 20), loaded, "a snapshot still reads them");
+    volume.idle(u64::MAX / 4, &VersionVector::new());
+    assert_eq!(volume.visible_at(volume.seq - 1, false, 1 << 20), loaded, "a snapshot still reads them");
     assert!(volume.rows.store.txn(id(0, 1)).expect("read").is_some(), "a peer may lack the record");
-    volume.held_at = None;
+    volume.oldest_snapshot = None;
     volume.idle(u64::MAX / 4, &volume.low());
     assert_eq!(volume.stored_keys(), 0);
     let left = bytes_on_disk(&volume.rows.dir.path().join("keyspaces"));
     assert!(left < 6 << 20, "{left} bytes are left");
-    volume.crash().assert_right();
+    volume.crash().assert_live_rows_match();
 }
 
 #[test]
-fn a_store_without_room_to_compact_deletes_the_files_that_hold_only_garbage() {
-    let mut volume = Volume::new(Stage::Active);
+fn store_without_space_to_compact_drops_garbage_only_files() {
+    let mut volume = TestVolume::new(PurgeStage::Active);
     volume.load('k');
     volume.load('t');
     volume.delete('t');
-    volume.idle(2 << 20, &Vector::new());
+    volume.idle(2 << 20, &VersionVector::new());
     let left = bytes_on_disk(volume.rows.store.latest.path());
     assert!((16 << 20..18 << 20).contains(&left), "{left} bytes are left");
-    volume.crash().assert_right();
+    volume.crash().assert_live_rows_match();
 }

@@ -3,228 +3,262 @@ use crds::node_api::{ArchiveStatus, NodeStatus};
 use serde_json::Value;
 
 use super::*;
-use crate::controller::apply::Done;
+use crate::controller::apply::ReconcileOutcome;
 use crate::controller::build::tests::{owner, settings, shop};
-use crate::controller::build::{self, Kept};
-use crate::controller::claims::{self, ClaimSeen};
-use crate::controller::observe::ArchiveSeen;
-use crate::controller::plan::tests::{IMAGE, seen};
-use crate::controller::status::next;
-use crate::nodes::NodeSeen;
+use crate::controller::build::{self, PinnedState};
+use crate::controller::claims::{self, ObservedClaim};
+use crate::controller::observe::ObservedArchive;
+use crate::controller::plan::tests::{IMAGE, observed_cluster};
+use crate::controller::status::next_status;
+use crate::node_status::ObservedNode;
 
-const TO: &str = "2023-11-14T22:00:00Z";
+const TARGET: &str = "2023-11-14T22:00:00Z";
 
-fn want() -> ValidatedCluster {
+fn desired_spec() -> ValidatedCluster {
     shop(|spec| (spec.backtrack_window, spec.image) = (Some("24h".to_owned()), Some(IMAGE.to_owned())))
 }
 
-fn take() -> Step {
-    Step::Take(ANNOTATION_BACKTRACK_TO)
+fn remove_annotation() -> PlanStep {
+    PlanStep::RemoveAnnotation(ANNOTATION_BACKTRACK_TO)
 }
 
-/// Runs one pass, and leaves its status for the next.
-fn pass(seen: &mut Observed) -> (Vec<Step>, Option<BacktrackStage>) {
-    seen.kept.backtracks = under_way(seen).map(|request| request.stage);
-    let mut want = want();
-    want.hibernated = seen.kept.backtracks.is_some();
-    let (steps, requested_backtrack) = steps(&want, seen);
-    if steps.contains(&take()) {
-        seen.backtrack_to = None;
+/// Runs one reconciliation and stores its status for the next.
+fn reconcile(observed: &mut ObservedCluster) -> (Vec<PlanStep>, Option<BacktrackStage>) {
+    observed.pinned.backtrack_stage = active_backtrack(observed).map(|request| request.stage);
+    let mut desired = desired_spec();
+    desired.hibernated = observed.pinned.backtrack_stage.is_some();
+    let (steps, requested_backtrack) = steps(&desired, observed);
+    if steps.contains(&remove_annotation()) {
+        observed.backtrack_to = None;
     }
-    seen.status = next(&want, seen, &Done { requested_backtrack, ..Done::default() }, IMAGE);
-    (steps, seen.status.requested_backtrack.as_ref().map(|request| request.stage))
+    observed.status = next_status(
+        &desired,
+        observed,
+        &ReconcileOutcome { requested_backtrack, ..ReconcileOutcome::default() },
+        IMAGE,
+    );
+    (steps, observed.status.requested_backtrack.as_ref().map(|request| request.stage))
 }
 
-fn archive(latest: i64) -> Option<ArchiveSeen> {
+fn archive(latest: i64) -> Option<ObservedArchive> {
     let latest = u64::try_from(latest).ok();
     let status = ArchiveStatus { latest_restorable_time: latest, ..ArchiveStatus::default() };
-    let pod = PodSeen { address: "10.0.0.9".parse().ok(), ..PodSeen::default() };
-    Some(ArchiveSeen { pod, node: NodeSeen::heard(Some(NodeStatus::Archive(status)), true) })
+    let pod = ObservedPod { address: "10.0.0.9".parse().ok(), ..ObservedPod::default() };
+    Some(ObservedArchive { pod, node: ObservedNode::with_status(Some(NodeStatus::Archive(status)), true) })
 }
 
-/// A healthy cluster that has just reached the stage.
-fn at(stage: BacktrackStage) -> Observed {
-    let mut seen = Observed { archive: archive(0), ..seen("Wrr") };
-    let request = RequestedBacktrack { to: TO.to_owned(), moment: 7, stage, since: seen.now.to_string() };
-    (seen.status.requested_backtrack, seen.status.phase) = (Some(request), "Available".to_owned());
-    seen
+/// Returns a healthy cluster whose backtrack has just entered `stage`.
+fn cluster_at_stage(stage: BacktrackStage) -> ObservedCluster {
+    let mut observed = ObservedCluster { archive: archive(0), ..observed_cluster("Wrr") };
+    let request =
+        RequestedBacktrack { to: TARGET.to_owned(), moment: 7, stage, since: observed.now.to_string() };
+    (observed.status.requested_backtrack, observed.status.phase) = (Some(request), "Available".to_owned());
+    observed
 }
 
-fn wait(seen: &mut Observed, timeout: SignedDuration) {
-    seen.now += timeout + SignedDuration::from_secs(1);
+fn advance_clock(observed: &mut ObservedCluster, timeout: SignedDuration) {
+    observed.now += timeout + SignedDuration::from_secs(1);
 }
 
-fn make_unschedulable(node: &mut StorageSeen) {
-    let trouble = Some("Unschedulable: no node".to_owned());
-    node.pod = Some(PodSeen { name: node.name.clone(), trouble, ..PodSeen::default() });
-    node.node = NodeSeen::default();
+fn make_unschedulable(node: &mut ObservedStorageNode) {
+    let failure = Some("Unschedulable: no node".to_owned());
+    node.pod = Some(ObservedPod { name: node.name.clone(), failure, ..ObservedPod::default() });
+    node.node = ObservedNode::default();
 }
 
-/// The event that ends the backtrack in the next pass.
-fn outcome(seen: &mut Observed) -> String {
-    match pass(seen) {
+/// Returns the event with which the next reconciliation finishes the backtrack.
+fn final_event(observed: &mut ObservedCluster) -> String {
+    match reconcile(observed) {
         (steps, None) => match &steps[..] {
-            [Step::Tell(note)] => format!("{}: {}", note.reason, note.text),
+            [PlanStep::EmitEvent(event)] => format!("{}: {}", event.reason, event.message),
             _ => panic!("{steps:?}"),
         },
         other => panic!("{other:?}"),
     }
 }
 
-fn ready_message(seen: &Observed) -> &str {
-    &seen.status.conditions.iter().find(|one| one.condition_type == "Ready").expect("it is set").message
+fn ready_message(observed: &ObservedCluster) -> &str {
+    &observed.status.conditions.iter().find(|one| one.condition_type == "Ready").expect("it is set").message
 }
 
-/// The selector of the storage Service and the template of the storage pods.
-fn storage_objects(seen: &Observed) -> (Value, Value) {
-    let kept =
-        Kept { beginning: beginning(&want(), seen), storage_fence: fence(&want(), seen), ..Kept::default() };
-    let objects = build::objects(&want(), &owner(), &settings(), &kept);
+/// Returns the selector of the storage Service and the template of the storage pods.
+fn storage_objects(observed: &ObservedCluster) -> (Value, Value) {
+    let pinned = PinnedState {
+        bootstrap: disk_bootstrap(&desired_spec(), observed),
+        storage_fence: storage_fence_label(&desired_spec(), observed),
+        ..PinnedState::default()
+    };
+    let objects = build::desired_objects(&desired_spec(), &owner(), &settings(), &pinned);
     (objects[0].body["spec"]["selector"].clone(), objects[2].body["spec"]["template"].clone())
 }
 
 #[test]
-fn a_cluster_goes_back_stage_by_stage_whoever_carries_it_out() {
-    let mut seen = seen("Wrr");
-    let now = seen.now.as_millisecond();
-    (seen.backtrack_to, seen.archive) = (Some(TO.to_owned()), archive(now));
-    assert_eq!(pass(&mut seen), (vec![], Some(Preparing)));
-    let (steps, stage) = pass(&mut seen);
-    assert!(steps[0] == take() && matches!(steps[1], Step::Prepare { .. }) && stage == Some(Preparing));
-    assert!(under_way(&seen).is_none(), "the cluster serves");
-    seen.status.requested_backtrack.as_mut().expect("it is asked for").stage = Stopping;
-    assert_eq!(pass(&mut seen).1, Some(Stopping), "instances are there");
-    seen.kept.no_instance = true;
-    assert_eq!(pass(&mut seen).1, Some(Recording));
-    assert_eq!(pass(&mut seen).1, Some(Recording), "the end is not recorded");
-    seen.archive = archive(now + 1);
-    assert_eq!(pass(&mut seen).1, Some(Replacing));
-    assert_eq!(pass(&mut seen).1, Some(Replacing), "storage nodes are there");
-    let nodes = seen.storage.clone();
-    seen.storage.iter_mut().for_each(|node| (node.pod, node.node) = (None, NodeSeen::default()));
-    assert_eq!(pass(&mut seen).1, Some(Beginning));
-    assert_eq!(pass(&mut seen).1, Some(Beginning), "they have yet to begin");
-    seen.storage = nodes;
-    assert_eq!(outcome(&mut seen), format!("Backtracked: the cluster has gone back to {TO}"));
-    assert_eq!(beginning(&want(), &seen), None);
+fn backtrack_advances_through_stages_using_only_status() {
+    let mut observed = observed_cluster("Wrr");
+    let now = observed.now.as_millisecond();
+    (observed.backtrack_to, observed.archive) = (Some(TARGET.to_owned()), archive(now));
+    assert_eq!(reconcile(&mut observed), (vec![], Some(Preparing)));
+    let (steps, stage) = reconcile(&mut observed);
+    assert!(
+        steps[0] == remove_annotation()
+            && matches!(steps[1], PlanStep::PrepareRestorePoint { .. })
+            && stage == Some(Preparing)
+    );
+    assert!(active_backtrack(&observed).is_none(), "the cluster serves");
+    observed.status.requested_backtrack.as_mut().expect("it is asked for").stage = Stopping;
+    assert_eq!(reconcile(&mut observed).1, Some(Stopping), "instances are there");
+    observed.pinned.no_instance_pods = true;
+    assert_eq!(reconcile(&mut observed).1, Some(Recording));
+    assert_eq!(reconcile(&mut observed).1, Some(Recording), "the end is not recorded");
+    observed.archive = archive(now + 1);
+    assert_eq!(reconcile(&mut observed).1, Some(Replacing));
+    assert_eq!(reconcile(&mut observed).1, Some(Replacing), "storage nodes are there");
+    let nodes = observed.storage.clone();
+    observed.storage.iter_mut().for_each(|node| (node.pod, node.node) = (None, ObservedNode::default()));
+    assert_eq!(reconcile(&mut observed).1, Some(Beginning));
+    assert_eq!(reconcile(&mut observed).1, Some(Beginning), "they have yet to begin");
+    observed.storage = nodes;
+    assert_eq!(final_event(&mut observed), format!("Backtracked: backtracked the cluster to {TARGET}"));
+    assert_eq!(disk_bootstrap(&desired_spec(), &observed), None);
 }
 
 #[test]
-fn what_cannot_be_is_refused_before_anything_ends() {
-    let mut seen = seen("Wrr");
-    for (to, window) in [("yesterday", Some("24h")), (TO, None), (TO, Some("0"))] {
-        seen.backtrack_to = Some(to.to_owned());
-        let want = shop(|spec| spec.backtrack_window = window.map(str::to_owned));
-        let (steps, request) = steps(&want, &seen);
-        assert!(matches!(&steps[..], [Step::Take(_), Step::Tell(_)]) && request.is_none(), "{to} {window:?}");
+fn invalid_backtrack_is_rejected_before_pods_stop() {
+    let mut observed = observed_cluster("Wrr");
+    for (to, window) in [("yesterday", Some("24h")), (TARGET, None), (TARGET, Some("0"))] {
+        observed.backtrack_to = Some(to.to_owned());
+        let desired = shop(|spec| spec.backtrack_window = window.map(str::to_owned));
+        let (steps, request) = steps(&desired, &observed);
+        assert!(
+            matches!(&steps[..], [PlanStep::RemoveAnnotation(_), PlanStep::EmitEvent(_)])
+                && request.is_none(),
+            "{to} {window:?}"
+        );
     }
 }
 
 #[test]
-fn a_backtrack_is_refused_while_a_pod_is_away() {
-    let mut seen = at(Preparing);
-    make_unschedulable(&mut seen.storage[4]);
-    let said = outcome(&mut seen);
-    assert!(said.starts_with("BacktrackRefused") && said.contains("shop-storage-4 (Unschedulable"), "{said}");
-    assert!(ready_message(&seen).contains("shop-storage-4"), "{}", ready_message(&seen));
+fn backtrack_is_rejected_while_a_pod_is_unavailable() {
+    let mut observed = cluster_at_stage(Preparing);
+    make_unschedulable(&mut observed.storage[4]);
+    let message = final_event(&mut observed);
+    assert!(
+        message.starts_with("BacktrackRefused") && message.contains("shop-storage-4 (Unschedulable"),
+        "{message}"
+    );
+    assert!(ready_message(&observed).contains("shop-storage-4"), "{}", ready_message(&observed));
 
     for name in ["shop-storage-1", "shop-2", "the archive"] {
-        let mut seen = at(Preparing);
+        let mut observed = cluster_at_stage(Preparing);
         match name {
-            "shop-storage-1" => seen.storage[1].node.reachable = false,
-            "shop-2" => seen.instances[2].node.reachable = false,
-            _ => seen.archive = None,
+            "shop-storage-1" => observed.storage[1].node.reachable = false,
+            "shop-2" => observed.instances[2].node.reachable = false,
+            _ => observed.archive = None,
         }
-        assert_eq!(pass(&mut seen), (vec![], Some(Preparing)), "{name} may be restarting");
-        wait(&mut seen, PREPARING_TIMEOUT);
-        let said = outcome(&mut seen);
-        assert!(said.ends_with(&format!(": {name}; nothing has changed")), "{said}");
+        assert_eq!(reconcile(&mut observed), (vec![], Some(Preparing)), "{name} may be restarting");
+        advance_clock(&mut observed, PREPARING_TIMEOUT);
+        let message = final_event(&mut observed);
+        assert!(message.ends_with(&format!(": {name}; no data was changed")), "{message}");
     }
 }
 
 #[test]
-fn a_backtrack_that_is_stuck_before_any_disk_changes_is_abandoned() {
-    let mut stopping = at(Stopping);
-    wait(&mut stopping, TERMINATION_TIMEOUT);
-    assert!(outcome(&mut stopping).contains("did not terminate: shop-0, shop-1, shop-2"));
+fn backtrack_stuck_before_disk_changes_is_abandoned() {
+    let mut stopping = cluster_at_stage(Stopping);
+    advance_clock(&mut stopping, TERMINATION_TIMEOUT);
+    assert!(final_event(&mut stopping).contains("did not terminate: shop-0, shop-1, shop-2"));
 
     for (stuck, has_archive, is_old_image) in [(3, true, false), (0, false, false), (1, true, true)] {
-        let mut seen = at(Replacing);
-        seen.storage.iter_mut().skip(stuck).for_each(|node| node.pod = None);
-        seen.storage.iter_mut().filter_map(|node| node.pod.as_mut()).for_each(|pod| pod.deleting = true);
-        seen.archive = seen.archive.filter(|_| has_archive);
-        assert_eq!(pass(&mut seen).1, Some(Replacing));
-        seen.status.upgrade_available = is_old_image.then(|| "newer".to_owned());
-        wait(&mut seen, TERMINATION_TIMEOUT);
-        assert!(outcome(&mut seen).starts_with("BacktrackRefused"));
-        assert_eq!((beginning(&want(), &seen), fence(&want(), &seen)), (None, None));
+        let mut observed = cluster_at_stage(Replacing);
+        observed.storage.iter_mut().skip(stuck).for_each(|node| node.pod = None);
+        observed.storage.iter_mut().filter_map(|node| node.pod.as_mut()).for_each(|pod| pod.deleting = true);
+        observed.archive = observed.archive.filter(|_| has_archive);
+        assert_eq!(reconcile(&mut observed).1, Some(Replacing));
+        observed.status.upgrade_available = is_old_image.then(|| "newer".to_owned());
+        advance_clock(&mut observed, TERMINATION_TIMEOUT);
+        assert!(final_event(&mut observed).starts_with("BacktrackRefused"));
+        assert_eq!(
+            (disk_bootstrap(&desired_spec(), &observed), storage_fence_label(&desired_spec(), &observed)),
+            (None, None)
+        );
     }
 }
 
 #[test]
-fn a_pod_that_does_not_terminate_is_fenced_and_its_vote_does_not_count() {
-    let mut seen = at(Replacing);
-    let healthy = seen.storage.clone();
-    seen.storage.iter_mut().skip(1).for_each(|node| (node.pod, node.node) = (None, NodeSeen::default()));
-    seen.storage[0].pod.as_mut().expect("there is a pod").deleting = true;
-    assert_eq!(storage_objects(&seen).0[LABEL_BACKTRACK], "none");
-    wait(&mut seen, TERMINATION_TIMEOUT);
-    assert_eq!(pass(&mut seen).1, Some(Beginning));
-    seen.storage[1..4].clone_from_slice(&healthy[1..4]);
-    wait(&mut seen, BEGINNING_TIMEOUT);
-    assert_eq!(pass(&mut seen).1, Some(Beginning), "three of six are no quorum");
-    seen.storage[4..].clone_from_slice(&healthy[4..]);
-    assert!(outcome(&mut seen).ends_with("without shop-storage-0"));
-    let (selector, template) = storage_objects(&seen);
+fn stuck_terminating_pod_is_fenced_and_excluded_from_quorum() {
+    let mut observed = cluster_at_stage(Replacing);
+    let healthy = observed.storage.clone();
+    observed
+        .storage
+        .iter_mut()
+        .skip(1)
+        .for_each(|node| (node.pod, node.node) = (None, ObservedNode::default()));
+    observed.storage[0].pod.as_mut().expect("there is a pod").deleting = true;
+    assert_eq!(storage_objects(&observed).0[LABEL_BACKTRACK], "none");
+    advance_clock(&mut observed, TERMINATION_TIMEOUT);
+    assert_eq!(reconcile(&mut observed).1, Some(Beginning));
+    observed.storage[1..4].clone_from_slice(&healthy[1..4]);
+    advance_clock(&mut observed, BOOTSTRAP_TIMEOUT);
+    assert_eq!(reconcile(&mut observed).1, Some(Beginning), "three of six are no quorum");
+    observed.storage[4..].clone_from_slice(&healthy[4..]);
+    assert!(final_event(&mut observed).ends_with("without shop-storage-0"));
+    let (selector, template) = storage_objects(&observed);
     assert!(selector[LABEL_BACKTRACK].is_string());
     assert_eq!(selector[LABEL_BACKTRACK], template["metadata"]["labels"][LABEL_BACKTRACK]);
-    seen.storage[0].pod = None;
-    assert_eq!(fence(&want(), &seen), None);
+    observed.storage[0].pod = None;
+    assert_eq!(storage_fence_label(&desired_spec(), &observed), None);
 }
 
 #[test]
-fn a_quorum_finishes_and_the_missing_node_cannot_start_on_its_old_disk() {
-    let mut seen = at(Beginning);
-    let (healthy, first) = (seen.storage.clone(), beginning(&want(), &seen).expect("disks begin"));
-    make_unschedulable(&mut seen.storage[0]);
-    assert_eq!(pass(&mut seen).1, Some(Beginning));
-    assert!(ready_message(&seen).ends_with("waiting for shop-storage-0 (Unschedulable: no node)"));
-    wait(&mut seen, BEGINNING_TIMEOUT);
-    assert!(outcome(&mut seen).starts_with("Backtracked"));
+fn quorum_completes_backtrack_and_missing_node_cannot_use_old_disk() {
+    let mut observed = cluster_at_stage(Beginning);
+    let (healthy, first) =
+        (observed.storage.clone(), disk_bootstrap(&desired_spec(), &observed).expect("disks begin"));
+    make_unschedulable(&mut observed.storage[0]);
+    assert_eq!(reconcile(&mut observed).1, Some(Beginning));
+    assert!(ready_message(&observed).ends_with("waiting for shop-storage-0 (Unschedulable: no node)"));
+    advance_clock(&mut observed, BOOTSTRAP_TIMEOUT);
+    assert!(final_event(&mut observed).starts_with("Backtracked"));
 
-    let (steps, _) = pass(&mut seen);
-    assert!(matches!(&steps[..], [Step::Replace { pod, .. }] if pod == "shop-storage-0"), "{steps:?}");
-    assert_eq!(seen.status.phase, "Degraded");
-    let later = beginning(&want(), &seen).expect("the init container stays");
-    assert_eq!((&later.name, first.formed, later.formed), (&first.name, false, true));
-    let template = storage_objects(&seen).1;
+    let (steps, _) = reconcile(&mut observed);
+    assert!(matches!(&steps[..], [PlanStep::EvictPod { pod, .. }] if pod == "shop-storage-0"), "{steps:?}");
+    assert_eq!(observed.status.phase, "Degraded");
+    let later = disk_bootstrap(&desired_spec(), &observed).expect("the init container stays");
+    assert_eq!((&later.name, first.volume_formed, later.volume_formed), (&first.name, false, true));
+    let template = storage_objects(&observed).1;
     assert_eq!(template["spec"]["initContainers"][0]["env"][0]["name"], "BOREALIS_VOLUME_FORMED");
-    let pod = seen.storage[0].pod.as_mut().expect("there is a pod");
+    let pod = observed.storage[0].pod.as_mut().expect("there is a pod");
     pod.labels = serde_json::from_value(template["metadata"]["labels"].clone()).expect("labels");
-    assert_eq!(pass(&mut seen).0, [], "its new pod stays");
+    assert_eq!(reconcile(&mut observed).0, [], "its new pod stays");
 
-    seen.storage = healthy;
-    pass(&mut seen);
-    assert_eq!((seen.status.phase.as_str(), beginning(&want(), &seen)), ("Available", None));
+    observed.storage = healthy;
+    reconcile(&mut observed);
+    assert_eq!(
+        (observed.status.phase.as_str(), disk_bootstrap(&desired_spec(), &observed)),
+        ("Available", None)
+    );
 }
 
 #[test]
-fn a_resource_that_is_created_again_resumes_the_backtrack_from_its_claims() {
-    let mut old = at(Beginning);
-    let claim = ClaimSeen { name: "data-shop-storage-1".to_owned(), ..ClaimSeen::default() };
+fn recreated_resource_resumes_backtrack_from_claims() {
+    let mut old = cluster_at_stage(Beginning);
+    let claim = ObservedClaim { name: "data-shop-storage-1".to_owned(), ..ObservedClaim::default() };
     old.claims = Some(vec![claim.clone()]);
-    let marks = claims::steps(&want(), &old);
-    let [Step::AnnotateClaim { annotations, .. }] = &marks[..] else { panic!("{marks:?}") };
+    let marks = claims::steps(&desired_spec(), &old);
+    let [PlanStep::AnnotateClaim { annotations, .. }] = &marks[..] else { panic!("{marks:?}") };
     let annotations = serde_json::from_value(annotations.clone()).expect("annotations");
 
-    let mut new = Observed { claims: Some(vec![ClaimSeen { annotations, ..claim }]), ..seen("---") };
-    assert_eq!(resume(&want(), &new), None, "this cluster has its StatefulSets");
-    let cleared = claims::steps(&want(), &new);
+    let mut new = ObservedCluster {
+        claims: Some(vec![ObservedClaim { annotations, ..claim }]),
+        ..observed_cluster("---")
+    };
+    assert_eq!(resume(&desired_spec(), &new), None, "this cluster has its StatefulSets");
+    let cleared = claims::steps(&desired_spec(), &new);
     assert!(
-        matches!(&cleared[..], [Step::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
+        matches!(&cleared[..], [PlanStep::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
     );
-    new.kept = Kept::default();
-    new.status.requested_backtrack = resume(&want(), &new).expect("it resumes").requested_backtrack;
-    assert_eq!(beginning(&want(), &new), beginning(&want(), &old));
-    assert_eq!((resume(&want(), &new), claims::steps(&want(), &new)), (None, vec![]));
+    new.pinned = PinnedState::default();
+    new.status.requested_backtrack = resume(&desired_spec(), &new).expect("it resumes").requested_backtrack;
+    assert_eq!(disk_bootstrap(&desired_spec(), &new), disk_bootstrap(&desired_spec(), &old));
+    assert_eq!((resume(&desired_spec(), &new), claims::steps(&desired_spec(), &new)), (None, vec![]));
 }

@@ -1,0 +1,36 @@
+//! Payload of the `past` event: the times and snapshots to which the cluster can be restored. It is polled
+//! once a second while a browser is connected.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+/// A cluster's restorable time ranges and snapshots. All times are in milliseconds since the Unix epoch.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct RestorePoints {
+    /// When this information was collected; 0 if restores are not supported.
+    pub at: u64,
+    /// Whether the change log is being archived.
+    #[serde(rename = "kept")]
+    pub archiving: bool,
+    /// The restorable time ranges, oldest first.
+    pub spans: Vec<(u64, u64)>,
+    /// The named snapshots, oldest first.
+    pub snapshots: Vec<SnapshotInfo>,
+    /// The archive's current error message, if any.
+    #[serde(rename = "trouble")]
+    pub last_error: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct SnapshotInfo {
+    pub name: String,
+    #[serde(rename = "made")]
+    pub created_at: u64,
+}
+
+/// A callback that fetches the restore points. It returns `None` if they are temporarily unavailable.
+pub type FetchRestorePoints =
+    Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<RestorePoints>> + Send>> + Send + Sync>;

@@ -1,0 +1,122 @@
+//! State shared by all clients of a run: the clock, the stop signal and the counters.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Condvar, Mutex};
+use std::time::{Duration, Instant};
+
+use consistency_checker::{ClientOutcome, Micros};
+
+/// How many distinct messages are kept per unexpected error code.
+const ERROR_MESSAGES_MAX: usize = 3;
+
+/// State shared by the clients and the fault injector of one run.
+#[derive(Debug)]
+pub(crate) struct RunContext {
+    pub(crate) seed: u64,
+    began: Instant,
+    /// End time of the run, or `Micros::MAX` while it is running.
+    finished: AtomicU64,
+    over: Mutex<bool>,
+    ended: Condvar,
+    connections: AtomicU64,
+    counts: [AtomicU64; 3],
+    stalls: Vec<StallTracker>,
+    errors_by_code: Mutex<BTreeMap<u16, (u64, Vec<String>)>>,
+    violations: Mutex<Vec<String>>,
+}
+
+/// The time of a client's last commit, and its longest time without a commit.
+#[derive(Debug, Default)]
+struct StallTracker {
+    last: AtomicU64,
+    longest: AtomicU64,
+}
+
+impl RunContext {
+    pub(crate) fn new(seed: u64, clients: usize) -> RunContext {
+        RunContext {
+            seed,
+            began: Instant::now(),
+            finished: AtomicU64::new(Micros::MAX),
+            over: Mutex::new(false),
+            ended: Condvar::new(),
+            connections: AtomicU64::new(0),
+            counts: Default::default(),
+            stalls: (0..clients).map(|_| StallTracker::default()).collect(),
+            errors_by_code: Mutex::default(),
+            violations: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn now(&self) -> Micros {
+        Micros::try_from(self.began.elapsed().as_micros())
+            .expect("the run's duration fits in u64 microseconds")
+    }
+
+    /// Sleeps for `time` or until the run ends. Returns true if the run has ended.
+    pub(crate) fn wait(&self, time: Duration) -> bool {
+        let over = self.over.lock().expect("the mutex is not poisoned");
+        let waited = self.ended.wait_timeout_while(over, time, |over| !*over);
+        *waited.expect("the mutex is not poisoned").0
+    }
+
+    pub(crate) fn finish(&self) {
+        self.finished.store(self.now(), Ordering::Relaxed);
+        *self.over.lock().expect("the mutex is not poisoned") = true;
+        self.ended.notify_all();
+    }
+
+    pub(crate) fn next_connection(&self) -> u64 {
+        self.connections.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Counts a client's transaction and updates its stall time.
+    pub(crate) fn record_outcome(&self, client: u32, outcome: ClientOutcome) {
+        self.counts[outcome as usize].fetch_add(1, Ordering::Relaxed);
+        if outcome == ClientOutcome::Committed {
+            let (now, stall) = (self.now(), &self.stalls[client as usize]);
+            let gap = now.saturating_sub(stall.last.swap(now, Ordering::Relaxed));
+            stall.longest.fetch_max(gap, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the numbers of committed, rejected and unknown transactions.
+    pub(crate) fn counts(&self) -> [u64; 3] {
+        [ClientOutcome::Committed, ClientOutcome::Refused, ClientOutcome::Unknown]
+            .map(|outcome| self.counts[outcome as usize].load(Ordering::Relaxed))
+    }
+
+    /// Returns each client's longest time without a commit, including an ongoing stall.
+    pub(crate) fn stalls(&self) -> Vec<Duration> {
+        let now = self.now().min(self.finished.load(Ordering::Relaxed));
+        let longest = |stall: &StallTracker| {
+            let lasting = now.saturating_sub(stall.last.load(Ordering::Relaxed));
+            Duration::from_micros(lasting.max(stall.longest.load(Ordering::Relaxed)))
+        };
+        self.stalls.iter().map(longest).collect()
+    }
+
+    /// Records an error that applications are not expected to handle.
+    pub(crate) fn record_unexpected_error(&self, code: u16, text: &str) {
+        let mut others = self.errors_by_code.lock().expect("the mutex is not poisoned");
+        let (count, texts) = others.entry(code).or_default();
+        *count += 1;
+        if texts.len() < ERROR_MESSAGES_MAX && !texts.iter().any(|known| known == text) {
+            texts.push(text.to_owned());
+        }
+    }
+
+    pub(crate) fn unexpected_errors(&self) -> BTreeMap<u16, (u64, Vec<String>)> {
+        self.errors_by_code.lock().expect("the mutex is not poisoned").clone()
+    }
+
+    /// Records a consistency violation that was detected directly, outside the history checks.
+    pub(crate) fn record_violation(&self, text: String) {
+        self.violations.lock().expect("the mutex is not poisoned").push(text);
+    }
+
+    pub(crate) fn violations(&self) -> Vec<String> {
+        self.violations.lock().expect("the mutex is not poisoned").clone()
+    }
+}

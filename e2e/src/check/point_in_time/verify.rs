@@ -1,0 +1,158 @@
+//! Derives from the clients' acknowledgements what a cluster restored to a point in time must and must not
+//! contain. This module does no I/O.
+
+use std::collections::HashSet;
+use std::ops::Range;
+
+use consistency_checker::bank::{self, FinalBalances, Transfer};
+use consistency_checker::ledger::LedgerEntry;
+use consistency_checker::{Anomaly, ClientOutcome, Micros};
+
+use crate::check::clients::bank::INITIAL_BALANCE;
+
+pub(super) const SECOND: Micros = 1_000_000;
+/// Transactions acknowledged this long before the target time must be present. Time index entries are written
+/// every second, or later on a busy host.
+pub(super) const TIME_INDEX_LAG_MAX: Micros = 4 * SECOND;
+/// Transactions begun this long after the target time must be absent. A time index entry may include commits
+/// that arrived while it was being requested.
+const TIME_INDEX_LEAD_MAX: Micros = 2 * SECOND;
+
+/// The clients' transfers before, during and after a backtrack.
+pub(super) struct BacktrackWorkload {
+    /// Time from the backtrack request to its response.
+    pub(super) during: Range<Micros>,
+    pub(super) transfers: Vec<Vec<Transfer>>,
+}
+
+fn rows(state: &FinalBalances) -> HashSet<u64> {
+    state.transfers.iter().map(|(id, ..)| *id).collect()
+}
+
+fn with_outcome(outcome: ClientOutcome, transfer: &Transfer) -> Transfer {
+    Transfer { entry: LedgerEntry { outcome, ..transfer.entry.clone() } }
+}
+
+/// Returns the transfers with the outcomes that they had at the target time.
+pub(super) fn outcomes_at(
+    transfers: &[Vec<Transfer>],
+    target_time: Micros,
+    state: &FinalBalances,
+) -> Vec<Transfer> {
+    let (rows, mut outcomes_at) = (rows(state), Vec::new());
+    for of_client in transfers {
+        // Each client works sequentially, so everything before a restored transfer must have been restored
+        // too.
+        let last = of_client.iter().rposition(|transfer| rows.contains(&transfer.entry.id));
+        let mut began = 0;
+        for (position, transfer @ Transfer { entry }) in of_client.iter().enumerate() {
+            let early =
+                last.is_some_and(|last| position <= last) || entry.ended + TIME_INDEX_LAG_MAX < target_time;
+            let outcome = match entry.outcome {
+                _ if began > target_time + TIME_INDEX_LEAD_MAX => ClientOutcome::Refused,
+                ClientOutcome::Committed if !early => ClientOutcome::Unknown,
+                known => known,
+            };
+            outcomes_at.push(with_outcome(outcome, transfer));
+            began = entry.ended;
+        }
+    }
+    outcomes_at
+}
+
+/// Returns how long before the target time the oldest missing transfer was acknowledged.
+pub(super) fn oldest_missing_age(
+    transfers: &[Vec<Transfer>],
+    target_time: Micros,
+    state: &FinalBalances,
+) -> Micros {
+    let rows = rows(state);
+    let entries = transfers.iter().flatten().map(|transfer| &transfer.entry);
+    let missing =
+        entries.filter(|entry| entry.outcome == ClientOutcome::Committed && !rows.contains(&entry.id));
+    missing.map(|entry| target_time.saturating_sub(entry.ended)).max().unwrap_or_default()
+}
+
+/// Checks a new cluster that was restored to the target time.
+pub(super) fn check_restored(outcomes_at: &[Transfer], state: &FinalBalances) -> Vec<Anomaly> {
+    bank::check(INITIAL_BALANCE, outcomes_at, &[], state)
+}
+
+/// Checks the backtracked cluster. It must contain exactly the restored cluster's data, plus the transfers
+/// made after the backtrack.
+pub(super) fn check_backtracked(
+    outcomes_at: &[Transfer],
+    check_restored: &FinalBalances,
+    later: &BacktrackWorkload,
+    state: &FinalBalances,
+) -> Vec<Anomaly> {
+    let (copied, rows) = (rows(check_restored), rows(state));
+    let as_copied = |transfer: &Transfer| match copied.contains(&transfer.entry.id) {
+        true => with_outcome(ClientOutcome::Committed, transfer),
+        false => with_outcome(ClientOutcome::Refused, transfer),
+    };
+    let mut all: Vec<Transfer> = outcomes_at.iter().map(as_copied).collect();
+    for of_client in &later.transfers {
+        let (mut began, mut back) = (0, false);
+        for transfer @ Transfer { entry } in of_client {
+            // Once one of a client's transfers is present, its later transfers also ran after the backtrack.
+            back |= rows.contains(&entry.id) || began > later.during.end;
+            let outcome =
+                if back && entry.ended > later.during.start { entry.outcome } else { ClientOutcome::Refused };
+            all.push(with_outcome(outcome, transfer));
+            began = entry.ended;
+        }
+    }
+    bank::check(INITIAL_BALANCE, &all, &[], state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns one committed transfer per second, each moving 1 from the first account to the second.
+    fn committed_transfers(ids: Range<u64>) -> Vec<Transfer> {
+        let entry = |id| LedgerEntry { id, client: 0, ended: id * SECOND, outcome: ClientOutcome::Committed };
+        ids.map(|id| Transfer { entry: entry(id) }).collect()
+    }
+
+    fn state_with(ids: impl IntoIterator<Item = u64>) -> FinalBalances {
+        let transfers: Vec<_> = ids.into_iter().map(|id| (id, 0, 1, 1)).collect();
+        let moved = i64::try_from(transfers.len()).expect("few");
+        FinalBalances { balances: vec![INITIAL_BALANCE - moved, INITIAL_BALANCE + moved], transfers }
+    }
+
+    #[test]
+    fn missing_future_and_partial_transfers_are_detected() {
+        let found = |state: FinalBalances| {
+            check_restored(&outcomes_at(&[committed_transfers(1..30)], 10 * SECOND, &state), &state).len()
+        };
+        assert_eq!([7, 9, 11].map(|last| found(state_with(1..=last))), [0, 0, 0]);
+        assert_eq!(found(state_with(1..=4)), 1, "the fifth was acknowledged long before");
+        assert_eq!(found(state_with(1..=14)), 1, "the last one was begun later");
+        assert_eq!(found(state_with([1, 2, 3, 4, 5, 6, 7, 9])), 1, "the eighth came before the ninth");
+        assert_eq!(
+            oldest_missing_age(&[committed_transfers(1..30)], 10 * SECOND, &state_with(1..=7)),
+            2 * SECOND
+        );
+    }
+
+    #[test]
+    fn backtracked_cluster_has_restored_rows_and_later_writes() {
+        let later = BacktrackWorkload {
+            during: 53 * SECOND + 1..56 * SECOND + 1,
+            transfers: vec![committed_transfers(50..60)],
+        };
+        let found = |early: Range<u64>, late: &[u64]| {
+            let state = state_with(early.chain(late.iter().copied()));
+            check_backtracked(&committed_transfers(1..30), &state_with(1..10), &later, &state).len()
+        };
+        assert_eq!(found(1..10, &[58, 59]), 0);
+        assert_eq!(found(1..10, &[55, 56, 57, 58, 59]), 0, "clients are quicker than the answer");
+        assert_eq!(found(1..9, &[58, 59]), 1, "less than in the copy");
+        assert_eq!(found(1..11, &[58, 59]), 1, "more than in the copy");
+        assert_eq!(found(1..10, &[53, 54, 55, 56, 57, 58, 59]), 1, "one from before the order");
+        assert_eq!(found(1..10, &[55, 57, 58, 59]), 1, "one is lost on the way");
+        assert_eq!(found(1..10, &[59]), 1, "one is lost afterwards");
+    }
+}

@@ -1,0 +1,65 @@
+//! Errors of the RDS API. Clients act on the error code, and some also match on the message.
+
+use crate::platform::ParameterRejection;
+
+/// An error response: AWS error code, HTTP status and message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {message}")]
+pub(crate) struct ApiError {
+    pub(crate) code: &'static str,
+    /// HTTP status code.
+    pub(crate) status: u16,
+    pub(crate) message: String,
+}
+
+impl From<ParameterRejection> for ApiError {
+    fn from(refused: ParameterRejection) -> ApiError {
+        match refused {
+            ParameterRejection::InvalidState(reason) => ApiError::invalid_cluster_state(reason),
+            ParameterRejection::InvalidValue(reason) => ApiError::invalid_value(reason),
+        }
+    }
+}
+
+impl ApiError {
+    pub(crate) fn new(code: &'static str, message: impl Into<String>) -> ApiError {
+        let status = match code {
+            "DBClusterNotFoundFault"
+            | "DBInstanceNotFound"
+            | "DBSubnetGroupNotFoundFault"
+            | "DBParameterGroupNotFound"
+            | "DBClusterParameterGroupNotFound"
+            | "DBClusterSnapshotNotFoundFault"
+            | "DBClusterBacktrackNotFoundFault"
+            | "GlobalClusterNotFoundFault"
+            | "ResourceNotFoundFault" => 404,
+            "DatabaseNotFoundException" | "NotFoundException" | "TransactionNotFoundException" => 404,
+            "DatabaseUnavailableException" => 504,
+            "MissingAuthenticationToken" | "IncompleteSignature" | "DBClusterQuotaExceededFault" => 403,
+            "InvalidClientTokenId" | "SignatureDoesNotMatch" => 403,
+            "InternalFailure" => 500,
+            _ => 400,
+        };
+        ApiError { code, status, message: message.into() }
+    }
+
+    pub(crate) fn invalid_value(message: impl Into<String>) -> ApiError {
+        ApiError::new("InvalidParameterValue", message)
+    }
+
+    pub(crate) fn invalid_combination(message: impl Into<String>) -> ApiError {
+        ApiError::new("InvalidParameterCombination", message)
+    }
+
+    pub(crate) fn cluster_not_found(name: &str) -> ApiError {
+        ApiError::new("DBClusterNotFoundFault", format!("DBCluster {name} not found."))
+    }
+
+    pub(crate) fn instance_not_found(name: &str) -> ApiError {
+        ApiError::new("DBInstanceNotFound", format!("DBInstance {name} not found."))
+    }
+
+    pub(crate) fn invalid_cluster_state(message: impl Into<String>) -> ApiError {
+        ApiError::new("InvalidDBClusterStateFault", message)
+    }
+}

@@ -1,0 +1,242 @@
+//! Metadata that only the RDS API knows: groups, tags, events, and the attributes that clients have set on
+//! clusters and instances. It is written in full to a [`MetadataStore`], such as a file, after each change.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::{self, OpenOptions};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use crate::events::RdsEvent;
+use crate::fields::RequestFields;
+use crate::platform::ClusterParameters;
+
+/// Number of events kept. Aurora keeps events for 14 days.
+const EVENTS_MAX: usize = 5_000;
+
+/// The serialized metadata, by section name.
+pub type MetadataSections = Map<String, Value>;
+/// The section that holds user names and passwords, and must be kept confidential.
+pub const SECRETS_SECTION: &str = "secrets";
+/// The section that grows over time: a list of events, newest last.
+pub const EVENTS_SECTION: &str = "events";
+
+/// Persistent storage for the API's metadata.
+pub trait MetadataStore: Send + Sync + 'static {
+    /// Loads the metadata. The result is empty if nothing has been saved yet.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the metadata cannot be read or is corrupt.
+    fn load(&self) -> io::Result<MetadataSections>;
+    /// Replaces the stored metadata.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the metadata cannot be written. The previous metadata is then unchanged.
+    fn save(&self, all: MetadataSections) -> io::Result<()>;
+}
+
+/// Stores the metadata in a file that only its owner can read.
+pub struct FileMetadataStore(pub PathBuf);
+
+impl MetadataStore for FileMetadataStore {
+    fn load(&self) -> io::Result<MetadataSections> {
+        match fs::read(&self.0) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(io::Error::from),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(MetadataSections::new()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn save(&self, all: MetadataSections) -> io::Result<()> {
+        let new = self.0.with_extension("new");
+        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
+        file.write_all(&serde_json::to_vec(&all)?)?;
+        fs::rename(&new, &self.0)
+    }
+}
+
+/// Tag values by key.
+pub(crate) type Tags = BTreeMap<String, String>;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ApiMetadata {
+    pub(crate) clusters: BTreeMap<String, ResourceMetadata>,
+    pub(crate) instances: BTreeMap<String, ResourceMetadata>,
+    pub(crate) parameter_groups: BTreeMap<String, ParameterGroup>,
+    pub(crate) subnet_groups: BTreeMap<String, SubnetGroup>,
+    pub(crate) endpoints: BTreeMap<String, CustomEndpointRecord>,
+    pub(crate) snapshots: BTreeMap<String, SnapshotRecord>,
+    /// Backtracks by cluster name, newest last.
+    pub(crate) backtracks: BTreeMap<String, Vec<BacktrackRecord>>,
+    pub(crate) secrets: BTreeMap<String, SecretRecord>,
+    /// Tags by resource type and name, as in an ARN: `cluster:shop`.
+    pub(crate) tags: BTreeMap<String, Tags>,
+    pub(crate) events: VecDeque<RdsEvent>,
+}
+
+/// The creation time of a cluster or instance and the attributes that clients have set on it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ResourceMetadata {
+    pub(crate) created: Timestamp,
+    #[serde(rename = "said")]
+    pub(crate) attributes: RequestFields,
+    /// For an instance: whether changed cluster parameters are waiting for its restart.
+    #[serde(default)]
+    #[serde(rename = "waits_for_reboot")]
+    pub(crate) pending_reboot: bool,
+}
+
+impl Default for ResourceMetadata {
+    /// Returns metadata for a resource that was created outside this API and is first seen now.
+    fn default() -> ResourceMetadata {
+        ResourceMetadata {
+            created: Timestamp::now(),
+            attributes: RequestFields::default(),
+            pending_reboot: false,
+        }
+    }
+}
+
+impl ResourceMetadata {
+    /// Returns an ID that is unique even among resources that have had the same name.
+    pub(crate) fn resource_id(&self, prefix: &str, name: &str) -> String {
+        let mut digest = DefaultHasher::new();
+        (name, self.created.as_millisecond()).hash(&mut digest);
+        let first = digest.finish();
+        first.hash(&mut digest);
+        format!("{prefix}-{first:016X}{:010X}", digest.finish() >> 24)
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ParameterGroup {
+    pub(crate) family: String,
+    pub(crate) description: String,
+    pub(crate) parameters: BTreeMap<String, GroupParameter>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GroupParameter {
+    pub(crate) value: String,
+    /// The apply method: `immediate` or `pending-reboot`.
+    pub(crate) method: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SubnetGroup {
+    pub(crate) description: String,
+    pub(crate) subnets: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CustomEndpointRecord {
+    pub(crate) cluster: String,
+    /// The endpoint type: `ANY` or `READER`.
+    pub(crate) kind: String,
+    pub(crate) members: Vec<String>,
+    /// The endpoint routes to all instances except these.
+    pub(crate) excluded: Vec<String>,
+    /// Whether all static members have been deleted. The endpoint then routes to no instance instead of to
+    /// all.
+    #[serde(default)]
+    #[serde(rename = "to_nobody")]
+    pub(crate) has_no_members: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotRecord {
+    pub(crate) cluster: String,
+    pub(crate) created: Timestamp,
+    /// The source cluster's metadata at the time of the snapshot.
+    #[serde(rename = "of")]
+    pub(crate) cluster_metadata: ResourceMetadata,
+    pub(crate) user: String,
+}
+
+/// A backtrack request and its status.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct BacktrackRecord {
+    pub(crate) id: String,
+    pub(crate) to: Timestamp,
+    #[serde(rename = "asked")]
+    pub(crate) requested_at: Timestamp,
+    #[serde(rename = "way")]
+    pub(crate) status: BacktrackStatus,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum BacktrackStatus {
+    Applying,
+    Completed,
+    Failed,
+}
+
+impl BacktrackStatus {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            BacktrackStatus::Applying => "applying",
+            BacktrackStatus::Completed => "completed",
+            BacktrackStatus::Failed => "failed",
+        }
+    }
+}
+
+/// A Secrets Manager secret. Only the newest version is kept.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SecretRecord {
+    /// The random suffix of the secret's ARN.
+    pub(crate) suffix: String,
+    pub(crate) created: Timestamp,
+    /// When the value last changed.
+    pub(crate) changed: Timestamp,
+    pub(crate) description: String,
+    pub(crate) version: String,
+    pub(crate) text: Option<String>,
+    /// Base64-encoded binary value.
+    pub(crate) binary: Option<String>,
+    /// For a secret scheduled for deletion: the time until which it can be restored.
+    #[serde(rename = "goes")]
+    pub(crate) deletion_time: Option<Timestamp>,
+    /// The cluster whose managed password this secret holds.
+    pub(crate) cluster: Option<String>,
+}
+
+impl ApiMetadata {
+    pub(crate) fn load(metadata_store: &dyn MetadataStore) -> io::Result<ApiMetadata> {
+        serde_json::from_value(Value::Object(metadata_store.load()?)).map_err(io::Error::from)
+    }
+
+    pub(crate) fn save(&self, metadata_store: &dyn MetadataStore) -> io::Result<()> {
+        match serde_json::to_value(self)? {
+            Value::Object(all) => metadata_store.save(all),
+            _ => unreachable!("a struct serializes to a JSON object"),
+        }
+    }
+
+    pub(crate) fn add_events(&mut self, events: Vec<RdsEvent>) {
+        self.events.extend(events);
+        let surplus = self.events.len().saturating_sub(EVENTS_MAX);
+        self.events.drain(..surplus);
+    }
+
+    /// Returns the parameters of a group. A default group has none.
+    pub(crate) fn parameters(&self, group: &str) -> ClusterParameters {
+        let mut all = ClusterParameters::default();
+        let group = self.parameter_groups.get(group);
+        for (name, parameter) in group.into_iter().flat_map(|group| &group.parameters) {
+            all.values.insert(name.clone(), parameter.value.clone());
+            if parameter.method == "pending-reboot" {
+                all.pending_reboot.insert(name.clone());
+            }
+        }
+        all
+    }
+}

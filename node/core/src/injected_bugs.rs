@@ -1,0 +1,65 @@
+//! Deliberately injected protocol bugs, which prove that the simulation and the model checker detect them.
+//!
+//! A bug is active only with the `injected-bugs` feature, which the shipped binary does not request, and only
+//! while the current thread holds an [`InjectedBugGuard`]. A workspace build that enables the feature for all
+//! crates therefore behaves the same.
+
+/// A protocol rule that a test can deliberately violate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InjectedBug {
+    /// A recoverer that finds enough accepts for a fast commit proposes ABORT nevertheless.
+    SkipMustCommit,
+    /// A storage node that lacks the bases of a proposal refuses it, instead of learning them.
+    BaseNotLearnt,
+    /// A storage node asked about a decided transaction answers as if it had never heard of it.
+    DecisionForgotten,
+    /// A storage node grants the writer slot while the previous writer's lease is still valid.
+    LeaseForgotten,
+    /// A bulk payload is resent from its start to a storage node that is slow to respond.
+    PayloadResentFromStart,
+    /// A linearizable read accepts one reply fewer than a read quorum.
+    ReadQuorumTooSmall,
+    /// A storage node sends replies before their state is durable.
+    RepliesBeforeWrite,
+    /// A key whose tombstone was purged is written at height 1 again.
+    HeightsRestart,
+    /// A storage node compares only heights where a write is based on a floor.
+    FloorComparedByHeight,
+    /// A tombstone is purged although a snapshot still reads the row that it deleted.
+    TombstonePurgedEarly,
+    /// A storage node deletes a log segment once the row store has applied it, even if that is not durable.
+    SegmentDroppedEarly,
+    /// A storage node removes versions of rows that a snapshot still reads.
+    VersionForgotten,
+    /// A writer acknowledges a commit that a read lease holder may lack.
+    ReadersForgotten,
+    /// A storage node accepts a transaction that seals a key without looking for read checks of that key.
+    SealIgnored,
+    /// A base backup uses the current rows without waiting for a read index.
+    CheckpointSkipsReadIndex,
+}
+
+thread_local! {
+    static ACTIVE_BUG: std::cell::Cell<Option<InjectedBug>> = const { std::cell::Cell::new(None) };
+}
+
+/// Keeps an injected bug active on this thread until it is dropped.
+#[derive(Debug)]
+pub struct InjectedBugGuard(());
+
+/// Activates the bug on this thread.
+pub fn inject(bug: InjectedBug) -> InjectedBugGuard {
+    ACTIVE_BUG.set(Some(bug));
+    InjectedBugGuard(())
+}
+
+impl Drop for InjectedBugGuard {
+    fn drop(&mut self) {
+        ACTIVE_BUG.set(None);
+    }
+}
+
+/// Returns whether the bug is active on this thread. Always false without the `injected-bugs` feature.
+pub(crate) fn is_injected(bug: InjectedBug) -> bool {
+    cfg!(feature = "injected-bugs") && ACTIVE_BUG.get() == Some(bug)
+}

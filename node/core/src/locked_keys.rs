@@ -1,0 +1,87 @@
+//! The keys that a transaction has locked, with their base versions, and the writes and read checks derived
+//! from them at commit.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::ids::{Height, Key, KeyMap, KeyVersion};
+use crate::locks::LockMode;
+use crate::quorum::ClusterMode;
+use crate::txn::{ReadCheck, Write};
+use crate::wire::RowVersion;
+
+#[derive(Clone, Copy, Debug)]
+pub struct LockedKey {
+    pub mode: LockMode,
+    /// The newest committed version when the key was locked.
+    pub base: Option<KeyVersion>,
+    /// Whether the base exists and is not a tombstone.
+    live: bool,
+    /// Whether the commit requires the key to be unchanged even if the transaction does not write it.
+    pub check: bool,
+    /// Whether a write of the key conflicts with read checks by transactions that this one has not seen.
+    pub sealed: bool,
+    /// The row was locked by FOR UPDATE, or matched by an UPDATE. A transaction that writes anything writes this row too.
+    pub for_update: bool,
+}
+
+impl LockedKey {
+    pub fn height(&self) -> Height {
+        self.base.map_or(Height(0), |base| base.height)
+    }
+    /// Returns whether the existing lock is at least as strong as `mode`.
+    pub fn covers(&self, mode: LockMode) -> bool {
+        self.mode == LockMode::Exclusive || mode == LockMode::Shared
+    }
+}
+
+/// Records a lock and the version read under it. The first base read is kept. Returns false if the key now
+/// has a different base, in which case the transaction is doomed.
+pub fn record_lock(
+    locked: &mut KeyMap<LockedKey>,
+    key: &Key,
+    mode: LockMode,
+    check: bool,
+    version: Option<&RowVersion>,
+) -> bool {
+    let base = version.map(|version| version.ver);
+    let live = version.is_some_and(|version| version.value.is_some());
+    let new = LockedKey { mode, base, live, check, sealed: false, for_update: false };
+    let locked = locked.entry(key.clone()).or_insert(new);
+    if !locked.covers(mode) {
+        locked.mode = mode;
+    }
+    locked.check |= check;
+    // Between the two reads a tombstone may be purged, or fetched again from a storage node that still has
+    // it.
+    let purged = !live && !locked.live && (base.is_none() || locked.base.is_none());
+    locked.base == base || purged
+}
+
+/// Builds a transaction's writes and, in multi-master mode, its read checks. Every changed key must be
+/// locked.
+pub fn build_write_set(
+    locked: &mut KeyMap<LockedKey>,
+    changes: BTreeMap<Key, Option<Bytes>>,
+    mode: ClusterMode,
+) -> (Vec<Write>, Vec<ReadCheck>) {
+    let (mut writes, mut checks) = (Vec::new(), Vec::new());
+    for (key, value) in changes {
+        let LockedKey { base, live, sealed, .. } = locked[&key];
+        // Deleting an absent row is not a write. The key keeps its read check, if it had one.
+        if value.is_some() || live {
+            locked.remove(&key);
+            if sealed && mode == ClusterMode::MultiMaster {
+                checks.push(ReadCheck { key: key.clone(), base });
+            }
+            writes.push(Write { key, base, value });
+        }
+    }
+    if mode == ClusterMode::MultiMaster && !writes.is_empty() {
+        let checked = locked.iter().filter(|(_, locked)| locked.check);
+        checks.extend(checked.map(|(key, locked)| ReadCheck { key: key.clone(), base: locked.base }));
+        checks.sort_by(|a, b| a.key.cmp(&b.key));
+    }
+    (writes, checks)
+}

@@ -1,0 +1,347 @@
+//! The lock manager: a thread-safe wrapper around `node-core`'s lock table that blocks and wakes waiters.
+//!
+//! One mutex guards the table, because a deadlock can involve any keys. A waiter sleeps on the condition
+//! variable of its transaction's *inbox*. The feed thread also uses the inbox to notify a transaction that it
+//! may be doomed.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use node_core::ids::{Height, Key};
+use node_core::locks::{AcquireResult, KeySpan, LockMode, LockOwner, LockTable};
+use node_core::txn::{KeyRange, Txn};
+use node_locks::{Condvar, Mutex};
+use node_sql::row_store::{OpenTransaction, RowLock};
+
+use super::KILL_POLL;
+
+/// Notification flags. `CHANGED`: a commit changed keys that the transaction has locked, or checked keys that
+/// it has sealed. `FENCED`: the writer slot was lost. `RESET`: the feed was reset, and changes may have been
+/// missed.
+const CHANGED: u8 = 1;
+pub(super) const FENCED: u8 = 2;
+pub(super) const RESET: u8 = 4;
+/// Maximum number of locked keys in a listing.
+const LISTED_MAX: usize = 10_000;
+/// Number of locks released before yielding the lock table to other threads.
+const RELEASE_BATCH_LOCKS: usize = 256;
+
+#[derive(Debug, Default)]
+struct InboxState {
+    granted: bool,
+    changes: Vec<(Key, Height)>,
+    checked: Vec<Key>,
+    any_checked: bool,
+}
+
+/// The events that affected a transaction while it held locks.
+#[derive(Debug, Default)]
+pub(super) struct TxnNotifications {
+    /// The notification flags. `FENCED` and `RESET` are never cleared.
+    pub(super) flags: u8,
+    /// Locked keys that were overwritten, with their new heights. Each is reported once.
+    pub(super) changes: Vec<(Key, Height)>,
+    /// Sealed keys that a committed transaction has checked. Each is reported once.
+    pub(super) checked: Vec<Key>,
+    /// Whether a large transaction with unknown read checks has committed. This is reported once.
+    pub(super) any_checked: bool,
+}
+
+/// Delivers lock grants and notifications from other threads to one transaction.
+#[derive(Debug, Default)]
+pub(super) struct TxnInbox {
+    /// The session's connection id. `begun` is when the transaction first requested a lock.
+    connection: u64,
+    begun: Option<Instant>,
+    flags: AtomicU8,
+    state: Mutex<InboxState>,
+    wake: Condvar,
+}
+
+impl TxnInbox {
+    fn notify(&self, flag: u8, update: impl FnOnce(&mut InboxState)) {
+        let mut state = self.state.lock();
+        update(&mut state);
+        self.flags.fetch_or(flag, Ordering::Release);
+        self.wake.notify_one();
+    }
+    pub(super) fn has_notifications(&self) -> bool {
+        self.flags.load(Ordering::Acquire) != 0
+    }
+    pub(super) fn take_notifications(&self) -> TxnNotifications {
+        let mut state = self.state.lock();
+        let flags = self.flags.fetch_and(!CHANGED, Ordering::AcqRel);
+        TxnNotifications {
+            flags,
+            changes: std::mem::take(&mut state.changes),
+            checked: std::mem::take(&mut state.checked),
+            any_checked: std::mem::take(&mut state.any_checked),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LockWaitResult {
+    /// The lock was granted. The value is true if the request had to wait.
+    Granted(bool),
+    /// The request was refused because it would deadlock.
+    Deadlock,
+    /// The lock wait timed out.
+    Timeout,
+    /// The kill flag was set.
+    Killed,
+    /// The wait was interrupted by a notification in the inbox.
+    Notified,
+}
+
+#[derive(Debug, Default)]
+struct LockManagerState {
+    table: LockTable,
+    inboxes: HashMap<LockOwner, Arc<TxnInbox>>,
+    sealed: HashMap<LockOwner, HashSet<Key>>,
+}
+
+impl LockManagerState {
+    fn wake(&self, owners: &[LockOwner]) {
+        for inbox in owners.iter().filter_map(|owner| self.inboxes.get(owner)) {
+            inbox.state.lock().granted = true;
+            inbox.wake.notify_one();
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LockManager {
+    inner: Mutex<LockManagerState>,
+    next: AtomicU64,
+    /// Whether any transaction holds a gap lock.
+    any_gap_locks: AtomicBool,
+    /// Whether any transaction has sealed a key.
+    any_sealed: AtomicBool,
+}
+
+impl LockManager {
+    /// Registers a new lock owner and its inbox. The owner must be passed to [`LockManager::release`].
+    pub(super) fn register(&self, connection: u64) -> (LockOwner, Arc<TxnInbox>) {
+        let owner = LockOwner(self.next.fetch_add(1, Ordering::Relaxed));
+        let inbox = Arc::new(TxnInbox { connection, begun: Some(Instant::now()), ..TxnInbox::default() });
+        self.inner.lock().inboxes.insert(owner, inbox.clone());
+        (owner, inbox)
+    }
+
+    /// Acquires a lock, waiting at most `wait`.
+    pub(super) fn acquire(
+        &self,
+        requester: (LockOwner, &TxnInbox),
+        key: &Key,
+        mode: LockMode,
+        wait: Duration,
+        killed: &AtomicBool,
+    ) -> LockWaitResult {
+        self.request_and_wait(requester, wait, killed, &mut |table| table.acquire(requester.0, key, mode))
+    }
+
+    /// Waits at most `wait` for uncommitted inserts in the range, and optionally takes a gap lock. Also
+    /// returns the owner's number of gap locks.
+    pub(super) fn lock_range(
+        &self,
+        requester: (LockOwner, &TxnInbox),
+        (range, lock_gap): (KeySpan<'_>, bool),
+        wait: Duration,
+        killed: &AtomicBool,
+    ) -> (LockWaitResult, usize) {
+        let mut ranges = 0;
+        let waited = self.request_and_wait(requester, wait, killed, &mut |table| {
+            let entered = table.lock_range(requester.0, range, lock_gap);
+            ranges = table.gap_locks(requester.0);
+            self.any_gap_locks.fetch_or(lock_gap, Ordering::Relaxed);
+            entered
+        });
+        (waited, ranges)
+    }
+
+    /// Repeats the request until it is granted or fails, because a woken owner does not always hold the lock.
+    fn request_and_wait(
+        &self,
+        (owner, inbox): (LockOwner, &TxnInbox),
+        wait: Duration,
+        killed: &AtomicBool,
+        request: &mut dyn FnMut(&mut LockTable) -> AcquireResult,
+    ) -> LockWaitResult {
+        let mut deadline = None;
+        loop {
+            match request(&mut self.inner.lock().table) {
+                AcquireResult::Granted => return LockWaitResult::Granted(deadline.is_some()),
+                // A request that does not wait cannot be part of a deadlock.
+                AcquireResult::Deadlock if wait.is_zero() => return LockWaitResult::Timeout,
+                AcquireResult::Deadlock => return LockWaitResult::Deadlock,
+                AcquireResult::Waiting => {}
+            }
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + wait);
+            if let Some(reason) = self.wait_for_grant((owner, inbox), deadline, killed) {
+                return reason;
+            }
+        }
+    }
+
+    /// Sleeps until the owner is woken, and returns `None`. If the wait ends otherwise, cancels the request
+    /// and returns the reason.
+    fn wait_for_grant(
+        &self,
+        (owner, inbox): (LockOwner, &TxnInbox),
+        deadline: Instant,
+        killed: &AtomicBool,
+    ) -> Option<LockWaitResult> {
+        let reason = loop {
+            let mut state = inbox.state.lock();
+            if std::mem::take(&mut state.granted) {
+                return None;
+            }
+            if inbox.has_notifications() {
+                break LockWaitResult::Notified;
+            }
+            if killed.load(Ordering::Relaxed) {
+                break LockWaitResult::Killed;
+            }
+            let now = Instant::now();
+            if now >= deadline {
+                break LockWaitResult::Timeout;
+            }
+            drop(inbox.wake.wait_until(state, deadline.min(now + KILL_POLL)));
+        };
+        let mut inner = self.inner.lock();
+        match inner.table.cancel(owner) {
+            Some(woken) => {
+                inner.wake(&woken);
+                Some(reason)
+            }
+            // The lock was granted after the last check.
+            None => {
+                inbox.state.lock().granted = false;
+                None
+            }
+        }
+    }
+
+    /// Releases the lock on `key` if it is the owner's most recent one. Returns whether it was released.
+    pub(super) fn release_last(&self, owner: LockOwner, key: &Key) -> bool {
+        let mut inner = self.inner.lock();
+        let woken = inner.table.release_last(owner, key);
+        inner.wake(woken.as_deref().unwrap_or_default());
+        woken.is_some()
+    }
+
+    /// Returns whether a gap lock covers the key. The table is not locked if no gap lock is known to exist.
+    pub(super) fn is_gap_locked(&self, key: &Key) -> bool {
+        self.any_gap_locks.load(Ordering::Relaxed) && self.inner.lock().table.is_gap_locked(key)
+    }
+
+    /// Releases all of the owner's locks and unregisters it.
+    pub(super) fn release(&self, owner: LockOwner) {
+        let mut inner = self.inner.lock();
+        loop {
+            let (woken, more) = inner.table.release_some(owner, RELEASE_BATCH_LOCKS);
+            inner.wake(&woken);
+            if !more {
+                break;
+            }
+            inner = self.inner.yield_to_waiters(inner);
+        }
+        inner.inboxes.remove(&owner);
+        if inner.sealed.remove(&owner).is_some() {
+            self.any_sealed.store(!inner.sealed.is_empty(), Ordering::Relaxed);
+        }
+        if self.any_gap_locks.load(Ordering::Relaxed) {
+            self.any_gap_locks.store(inner.table.has_gap_locks(), Ordering::Relaxed);
+        }
+    }
+
+    /// Notifies the holders of these keys that a commit has raised them to new heights.
+    pub(super) fn notify_changed<'a>(&self, changes: impl Iterator<Item = (&'a Key, Height)>) {
+        let inner = self.inner.lock();
+        if inner.table.is_empty() {
+            return;
+        }
+        for (key, height) in changes {
+            for (owner, _) in inner.table.holders(key) {
+                if let Some(inbox) = inner.inboxes.get(&owner) {
+                    inbox.notify(CHANGED, |state| state.changes.push((key.clone(), height)));
+                }
+            }
+        }
+    }
+
+    /// Notifies the holders of all keys in the ranges, because a large transaction may have changed any of
+    /// them.
+    pub(super) fn notify_ranges_changed(&self, ranges: &[KeyRange]) {
+        let inner = self.inner.lock();
+        for (key, owner) in inner.table.holders_within(ranges) {
+            if let Some(inbox) = inner.inboxes.get(&owner) {
+                inbox.notify(CHANGED, |state| state.changes.push((key.clone(), Height(u64::MAX))));
+            }
+        }
+    }
+
+    /// Subscribes the owner to commits that have checked the key.
+    pub(super) fn seal(&self, owner: LockOwner, key: &Key) {
+        let mut inner = self.inner.lock();
+        inner.sealed.entry(owner).or_default().insert(key.clone());
+        self.any_sealed.store(true, Ordering::Relaxed);
+    }
+
+    /// Notifies the owners that have sealed keys which this commit checked. For a large transaction, whose
+    /// read checks are unknown, all of them are notified.
+    pub(super) fn notify_checked(&self, txn: &Txn) {
+        if !self.any_sealed.load(Ordering::Relaxed) {
+            return;
+        }
+        let inner = self.inner.lock();
+        for (owner, sealed) in &inner.sealed {
+            let Some(inbox) = inner.inboxes.get(owner) else { continue };
+            if txn.bulk.is_some() {
+                inbox.notify(CHANGED, |state| state.any_checked = true);
+                continue;
+            }
+            let checked = txn.checks.iter().filter(|check| sealed.contains(&check.key));
+            let checked: Vec<Key> = checked.map(|check| check.key.clone()).collect();
+            if !checked.is_empty() {
+                inbox.notify(CHANGED, |state| state.checked.extend(checked));
+            }
+        }
+    }
+
+    /// Sets a notification flag for every registered owner.
+    pub(super) fn notify_all(&self, flag: u8) {
+        for inbox in self.inner.lock().inboxes.values() {
+            inbox.notify(flag, |_| {});
+        }
+    }
+
+    /// Lists the registered transactions with their held and requested locks.
+    pub(super) fn list(&self) -> Vec<OpenTransaction> {
+        let inner = self.inner.lock();
+        let mut locks: HashMap<LockOwner, Vec<RowLock>> = HashMap::new();
+        for (key, owner, mode, granted) in inner.table.list(LISTED_MAX) {
+            let lock = RowLock { key, exclusive: mode != LockMode::Shared, granted };
+            locks.entry(owner).or_default().push(lock);
+        }
+        let transaction = |(owner, inbox): (&LockOwner, &Arc<TxnInbox>)| OpenTransaction {
+            // MySQL has no transaction 0.
+            id: owner.0 + 1,
+            connection: inbox.connection,
+            age: inbox.begun.map_or(Duration::ZERO, |begun| begun.elapsed()),
+            locks: locks.remove(owner).unwrap_or_default(),
+        };
+        let mut all: Vec<OpenTransaction> = inner.inboxes.iter().map(transaction).collect();
+        all.sort_by_key(|transaction| transaction.id);
+        all
+    }
+
+    /// Returns the numbers of locked keys and of waiting transactions.
+    pub(super) fn counts(&self) -> (usize, usize) {
+        let inner = self.inner.lock();
+        (inner.table.len(), inner.table.waiting())
+    }
+}

@@ -1,0 +1,363 @@
+//! Runs one cluster for the RDS API, with one thread that executes jobs in order and another that watches the
+//! cluster's status.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::{Child, Command};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::time::{Duration, Instant};
+
+use crds::moments::When;
+use jiff::Timestamp;
+use node_aws::platform::ResourceState;
+use tracing::{error, warn};
+
+use super::clusters::ClusterNotification;
+use crate::backup_commands::backtrack_to;
+use crate::control::{self, ControlError, ControlRequest, ControlResponse, ProcessAction};
+use crate::data_dir::DataDir;
+use crate::process;
+use crate::snapshots::SnapshotDir;
+use crate::status::{ProcessState, StatusReport};
+
+/// Timeout for a cluster to start accepting control requests, and for one request.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Interval between attempts to reach a starting cluster.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The latest restorable time advances every second without a change notification, so the status is refreshed
+/// at this interval.
+const STATUS_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A long-running operation, queued for the cluster's worker thread.
+pub(super) enum ClusterJob {
+    /// Starts watching a cluster that is run elsewhere, as soon as it accepts control requests.
+    Adopt,
+    /// Runs the preparation task, then starts the cluster with these arguments of `up`.
+    Start(Vec<String>, FallibleTask),
+    Stop,
+    /// Stops the cluster, then drops the sender.
+    Shutdown(mpsc::Sender<()>),
+    /// Drops the sender once all earlier jobs are done.
+    Barrier(mpsc::Sender<()>),
+    /// Creates the named snapshot, which stays in [`ObservedCluster::snapshotting`] until the job ends.
+    Snapshot(String),
+    /// Stops the cluster and deletes its data. No later job runs. Does nothing if the final snapshot is
+    /// missing.
+    Delete {
+        final_snapshot: Option<String>,
+        remove: FallibleTask,
+    },
+    Request(ControlRequest),
+    /// Restarts the named instance.
+    Restart(String),
+    /// Backtracks the cluster to this point in time.
+    Backtrack(Timestamp),
+}
+
+/// A deferred task that returns an error message on failure.
+pub(super) type FallibleTask = Box<dyn FnOnce() -> Result<(), String> + Send>;
+
+/// The last observed state of a cluster, and its operations in progress.
+#[derive(Debug)]
+pub(super) struct ObservedCluster {
+    /// The state of the cluster as a whole.
+    pub(super) state: ResourceState,
+    pub(super) report: Option<StatusReport>,
+    /// Instances being added, with their promotion tiers, until the status report lists them.
+    pub(super) adding: BTreeMap<String, u8>,
+    pub(super) removing: BTreeSet<String>,
+    /// Instances being restarted, with their previous process IDs.
+    pub(super) restarting: BTreeMap<String, Option<u32>>,
+    /// Whether the most recent backtrack failed.
+    pub(super) backtrack_failed: bool,
+    /// Instances that have been ready at least once.
+    pub(super) ever_ready: BTreeSet<String>,
+    /// Snapshots that were requested and have neither succeeded nor failed yet.
+    pub(super) snapshotting: BTreeSet<String>,
+}
+
+#[derive(Clone)]
+pub(super) struct ClusterRunner {
+    pub(super) name: String,
+    pub(super) layout: DataDir,
+    pub(super) observed: Arc<Mutex<ObservedCluster>>,
+    jobs: mpsc::Sender<ClusterJob>,
+}
+
+impl ClusterRunner {
+    pub(super) fn new(
+        name: String,
+        layout: DataDir,
+        state: ResourceState,
+        notifications: mpsc::Sender<ClusterNotification>,
+    ) -> std::io::Result<ClusterRunner> {
+        let observed = ObservedCluster {
+            state,
+            report: None,
+            adding: <_>::default(),
+            removing: <_>::default(),
+            restarting: <_>::default(),
+            ever_ready: <_>::default(),
+            snapshotting: <_>::default(),
+            backtrack_failed: false,
+        };
+        let (jobs, incoming) = mpsc::channel();
+        let runner = ClusterRunner { name, layout, observed: Arc::new(Mutex::new(observed)), jobs };
+        let worker = JobWorker {
+            layout: runner.layout.clone(),
+            name: runner.name.clone(),
+            observed: runner.observed.clone(),
+            notifications,
+            child: None,
+        };
+        // The cluster's supervisor is killed when the thread that spawned it exits, so this thread lives as
+        // long as the cluster.
+        std::thread::Builder::new().name("aws-runner".into()).spawn(move || worker.run(&incoming))?;
+        Ok(runner)
+    }
+
+    pub(super) fn observed(&self) -> MutexGuard<'_, ObservedCluster> {
+        lock(&self.observed)
+    }
+
+    pub(super) fn enqueue(&self, job: ClusterJob) {
+        // If the worker thread is gone, the cluster has been deleted.
+        let _ = self.jobs.send(job);
+    }
+
+    /// Sends a control request, waits for the response, and then refreshes the observed state.
+    pub(super) fn request_and_refresh(&self, request: &ControlRequest) -> Result<String, String> {
+        let done = send_request(&self.layout, request)?;
+        if let Ok(ControlResponse::Status(report)) =
+            control::send_request(&self.layout.control_socket(), &ControlRequest::Status, CONTROL_TIMEOUT)
+        {
+            apply_report(&self.observed, *report);
+        }
+        Ok(done)
+    }
+}
+
+fn lock(observed: &Mutex<ObservedCluster>) -> MutexGuard<'_, ObservedCluster> {
+    observed.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn send_request(layout: &DataDir, request: &ControlRequest) -> Result<String, String> {
+    let timeout = if matches!(request, ControlRequest::Snapshot { .. }) {
+        control::SNAPSHOT_TIMEOUT
+    } else {
+        CONTROL_TIMEOUT
+    };
+    match control::send_request(&layout.control_socket(), request, timeout) {
+        Ok(ControlResponse::Success(text)) => Ok(text),
+        Ok(ControlResponse::Status(_)) => Ok(String::new()),
+        Ok(ControlResponse::Rejected(text)) => Err(text),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+struct JobWorker {
+    name: String,
+    layout: DataDir,
+    observed: Arc<Mutex<ObservedCluster>>,
+    notifications: mpsc::Sender<ClusterNotification>,
+    child: Option<Child>,
+}
+
+impl JobWorker {
+    fn run(mut self, jobs: &mpsc::Receiver<ClusterJob>) {
+        for job in jobs {
+            let done = match job {
+                ClusterJob::Start(arguments, first) => {
+                    first().and_then(|()| self.start(arguments)).inspect_err(|_| {
+                        lock(&self.observed).state = ResourceState::Failed;
+                    })
+                }
+                ClusterJob::Adopt => self.adopt(None),
+                ClusterJob::Stop => self.stop(ResourceState::Stopped),
+                ClusterJob::Shutdown(done) => {
+                    let stopped = self.stop(ResourceState::Stopped);
+                    drop(done);
+                    stopped
+                }
+                ClusterJob::Barrier(done) => {
+                    drop(done);
+                    Ok(())
+                }
+                ClusterJob::Snapshot(name) => {
+                    let result = send_request(
+                        &self.layout,
+                        &ControlRequest::Snapshot { name: Some(name.clone()), hidden: false },
+                    );
+                    lock(&self.observed).snapshotting.remove(&name);
+                    result.map(drop)
+                }
+                ClusterJob::Delete { final_snapshot: Some(name), .. }
+                    if SnapshotDir::new(&self.layout).find(&name).is_err() =>
+                {
+                    let runs = send_request(&self.layout, &ControlRequest::Status).is_ok();
+                    lock(&self.observed).state =
+                        if runs { ResourceState::Available } else { ResourceState::Stopped };
+                    Err(format!("the cluster was not deleted because its final snapshot {name} failed"))
+                }
+                ClusterJob::Delete { remove, .. } => {
+                    let removed = self.stop(ResourceState::Deleting).and_then(|()| remove());
+                    if let Err(why) = removed {
+                        error!(cluster = self.name, why, "failed to remove the data of a deleted cluster");
+                    }
+                    let _ = self.notifications.send(ClusterNotification::Changed);
+                    return;
+                }
+                ClusterJob::Request(request) => {
+                    send_request(&self.layout, &request).map(drop).inspect_err(|_| {
+                        if let ControlRequest::AddInstance { name, .. } = &request {
+                            lock(&self.observed).adding.remove(name);
+                        }
+                    })
+                }
+                ClusterJob::Backtrack(to) => {
+                    let done = backtrack_to(&self.layout, When::At(to), false)
+                        .map(drop)
+                        .map_err(|error| error.to_string());
+                    let mut observed = lock(&self.observed);
+                    (observed.state, observed.backtrack_failed) = (ResourceState::Available, done.is_err());
+                    done
+                }
+                ClusterJob::Restart(name) => {
+                    let stopped = send_request(
+                        &self.layout,
+                        &ControlRequest::Process(ProcessAction::Stop, name.clone()),
+                    );
+                    stopped
+                        .and_then(|_| {
+                            send_request(&self.layout, &ControlRequest::Process(ProcessAction::Start, name))
+                        })
+                        .map(drop)
+                }
+            };
+            if let Err(why) = done {
+                warn!(cluster = self.name, why, "cluster operation failed");
+            }
+            let _ = self.notifications.send(ClusterNotification::Changed);
+        }
+        // The job channel is closed, so the process is about to exit.
+        let _ = self.stop(ResourceState::Stopped);
+    }
+
+    fn start(&mut self, arguments: Vec<String>) -> Result<(), String> {
+        let text = |error: std::io::Error| format!("cannot start the cluster: {error}");
+        let log = self.layout.open_log("playground").map_err(|error| error.to_string())?;
+        let mut command = Command::new(process::current_binary().map_err(text)?);
+        command
+            .args(["playground", "--data-dir"])
+            .arg(self.layout.root())
+            .args(["up", "--supervise"])
+            .args(arguments);
+        let child = process::spawn(command, None, log).map_err(text)?;
+        self.adopt(Some(child))
+    }
+
+    /// Waits until the cluster accepts control requests, then starts watching its status.
+    fn adopt(&mut self, mut child: Option<Child>) -> Result<(), String> {
+        let began = Instant::now();
+        let report = loop {
+            match control::send_request(
+                &self.layout.control_socket(),
+                &ControlRequest::Status,
+                CONTROL_TIMEOUT,
+            ) {
+                Ok(ControlResponse::Status(report)) => break *report,
+                _ if began.elapsed() > CONTROL_TIMEOUT => {
+                    let _ = child.map(|mut child| child.kill());
+                    return Err("timed out waiting for the cluster's control socket".to_owned());
+                }
+                _ => {}
+            }
+            if let Some(Ok(Some(status))) = child.as_mut().map(Child::try_wait) {
+                let log = self.layout.log_tail("playground", 3).join(" | ");
+                return Err(format!("the cluster exited ({status}): {log}"));
+            }
+            std::thread::park_timeout(POLL_INTERVAL);
+        };
+        self.child = child;
+        let (layout, observed, notifications) =
+            (self.layout.clone(), self.observed.clone(), self.notifications.clone());
+        apply_report(&observed, report.clone());
+        let follower = std::thread::Builder::new().name("aws-follower".into());
+        let started = follower.spawn(move || watch_status(&layout, &observed, &notifications, report));
+        started.map_err(|error| format!("cannot watch the cluster's status: {error}"))?;
+        let _ = self.notifications.send(ClusterNotification::Started(self.name.clone()));
+        Ok(())
+    }
+
+    fn stop(&mut self, final_state: ResourceState) -> Result<(), String> {
+        if let Some(mut child) = self.child.take() {
+            let shutdown_result = send_request(&self.layout, &ControlRequest::Down);
+            if shutdown_result.is_err() {
+                // The supervisor is already exiting or is unresponsive.
+                let _ = child.kill();
+            }
+            child.wait().map_err(|error| error.to_string())?;
+        }
+        let mut observed = lock(&self.observed);
+        observed.state = final_state;
+        observed.ever_ready.clear();
+        observed.restarting.clear();
+        Ok(())
+    }
+}
+
+/// Applies every status change until the cluster stops.
+fn watch_status(
+    layout: &DataDir,
+    observed: &Mutex<ObservedCluster>,
+    notifications: &mpsc::Sender<ClusterNotification>,
+    mut last: StatusReport,
+) {
+    loop {
+        match control::send_request(
+            &layout.control_socket(),
+            &ControlRequest::WaitForChange(Box::new(last.clone())),
+            STATUS_REFRESH_INTERVAL,
+        ) {
+            Ok(ControlResponse::Status(report)) => {
+                last = *report;
+                apply_report(observed, last.clone());
+                if notifications.send(ClusterNotification::Changed).is_err() {
+                    return;
+                }
+            }
+            // The read timed out because nothing changed.
+            Err(ControlError::NoResponse { source, .. })
+                if source.kind() == std::io::ErrorKind::WouldBlock => {}
+            Ok(ControlResponse::Success(_) | ControlResponse::Rejected(_)) | Err(_) => break,
+        }
+    }
+    let mut observed = lock(observed);
+    if observed.state == ResourceState::Available {
+        // The cluster was stopped outside the API.
+        observed.state = ResourceState::Stopped;
+    }
+    drop(observed);
+    let _ = notifications.send(ClusterNotification::Changed);
+}
+
+fn apply_report(observed: &Mutex<ObservedCluster>, report: StatusReport) {
+    let mut observed = lock(observed);
+    let storage = report.storage.iter().filter(|node| node.state == ProcessState::Ready).count();
+    if matches!(observed.state, ResourceState::Creating | ResourceState::Starting)
+        && storage == report.storage.len()
+    {
+        observed.state = ResourceState::Available;
+    }
+    for instance in &report.instances {
+        observed.adding.remove(&instance.name);
+        if instance.state != ProcessState::Ready {
+            continue;
+        }
+        observed.ever_ready.insert(instance.name.clone());
+        if observed.restarting.get(&instance.name).is_some_and(|before| *before != instance.pid) {
+            observed.restarting.remove(&instance.name);
+        }
+    }
+    observed.removing.retain(|name| report.instances.iter().any(|instance| instance.name == *name));
+    observed.report = Some(report);
+}

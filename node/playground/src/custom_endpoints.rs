@@ -1,0 +1,96 @@
+//! Aurora-style custom endpoints, which route to a subset of the instances. Each has its own address and
+//! sends a new connection to its least loaded instance.
+
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::endpoints::{self, EndpointKind};
+use crate::ports;
+use crate::routes::Routes;
+
+pub(crate) const MAX_CUSTOM_ENDPOINTS: u8 = 20;
+
+/// The definition of a custom endpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CustomEndpointSpec {
+    pub(crate) name: String,
+    /// Whether the writer is excluded.
+    pub(crate) only_readers: bool,
+    /// The instances to route to or, if `except` is set, the instances to exclude.
+    pub(crate) instances: Vec<String>,
+    pub(crate) except: bool,
+}
+
+impl CustomEndpointSpec {
+    /// Selects this endpoint's targets from the cluster's routes.
+    fn routes(&self, all: &Routes) -> Routes {
+        let writer = all.writer.iter().filter(|_| !self.only_readers);
+        let chosen =
+            all.replicas.iter().chain(writer).filter(|one| self.instances.contains(&one.name) != self.except);
+        Routes { replicas: chosen.cloned().collect(), ..Routes::default() }
+    }
+}
+
+/// A custom endpoint that is listening.
+#[derive(Debug)]
+struct ActiveCustomEndpoint {
+    spec: CustomEndpointSpec,
+    address: SocketAddr,
+    routes: watch::Sender<Routes>,
+}
+
+/// The listening custom endpoints of a cluster.
+#[derive(Debug, Default)]
+pub(crate) struct CustomEndpoints(Vec<ActiveCustomEndpoint>);
+
+impl CustomEndpoints {
+    /// Starts, updates and stops endpoints to match `desired`. `address` maps an endpoint number to its
+    /// address.
+    pub(crate) fn set(
+        &mut self,
+        desired: Vec<CustomEndpointSpec>,
+        now: &Routes,
+        address: impl Fn(u8) -> SocketAddr,
+    ) -> Result<(), String> {
+        // Dropping an endpoint's sender stops its thread.
+        self.0.retain(|active| desired.iter().any(|spec| spec.name == active.spec.name));
+        for spec in desired {
+            let routes = spec.routes(now);
+            if let Some(active) = self.0.iter_mut().find(|active| active.spec.name == spec.name) {
+                active.spec = spec;
+                active.routes.send_replace(routes);
+                continue;
+            }
+            let free = |at: &SocketAddr| self.0.iter().all(|active| active.address != *at);
+            let address = (0..MAX_CUSTOM_ENDPOINTS).map(&address).find(free);
+            let address = address.ok_or_else(|| {
+                format!("a cluster can have at most {MAX_CUSTOM_ENDPOINTS} custom endpoints")
+            })?;
+            let listener = ports::listen(address).map_err(|error| error.to_string())?;
+            let (sender, routes) = watch::channel(routes);
+            endpoints::start(vec![(listener, EndpointKind::Reader(<_>::default()))], &routes)
+                .map_err(|error| format!("cannot start a custom endpoint: {error}"))?;
+            self.0.push(ActiveCustomEndpoint { spec, address, routes: sender });
+        }
+        Ok(())
+    }
+
+    /// Returns the name and address of each endpoint.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
+        self.0.iter().map(|active| (active.spec.name.as_str(), active.address))
+    }
+
+    /// Recomputes each endpoint's targets from the cluster's routes.
+    pub(crate) fn update_routes(&self, all: &Routes) {
+        for active in &self.0 {
+            let routes = active.spec.routes(all);
+            active.routes.send_if_modified(|last| {
+                let changed = *last != routes;
+                *last = routes;
+                changed
+            });
+        }
+    }
+}

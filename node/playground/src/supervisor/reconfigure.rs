@@ -1,0 +1,287 @@
+//! Changes to a running cluster: its instances, parameters, password and custom endpoints. Changes to
+//! instances, parameters and the password are persisted immediately for the next run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::SocketAddr;
+
+use crds::names::Component;
+use crds::node_api::{Settings, SettingsStatus, basic_authorization};
+use crds::realism::RealismSpec;
+
+use super::http::request_status_and_body;
+use super::{INSTANCE_REQUEST_TIMEOUT, Supervisor};
+use crate::control::{ControlResponse, ReplyTo};
+use crate::custom_endpoints::{CustomEndpointSpec, MAX_CUSTOM_ENDPOINTS};
+use crate::data_dir::{LayoutError, PlaygroundRecord};
+use crate::managed_process::{LifecycleState, NodeProcess, StopReason};
+use crate::manifest;
+use crate::ports;
+use crate::roster::{INSTANCES_MAX, RosterEntry};
+use crate::status::{Credentials, ProcessState};
+
+/// Last octet of the first custom endpoint's address. It follows the addresses of all possible instances.
+const FIRST_CUSTOM_ENDPOINT_HOST: u8 = 100;
+
+const _: () = assert!(
+    FIRST_CUSTOM_ENDPOINT_HOST as u16 > INSTANCES_MAX + 2,
+    "custom endpoint addresses must follow the instance addresses"
+);
+const _: () = assert!(
+    FIRST_CUSTOM_ENDPOINT_HOST < 255 - MAX_CUSTOM_ENDPOINTS,
+    "custom endpoint addresses must fit in one octet"
+);
+
+impl Supervisor {
+    pub(super) fn notify_status_watchers(&mut self) {
+        if self.waiting_for_change.is_empty() {
+            return;
+        }
+        let now = self.report();
+        let (same, changed) = std::mem::take(&mut self.waiting_for_change)
+            .into_iter()
+            .partition(|(last_report, _)| *last_report == now);
+        self.waiting_for_change = same;
+        for (_, reply_to) in changed {
+            self.respond(reply_to, ControlResponse::Status(Box::new(now.clone())));
+        }
+    }
+
+    fn instances(&self) -> impl Iterator<Item = &NodeProcess> {
+        self.setup.processes.iter().filter(|member| member.component == Component::Instance)
+    }
+
+    /// Returns the ports that are assigned, even if nothing is listening on them right now.
+    pub(super) fn used_ports(&self) -> Vec<u16> {
+        let members = self.setup.processes.iter();
+        members
+            .flat_map(|member| [member.http_port, member.address.port()])
+            .chain(self.setup.endpoints.iter().chain(&self.setup.instance_addresses).map(SocketAddr::port))
+            .chain(self.setup.archive_port)
+            .collect()
+    }
+
+    pub(super) fn add_instance(&mut self, name: String, tier: u8) -> ControlResponse {
+        if self.setup.processes.iter().any(|member| member.name == name) {
+            return ControlResponse::Rejected(format!("a process named {name} already exists"));
+        }
+        let taken: BTreeSet<u16> = self.instances().map(|member| member.number).collect();
+        let Some(number) = (0..INSTANCES_MAX).find(|number| !taken.contains(number)) else {
+            return ControlResponse::Rejected(format!(
+                "a cluster can have at most {INSTANCES_MAX} instances"
+            ));
+        };
+        let Some(public) = self.setup.instance_addresses.get(usize::from(number)).copied() else {
+            let text =
+                "this playground has no address for another instance: restart it with --one-port or --domain";
+            return ControlResponse::Rejected(text.into());
+        };
+        let mut used = self.used_ports();
+        let mut port = || {
+            let port = self.setup.port_block.free_port_except(&used)?;
+            used.push(port);
+            Ok::<_, ports::PortsError>(port)
+        };
+        let listen_address =
+            if self.setup.args.bind.is_some() { port().map(ports::loopback) } else { Ok(public) };
+        let (listen_address, http) = match (listen_address, port()) {
+            (Ok(listen_address), Ok(http)) => (listen_address, http),
+            (Err(error), _) | (_, Err(error)) => return ControlResponse::Rejected(error.to_string()),
+        };
+        let message = format!("added instance {name}");
+        self.setup.processes.push(RosterEntry { number, name, tier }.into_process(
+            listen_address,
+            public,
+            http,
+        ));
+        self.start_process(self.setup.processes.len() - 1);
+        self.persist_configuration(message)
+    }
+
+    /// Stops an instance in order to remove it. Returns its index if the caller must wait for it to exit, or
+    /// else the response to send.
+    pub(super) fn remove_instance(&mut self, name: &str) -> Result<usize, ControlResponse> {
+        let found = |member: &NodeProcess| member.component == Component::Instance && member.name == name;
+        let Some(index) = self.setup.processes.iter().position(found) else {
+            return Err(ControlResponse::Rejected(format!("instance {name} not found")));
+        };
+        let member = &mut self.setup.processes[index];
+        match member.running_mut() {
+            Some(running) => {
+                running.terminate(StopReason::Removed);
+                Ok(index)
+            }
+            None => {
+                member.state = LifecycleState::Terminated(StopReason::Removed);
+                self.drop_removed_instances();
+                Err(ControlResponse::Success(format!("removed instance {name}")))
+            }
+        }
+    }
+
+    pub(super) fn drop_removed_instances(&mut self) {
+        let before = self.setup.processes.len();
+        self.setup
+            .processes
+            .retain(|member| !matches!(member.state, LifecycleState::Terminated(StopReason::Removed)));
+        if self.setup.processes.len() < before {
+            // The instance is removed even if the change cannot be persisted.
+            if let ControlResponse::Rejected(error) = self.persist_configuration(String::new()) {
+                tracing::warn!(
+                    error,
+                    "failed to persist the removal of an instance; it will be back after the next start"
+                );
+            }
+            self.publish_state();
+        }
+    }
+
+    /// Saves the instances and parameters for the next run.
+    fn persist_configuration(&self, message: String) -> ControlResponse {
+        let roster: Vec<RosterEntry> = self.instances().map(RosterEntry::from_process).collect();
+        let written = self.setup.layout.record().and_then(|record| {
+            let record =
+                record.ok_or_else(|| LayoutError::NotFound { path: self.setup.layout.root().into() })?;
+            let mut spec = record.spec.clone();
+            // Do not save parameters derived from `realism` as explicit ones, so that they disappear with it.
+            let realism_parameters = spec.realism.as_ref().map(RealismSpec::parameters).unwrap_or_default();
+            let explicit_parameters = self
+                .setup
+                .cluster
+                .parameters
+                .iter()
+                .filter(|(name, value)| realism_parameters.get(*name) != Some(value));
+            spec.parameters = manifest::to_spec_parameters(explicit_parameters);
+            self.setup.layout.write_record(&PlaygroundRecord { roster: Some(roster), spec, ..record })
+        });
+        written.map_or_else(
+            |error| ControlResponse::Rejected(error.to_string()),
+            |()| ControlResponse::Success(message),
+        )
+    }
+
+    pub(super) fn apply_settings(
+        &mut self,
+        parameters: Option<(BTreeMap<String, String>, BTreeSet<String>)>,
+        tiers: &BTreeMap<String, u8>,
+        reply_to: ReplyTo,
+    ) {
+        if let Some((mut parameters, at_restart)) = parameters {
+            if self.setup.from_snapshot {
+                // As at startup, do not run the source cluster's scheduled events a second time.
+                parameters.entry("event_scheduler".to_owned()).or_insert_with(|| "OFF".to_owned());
+            }
+            self.setup.cluster.parameters = parameters;
+            self.setup.pending_restart = at_restart;
+        }
+        for member in &mut self.setup.processes {
+            member.tier = tiers.get(&member.name).copied().unwrap_or(member.tier);
+        }
+        let requests = self.build_settings_requests(|member| member.process_state() == ProcessState::Ready);
+        let mut waiting = self.parameters_pending_restart();
+        let written = self.persist_configuration(String::new());
+        self.publish_state();
+        self.response_tasks.spawn(async move {
+            for (name, address, request) in requests {
+                match send_settings(address, &request).await {
+                    Ok(status) => waiting.extend(status.at_restart),
+                    Err(error) => {
+                        let text = format!(
+                            "cannot send the settings to {name}: {error}; they apply after its next restart"
+                        );
+                        return reply_to.send(ControlResponse::Rejected(text)).await;
+                    }
+                }
+            }
+            let names = waiting.into_iter().collect::<Vec<_>>().join(",");
+            let response = if let ControlResponse::Rejected(_) = written {
+                written
+            } else {
+                ControlResponse::Success(names)
+            };
+            reply_to.send(response).await;
+        });
+    }
+
+    /// Builds the HTTP requests that send the current settings to the selected instances.
+    pub(super) fn build_settings_requests(
+        &mut self,
+        include: impl Fn(&NodeProcess) -> bool,
+    ) -> Vec<(String, SocketAddr, String)> {
+        let Credentials { user, password, .. } = &self.setup.credentials;
+        let login = basic_authorization(user.as_bytes(), password.as_bytes());
+        let parameters_by_instance = self.instances().filter(|member| include(member)).map(|member| {
+            let mut parameters = self.setup.cluster.parameters.clone();
+            for name in self.setup.pending_restart.iter().filter(|_| member.running().is_some()) {
+                match member.running().and_then(|running| running.applied_parameters.get(name)) {
+                    Some(value) => parameters.insert(name.clone(), value.clone()),
+                    None => parameters.remove(name),
+                };
+            }
+            (member.name.clone(), parameters)
+        });
+        let parameters_by_instance: BTreeMap<String, BTreeMap<String, String>> =
+            parameters_by_instance.collect();
+        let mut requests = Vec::new();
+        for member in &mut self.setup.processes {
+            let Some(parameters) = parameters_by_instance.get(&member.name) else { continue };
+            if let Some(running) = member.running_mut() {
+                running.applied_parameters.clone_from(parameters);
+            }
+            let settings = Settings { parameters: parameters.clone(), tier: member.tier };
+            let address = member.http_address();
+            requests.push((member.name.clone(), address, settings.http(&address.to_string(), &login)));
+        }
+        requests
+    }
+
+    /// Returns the server variables that some instance will apply only after a restart.
+    fn parameters_pending_restart(&self) -> BTreeSet<String> {
+        let running: Vec<_> = self.instances().filter_map(NodeProcess::running).collect();
+        let now = &self.setup.cluster.parameters;
+        let waits = |name: &&String| {
+            running.iter().any(|running| running.applied_parameters.get(*name) != now.get(*name))
+        };
+        self.setup.pending_restart.iter().filter(waits).cloned().collect()
+    }
+
+    pub(super) fn change_password(&mut self, password: String) -> ControlResponse {
+        match self.setup.layout.write_password(&password) {
+            Ok(()) => {
+                // The instances poll the password file themselves.
+                self.reload_password();
+                ControlResponse::Success("password changed".into())
+            }
+            Err(error) => ControlResponse::Rejected(error.to_string()),
+        }
+    }
+
+    pub(super) fn set_custom_endpoints(&mut self, specs: Vec<CustomEndpointSpec>) -> ControlResponse {
+        let cluster = self.setup.endpoints.first().copied();
+        let Some(cluster) = cluster.filter(|_| self.setup.args.uses_shared_port()) else {
+            let text = "custom endpoints require SingleMaster mode and either --one-port or --domain";
+            return ControlResponse::Rejected(text.into());
+        };
+        let now = self.setup.routes.borrow().clone();
+        let block = &self.setup.port_block;
+        let address = |number| {
+            SocketAddr::new(
+                block.loopback_address(FIRST_CUSTOM_ENDPOINT_HOST + number).into(),
+                cluster.port(),
+            )
+        };
+        match self.setup.custom_endpoints.set(specs, &now, address) {
+            Ok(()) => {
+                self.publish_state();
+                ControlResponse::Success("custom endpoints updated".into())
+            }
+            Err(error) => ControlResponse::Rejected(error),
+        }
+    }
+}
+
+/// Sends settings to an instance and returns their resulting status.
+async fn send_settings(address: SocketAddr, request: &str) -> io::Result<SettingsStatus> {
+    let (status, body) = request_status_and_body(address, request, INSTANCE_REQUEST_TIMEOUT).await?;
+    serde_json::from_str(&body).map_err(|_| io::Error::other(status))
+}

@@ -1,0 +1,168 @@
+//! Connects the web console to the playground: builds the view that it shows and executes its actions.
+
+use std::io;
+use std::net::TcpListener;
+use std::sync::Arc;
+
+use ::console::view::{ClusterView, ConsoleAction, EndpointView, NetworkPartition, NodeView as Shown};
+use ::console::{ActionFuture, ConsoleConfig, ConsoleLogin};
+use crds::cluster::Mode;
+use crds::names::Component;
+use tokio::sync::{oneshot, watch};
+
+use crate::control::{ControlRequest, ControlResponse, ProcessAction, ReplyTo};
+use crate::ports;
+use crate::restore_points;
+use crate::routes::RouteTarget;
+use crate::setup::ClusterSetup;
+use crate::status::Credentials;
+
+/// The console's listener and the access key in its URL.
+#[derive(Debug)]
+pub(crate) struct ConsoleListener {
+    pub(crate) listener: TcpListener,
+    pub(crate) key: String,
+    /// Whether the console's actions are disabled.
+    pub(crate) read_only: bool,
+}
+
+impl ConsoleListener {
+    /// Returns the URL to open in a browser.
+    pub(crate) fn url(&self) -> Option<String> {
+        let address = ports::local_connect_address(self.listener.local_addr().ok()?);
+        Some(format!("http://{address}/?key={}", self.key))
+    }
+}
+
+/// Returns the administrator's credentials, for the console.
+pub(crate) fn login(setup: &ClusterSetup) -> ConsoleLogin {
+    let Credentials { user, password, database } = setup.credentials.clone();
+    ConsoleLogin { user, password, database }
+}
+
+/// Starts the console. It shows the views sent on the returned channel and stops when the sender is dropped.
+pub(crate) fn start(
+    setup: &ClusterSetup,
+    login: watch::Receiver<ConsoleLogin>,
+    send_request: impl Fn(ControlRequest, ReplyTo) + Send + Sync + 'static,
+) -> io::Result<watch::Sender<Arc<ClusterView>>> {
+    let console_listener = &setup.console;
+    let (sender, cluster) = watch::channel(Arc::new(cluster_view(setup)));
+    let (send_request, layout) = (Arc::new(send_request), setup.layout.clone());
+    let past = restore_points::restore_points_provider(send_request.clone(), layout.clone());
+    let act = move |action| -> ActionFuture {
+        let handler = match handler_for(action) {
+            ActionHandler::Request(handler) => handler,
+            ActionHandler::Command(words) => return restore_points::run_command_async(&layout, words),
+            ActionHandler::Clone { at, snapshot } => return restore_points::clone(&layout, at, snapshot),
+        };
+        let (reply, response) = oneshot::channel();
+        send_request(handler, ReplyTo::Channel(reply));
+        Box::pin(async {
+            match response.await {
+                Ok(ControlResponse::Success(text)) => Ok(text),
+                Ok(ControlResponse::Rejected(text)) => Err(text),
+                Ok(ControlResponse::Status(_)) | Err(_) => Err("the playground has stopped".into()),
+            }
+        })
+    };
+    let act = (!console_listener.read_only).then(|| Arc::new(act) as _);
+    let cookie = format!("borealis-{}", console_listener.listener.local_addr()?.port());
+    let (key, path) = (console_listener.key.clone(), "/".to_owned());
+    let console =
+        ConsoleConfig { cluster, run_action: act, restore_points: Some(past), login, key, cookie, path };
+    ::console::start(console_listener.listener.try_clone()?, console)?;
+    Ok(sender)
+}
+
+/// How a console action is executed.
+enum ActionHandler {
+    Request(ControlRequest),
+    /// By running a playground command with these arguments.
+    Command(Vec<String>),
+    Clone {
+        at: Option<String>,
+        snapshot: Option<String>,
+    },
+}
+
+fn handler_for(action: ConsoleAction) -> ActionHandler {
+    let command =
+        |words: &[&str]| ActionHandler::Command(words.iter().map(|word| (*word).to_owned()).collect());
+    ActionHandler::Request(match action {
+        ConsoleAction::Snapshot { name: None } => return command(&["snapshot"]),
+        ConsoleAction::Snapshot { name: Some(name) } => return command(&["snapshot", "--", &name]),
+        ConsoleAction::Restore { name } => return command(&["restore", "--", &name]),
+        ConsoleAction::Backtrack { to } => return command(&["backtrack", &format!("--to={to}")]),
+        ConsoleAction::Clone { at, snapshot } => return ActionHandler::Clone { at, snapshot },
+        ConsoleAction::Kill { name } => ControlRequest::Process(ProcessAction::Kill, name),
+        ConsoleAction::Stop { name } => ControlRequest::Process(ProcessAction::Stop, name),
+        ConsoleAction::Start { name } => ControlRequest::Process(ProcessAction::Start, name),
+        ConsoleAction::Pause { name } => ControlRequest::Process(ProcessAction::Pause, name),
+        ConsoleAction::Resume { name } => ControlRequest::Process(ProcessAction::Resume, name),
+        ConsoleAction::LoseDisk { name } => ControlRequest::Process(ProcessAction::LoseDisk, name),
+        ConsoleAction::Partition { name } => ControlRequest::Cut {
+            name,
+            other: None,
+            kind: crate::fault_proxy::PartitionKind::Silent,
+            one_way: false,
+        },
+        ConsoleAction::Heal { name } => ControlRequest::Heal { name, other: None },
+        ConsoleAction::FailOver { to } => ControlRequest::FailOver(to),
+        ConsoleAction::SetBacktrackWindow { window } => ControlRequest::EnableArchive(window),
+        ConsoleAction::Realism { to } => {
+            ControlRequest::Realism(to.split_whitespace().map(str::to_owned).collect())
+        }
+    })
+}
+
+/// Builds the console's view of the cluster's current state.
+pub(crate) fn cluster_view(setup: &ClusterSetup) -> ClusterView {
+    let mode = setup.cluster.mode;
+    let names =
+        |backends: &[RouteTarget]| backends.iter().map(|backend| backend.name.clone()).collect::<Vec<_>>();
+    let routes = setup.routes.borrow();
+    let readers = if routes.replicas.is_empty() { routes.writer.as_slice() } else { &routes.replicas };
+    let cluster = routes
+        .stale_writer
+        .clone()
+        .map_or_else(|| names(routes.writer.as_slice()), |stale_writer| vec![stale_writer]);
+    let leads_to = [cluster, names(readers)];
+    let endpoints = setup.endpoints.iter().zip(["cluster", "reader"]).zip(leads_to);
+    let endpoints = endpoints.map(|((address, name), leads_to)| (name.to_owned(), address, leads_to));
+    let instances = setup.processes.iter().filter(|member| member.component == Component::Instance);
+    let instances = instances.map(|one| (one.name.clone(), &one.client_address, vec![one.name.clone()]));
+    let endpoint = |(name, address, leads_to): (String, &std::net::SocketAddr, Vec<String>)| EndpointView {
+        name,
+        host: ports::local_connect_address(*address).ip().to_string(),
+        port: address.port(),
+        targets: leads_to,
+    };
+    let members = setup.processes.iter().map(|member| Shown {
+        name: member.name.clone(),
+        zone: member.zone(),
+        state: member.process_state(),
+        status: member.running().and_then(|running| running.status.clone()),
+        instance: member.component == Component::Instance,
+        http: member.http_address(),
+    });
+    let cuts = setup.network.as_ref().map(crate::fault_proxy::ProxyNetwork::partitions).unwrap_or_default();
+    let mut actions = Vec::new();
+    if !setup.console.read_only {
+        actions.extend(["kill", "stop", "start", "pause", "resume", "lose_disk"]);
+        actions.extend(setup.network.iter().flat_map(|_| ["cut", "heal"]));
+        actions.extend((mode == Mode::SingleMaster).then_some("fail_over"));
+        actions.extend(["realism", "snapshot", "restore", "backtrack", "keep_moments"]);
+        // A clone listens on loopback only, so remote users could not reach it.
+        actions.extend(setup.args.bind.is_none().then_some("clone"));
+    }
+    ClusterView {
+        name: setup.cluster.name.as_str().to_owned(),
+        mode,
+        writer: routes.writer.as_ref().map(|writer| writer.name.clone()),
+        endpoints: endpoints.chain(instances).map(endpoint).collect(),
+        nodes: members.collect(),
+        partitions: cuts.into_iter().map(|cut| NetworkPartition { from: cut.from, to: cut.to }).collect(),
+        actions,
+    }
+}

@@ -1,0 +1,45 @@
+//! Plans for table maintenance statements and changes to instrumentation tables.
+
+use std::sync::Arc;
+
+use super::{Query, TableName};
+use crate::catalog::TableDef;
+
+/// CHECKSUM TABLE. Each table has its display name, and `None` if it does not exist.
+#[derive(Clone, Debug)]
+pub struct ChecksumTable {
+    pub tables: Vec<(String, Option<Arc<TableDef>>)>,
+    /// QUICK: report only a stored checksum, of which there is none.
+    pub quick: bool,
+}
+
+/// ANALYZE TABLE … UPDATE HISTOGRAM or DROP HISTOGRAM.
+#[derive(Clone, Debug)]
+pub struct HistogramUpdate {
+    pub table: Arc<TableDef>,
+    /// Column names. Each column that supports a histogram has a query for its sorted value frequencies.
+    pub columns: Vec<(String, Result<Query, &'static str>)>,
+    /// The number of buckets; `None` drops the histograms.
+    pub buckets: Option<u32>,
+}
+
+/// A statement that changes instrumentation settings or collected data.
+#[derive(Clone, Debug)]
+pub enum InstrumentationChange {
+    /// UPDATE of a `setup_…` table or `threads`. The query returns the row names and the new column values.
+    Set { table: String, columns: Vec<String>, query: Box<Query> },
+    /// Resets the data behind a table.
+    Truncate { database: String, table: String },
+    /// Moves a query log's entries to its `_backup` table.
+    RotateLog { log: String },
+}
+
+impl InstrumentationChange {
+    /// Recognizes a log rotation, such as `RENAME TABLE mysql.slow_log TO mysql.slow_log_backup`.
+    pub fn from_rename(pairs: &[(TableName, TableName)]) -> Option<Self> {
+        let [(from, to)] = pairs else { return None };
+        let is_log = from.database == "mysql" && matches!(&*from.table, "slow_log" | "general_log");
+        let rotates = is_log && to.database == from.database && to.table == format!("{}_backup", from.table);
+        rotates.then(|| Self::RotateLog { log: from.table.clone() })
+    }
+}

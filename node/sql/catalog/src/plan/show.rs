@@ -1,0 +1,118 @@
+//! Plans for SHOW and EXPLAIN statements.
+
+use std::sync::Arc;
+
+use super::{Query, TableName};
+use crate::accounts::{AccountName, Privileges};
+use crate::catalog::TableDef;
+
+/// A SHOW statement, or another statement with a computed result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Show {
+    CreateTable {
+        database: String,
+        table: String,
+        /// True for SHOW CREATE VIEW.
+        view: bool,
+    },
+    CreateDatabase {
+        name: String,
+        /// Include IF NOT EXISTS in the output.
+        if_not_exists: bool,
+    },
+    /// SHOW CREATE PROCEDURE, FUNCTION and TRIGGER.
+    CreateProgram {
+        /// The uppercase object type.
+        kind: &'static str,
+        database: String,
+        name: String,
+    },
+    /// SHOW ENGINE INNODB STATUS.
+    InnodbStatus,
+    /// SHOW VOLUME STATUS.
+    Volume,
+    /// SHOW WARNINGS, SHOW ERRORS.
+    Warnings {
+        /// True for SHOW ERRORS.
+        errors_only: bool,
+        /// `(offset, count)`.
+        limit: Option<(u64, u64)>,
+    },
+    /// SHOW COUNT(*) WARNINGS.
+    WarningCount {
+        /// True for SHOW COUNT(*) ERRORS.
+        errors_only: bool,
+    },
+    Grants {
+        /// `None` means the current account.
+        account: Option<AccountName>,
+        /// Roles whose privileges are included.
+        using: Vec<AccountName>,
+    },
+    CreateUser {
+        /// `None` means the current account.
+        account: Option<AccountName>,
+    },
+    /// ANALYZE TABLE, CHECK TABLE and other table maintenance statements.
+    Maintenance {
+        /// The result rows.
+        rows: Vec<Vec<String>>,
+        /// IDs of the tables whose statistics must be refreshed.
+        analyzed: Vec<u32>,
+        /// The tables that CHECK TABLE must read, each with the index of its `OK` result row.
+        checked: Vec<(usize, TableName)>,
+    },
+    /// HELP, with its search string.
+    Help(String),
+    Profiles,
+    /// An always-empty result with these space-separated column names. Requires any one of the privileges.
+    Empty(&'static str, Privileges),
+    /// A constant result, computed during translation.
+    Rows {
+        columns: &'static [&'static str],
+        rows: Vec<Vec<String>>,
+    },
+}
+
+/// The output format of EXPLAIN.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExplainFormat {
+    /// One row per table.
+    Traditional,
+    /// A single JSON document.
+    Json,
+    /// An indented tree.
+    Tree,
+    /// EXPLAIN ANALYZE: executes the statement and adds timing to the tree.
+    Analyze,
+}
+
+/// A statement to explain.
+#[derive(Clone, Debug)]
+pub struct ExplainStatement {
+    pub query: Query,
+    pub format: ExplainFormat,
+    pub tables: Vec<ExplainTable>,
+}
+
+/// A table in the FROM clause of an explained query.
+#[derive(Clone, Debug)]
+pub struct ExplainTable {
+    /// The table's name in the SQLite query.
+    pub sql: String,
+    pub alias: String,
+    /// `None` for a derived table.
+    pub definition: Option<Arc<TableDef>>,
+}
+
+impl Show {
+    /// Builds the result of SHOW PRIVILEGES.
+    pub fn privileges() -> Self {
+        let row = |line: &str| line.split('|').map(str::to_owned).collect();
+        let mut rows: Vec<Vec<String>> = include_str!("privileges.txt").lines().map(row).collect();
+        // Dynamic privileges have no description.
+        let dynamic = Privileges::all_with_levels().filter(|(name, _)| name.contains('_'));
+        rows.extend(dynamic.map(|(name, _)| [name, "Server Admin", ""].map(str::to_owned).to_vec()));
+        Self::Rows { columns: &["Privilege", "Context", "Comment"], rows }
+    }
+}

@@ -1,0 +1,98 @@
+//! Automatic statement retries, and the session state that must be restored before a retry.
+//!
+//! Only single statements are retried, and only if the first attempt left no trace: its changes are rolled
+//! back, the user variables that it set are restored, and no rows were sent to the client. A stored program
+//! is never retried once its first statement has completed.
+
+use std::collections::hash_map::Entry;
+
+use node_sql_types::error::SqlResult;
+use node_sql_types::types::Value;
+
+use crate::context::SessionState;
+use crate::plan::{SetItem, SetValue};
+
+/// Limit on retries of a statement after a table definition has changed.
+pub const MAX_ATTEMPTS: u32 = 5;
+
+/// An undo log of user variables for the running statements, used when a statement is retried.
+#[derive(Clone, Debug, Default)]
+pub struct UserVariableUndo {
+    /// Previous values, at most one per variable and statement, each with whether it was a decimal.
+    entries: Vec<(String, Option<(Value, bool)>)>,
+    /// Index in `entries` at which each nested statement starts, outermost first.
+    statement_starts: Vec<usize>,
+}
+
+impl UserVariableUndo {
+    fn current_start(&self) -> usize {
+        self.statement_starts.last().copied().unwrap_or(0)
+    }
+    /// Records a variable's previous value, unless the current statement has already done so.
+    fn record(&mut self, name: &str, value: Option<(Value, bool)>) {
+        let statement_entries = &self.entries[self.current_start()..];
+        if !self.statement_starts.is_empty() && !statement_entries.iter().any(|(known, _)| known == name) {
+            self.entries.push((name.to_owned(), value));
+        }
+    }
+}
+
+impl SetItem {
+    /// Returns whether this assignment has effects that restoring variables before a retry cannot undo.
+    pub fn has_irreversible_effects(&self) -> bool {
+        match self {
+            Self::User { value, .. } | Self::Local { value, .. } => {
+                matches!(value, SetValue::Expression(query) if query.calls_stored_functions)
+            }
+            Self::Variable { .. } | Self::Names { .. } => true,
+        }
+    }
+}
+
+impl SessionState {
+    /// Starts recording variable changes for a statement that may be retried.
+    pub fn begin_retry_scope(&mut self) {
+        self.variable_undo.statement_starts.push(self.variable_undo.entries.len());
+    }
+    /// Ends the retry scope and merges its undo entries into those of the enclosing statement.
+    pub fn end_retry_scope(&mut self) {
+        let statement_entries = self.variable_undo.entries.split_off(self.variable_undo.current_start());
+        self.variable_undo.statement_starts.pop();
+        statement_entries.into_iter().for_each(|(name, value)| self.variable_undo.record(&name, value));
+    }
+    /// Prepares a retry: restores the user variables and clears the warnings.
+    pub fn undo_attempt(&mut self) {
+        let statement_entries = self.variable_undo.entries.split_off(self.variable_undo.current_start());
+        for (name, value) in statement_entries {
+            match value {
+                Some((value, decimal)) => self.put_user_variable(&name, value, decimal),
+                None => {
+                    self.decimal_variables.remove(&name);
+                    self.user_variables.remove(&name);
+                    None
+                }
+            };
+        }
+        self.clear_warnings();
+    }
+    /// Executes `SET @name = value`.
+    pub fn set_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> SqlResult<()> {
+        self.reserve_variable_memory(name, &value)?;
+        let before = self.put_user_variable(name, value, decimal);
+        self.variable_undo.record(name, before);
+        Ok(())
+    }
+    fn put_user_variable(&mut self, name: &str, value: Value, decimal: bool) -> Option<(Value, bool)> {
+        let was_decimal = match decimal {
+            true => !self.decimal_variables.insert(name.to_owned()),
+            false => self.decimal_variables.remove(name),
+        };
+        match self.user_variables.entry(name.to_owned()) {
+            Entry::Occupied(mut known) => Some((known.insert(value), was_decimal)),
+            Entry::Vacant(new) => {
+                new.insert(value);
+                None
+            }
+        }
+    }
+}

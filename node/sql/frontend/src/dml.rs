@@ -1,0 +1,701 @@
+//! Binding of INSERT, UPDATE and DELETE: plans the queries that find the affected rows and compute their new
+//! values.
+
+mod assignment;
+mod update;
+
+use std::sync::Arc;
+
+use node_sql_catalog::accounts::{AccountName, Privileges};
+use node_sql_catalog::catalog::{CheckOption, ColumnDefault, TableDef};
+use node_sql_catalog::convert::implicit_default;
+use node_sql_catalog::plan::{
+    BindSource, Delete, DeleteTarget, Insert, InsertKind, InsertRow, InsertSource, InsertValue, OnDuplicate,
+    Query, Statement, TableAccess, TableName, WriteFilter,
+};
+use node_sql_types::coercibility::Coercibility;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::{ColumnMeta, ColumnType, Value};
+
+use super::aggregates::has_aggregate;
+use super::ast::{
+    self, Assignment, DmlClauses, Expr, ExprKind, InsertStatement, InsertValues, IntoTarget, LoadDataSource,
+    QualifiedName, QueryBody, Select, SelectListItem, TableRef,
+};
+use super::binder::{Binder, DuplicateKeyContext, TargetTable};
+use super::coerce::integer_literal;
+use super::privileges::AccessSet;
+use super::scope::{
+    AliasLookup, BaseTable, ColumnOrigin, Scope, ScopeColumn, ScopeTable, qualified_name, table_matches,
+};
+use super::select::SelectOptions;
+use super::sql::{Sql, sql};
+use super::type_rules::{TypeClass, type_class};
+use super::typed_expr::TypedExpr;
+use assignment::convert_hex_literals;
+
+impl Binder<'_> {
+    /// Binds INSERT or REPLACE.
+    pub(crate) fn bind_insert(&mut self, insert: &InsertStatement) -> SqlResult<Statement> {
+        self.check_table_lock(&insert.table, &insert.table.name, true)?;
+        let named = self.resolve_visible_table("INSERT", &insert.table)?;
+        self.accesses.record_insert_target(&named, self.ctx.session);
+        let view = named.view.is_some().then(|| named.clone());
+        let (table, through, columns) = match named.view {
+            Some(_) => {
+                let (table, through) = self.resolve_insert_base_table(&named, insert.columns.as_deref())?;
+                let columns = match &insert.columns {
+                    Some(_) => resolve_insert_columns(&table, insert.columns.as_deref())?,
+                    None => named.columns.iter().filter_map(|column| table.column(&column.name)).collect(),
+                };
+                (table, Some(through), columns)
+            }
+            None => {
+                let columns = resolve_insert_columns(&named, insert.columns.as_deref())?;
+                let through = self.plan_partition_checks(&named, &insert.partitions)?;
+                (named, through, columns)
+            }
+        };
+        self.record_insert_privileges(insert.kind, &table, &columns);
+        // Rows that an INSERT reads must not change before it commits, as with InnoDB's shared locks.
+        self.access = TableAccess::DmlSource;
+        let mut all_columns = columns.clone();
+        let mut selected = Vec::new();
+        let source = match &insert.source {
+            InsertValues::Rows(rows) => {
+                if rows.iter().all(Vec::is_empty) && insert.columns.is_none() {
+                    all_columns.clear();
+                }
+                let (id, alias, view) = (table.id, insert.table.name.clone(), view.clone());
+                self.target_tables = vec![TargetTable { id, alias, view, statement: "INSERT" }];
+                InsertSource::Rows(self.bind_insert_rows(rows, &table, &all_columns)?)
+            }
+            InsertValues::Query(query) => {
+                let source_columns = referenced_source_columns(insert, &table);
+                self.check_duplicate_key_references(insert, query, &table, &source_columns)?;
+                let mut query = query.clone();
+                if let QueryBody::Select(select) = &mut query.body {
+                    convert_hex_literals(
+                        &mut select.items,
+                        columns.iter().map(|column| &table.columns[*column].ty),
+                    );
+                    select.items.extend(
+                        source_columns.iter().map(|column| SelectListItem::Expr(column.clone(), None)),
+                    );
+                }
+                // Division results keep their full internal scale, unless MySQL would materialize the rows
+                // first.
+                let as_read = |select: &Select| !select.distinct && select.group_by.is_empty();
+                let exact = matches!(&query.body, QueryBody::Select(select) if as_read(select));
+                let all_digits = exact && query.with.queries.is_empty();
+                let mut rows = self.bind_query(
+                    &query,
+                    SelectOptions { unrounded: all_digits, ..SelectOptions::default() },
+                )?;
+                if rows.columns.len() != columns.len() + source_columns.len() {
+                    return Err(SqlError::column_count(1));
+                }
+                let types: Vec<&ColumnType> = columns.iter().map(|c| &table.columns[*c].ty).collect();
+                let sql = self.coerce_rows_for_assignment(&query, &rows, &types);
+                let types = rows.columns.split_off(columns.len()).into_iter().map(|meta| meta.ty);
+                selected = source_columns.into_iter().zip(types).collect();
+                InsertSource::Select(self.finish_query(&sql, rows.columns))
+            }
+            InsertValues::File(file) if !file.local => return Err(SqlError::secure_file_priv_denied()),
+            InsertValues::File(file) => {
+                let (fields, row) = self.bind_load_data_row(file, &table, &columns)?;
+                InsertSource::File { format: Box::new(file.format.clone()), fields, row }
+            }
+        };
+        let on_duplicate = self.bind_on_duplicate(insert, &table, &all_columns, selected)?;
+        // When inserting into a view, `table` has carried the view's column names up to this point.
+        let table = if view.is_some() { self.reload_table_definition(&table)? } else { table };
+        let (kind, columns) = (insert.kind, all_columns);
+        Ok(Statement::Insert(Insert { table, kind, columns, source, on_duplicate, write_filter: through }))
+    }
+
+    /// Records the privileges that an INSERT into these columns needs. An empty list needs them all.
+    fn record_insert_privileges(&mut self, kind: InsertKind, table: &TableDef, columns: &[usize]) {
+        let target = self.accesses.insert_target();
+        for (ordinal, column) in table.columns.iter().enumerate() {
+            // Columns that the view does not expose have an empty name.
+            if columns.contains(&ordinal) || columns.is_empty() && !column.name.is_empty() {
+                self.accesses.require(target.as_ref(), &column.name, Privileges::INSERT);
+            }
+        }
+        if kind == InsertKind::Replace {
+            self.accesses.record_delete(target.as_ref(), false);
+        }
+    }
+
+    /// Rejects references in ON DUPLICATE KEY UPDATE to columns of a grouped SELECT or UNION, and names that
+    /// are ambiguous with the target table.
+    fn check_duplicate_key_references(
+        &mut self,
+        insert: &InsertStatement,
+        query: &ast::Query,
+        table: &TableDef,
+        source_columns: &[Expr],
+    ) -> SqlResult<()> {
+        let grouped = |item: &SelectListItem| item.expr().is_some_and(has_aggregate);
+        let from = match &query.body {
+            QueryBody::Select(select) if select.group_by.is_empty() && !select.items.iter().any(grouped) => {
+                select.from.as_ref()
+            }
+            _ => None,
+        };
+        let Some(from) = from.filter(|_| !insert.on_duplicate.is_empty()) else {
+            return match source_columns.first().map(|column| &column.kind) {
+                Some(ExprKind::Column { qualifier, name }) => {
+                    Err(SqlError::unknown_column(qualified_name(qualifier, name), "field list"))
+                }
+                _ => Ok(()),
+            };
+        };
+        let scope = self.resolve_table_scope(from)?;
+        let ambiguous = duplicate_key_column_refs(insert).filter(|(_, qualifier, name)| {
+            qualifier.last().is_none_or(|table_name| *table_name == table.name)
+                && table.column(name).is_some()
+                && !matches!(scope.find_column(qualifier, name), Ok(None))
+        });
+        let ambiguous = ambiguous.last().map(|(_, qualifier, name)| qualified_name(qualifier, name));
+        ambiguous.map_or(Ok(()), |name| Err(SqlError::ambiguous_column(&name, "field list")))
+    }
+
+    /// Returns the target column of each LOAD DATA field, and the row that is built from the fields.
+    fn bind_load_data_row(
+        &mut self,
+        file: &LoadDataSource,
+        table: &Arc<TableDef>,
+        columns: &[usize],
+    ) -> SqlResult<(Vec<Option<usize>>, InsertRow)> {
+        let name = |column: &usize| table.columns[*column].name.as_str();
+        self.load_data_fields = match &file.fields {
+            Some(fields) => fields.clone(),
+            None => {
+                columns.iter().map(|column| IntoTarget::Local(Vec::new(), name(column).to_owned())).collect()
+            }
+        };
+        let mut row = Vec::with_capacity(columns.len());
+        for column in columns.iter().map(name) {
+            let set = file.set.iter().rev().find(|assignment| assignment.column.eq_ignore_ascii_case(column));
+            row.push(set.map_or_else(|| Expr::column(column), |assignment| assignment.value.clone()));
+        }
+        let row = self.bind_insert_row(&row, table, columns)?;
+        let column = |field: IntoTarget| match field {
+            IntoTarget::Local(_, name) => table.column(&name),
+            IntoTarget::User(_) | IntoTarget::File => None,
+        };
+        Ok((std::mem::take(&mut self.load_data_fields).into_iter().map(column).collect(), row))
+    }
+
+    /// Returns the index of the LOAD DATA field that a column or user variable refers to.
+    pub(crate) fn load_data_field_index(&self, kind: &ExprKind) -> Option<usize> {
+        self.load_data_fields.iter().position(|field| match (field, kind) {
+            (IntoTarget::User(field), ExprKind::UserVar(name)) => field == name,
+            (IntoTarget::Local(_, field), ExprKind::Column { name, .. }) => field.eq_ignore_ascii_case(name),
+            _ => false,
+        })
+    }
+
+    fn reload_table_definition(&self, table: &TableDef) -> SqlResult<Arc<TableDef>> {
+        let found = self.ctx.catalog.table(&table.database, &table.name)?;
+        found.ok_or_else(|| SqlError::no_such_table(&table.database, &table.name))
+    }
+
+    /// Returns the base table that receives rows inserted into a view. Its columns are renamed to the view's
+    /// column names, and those that the view does not expose get an empty name.
+    fn resolve_insert_base_table(
+        &mut self,
+        view: &Arc<TableDef>,
+        names: Option<&[String]>,
+    ) -> SqlResult<(Arc<TableDef>, WriteFilter)> {
+        let full_name = format!("{}.{}", view.database, view.name);
+        let scope = self.resolve_table_scope(&table_ref_for(view))?;
+        let scope_table = &scope.tables[0];
+        let columns: Option<Vec<(usize, usize)>> =
+            scope_table.columns.iter().map(|column| column.base).collect();
+        let updatable = view.view.as_ref().is_some_and(|view| view.updatable);
+        let is_listed = |column: &&ScopeColumn| {
+            names.is_none_or(|names| names.iter().any(|name| name.eq_ignore_ascii_case(&column.name)))
+        };
+        let fixed = scope_table.columns.iter().filter(is_listed).find(|column| column.base.is_none());
+        if let Some(fixed) = fixed.filter(|_| updatable) {
+            return Err(SqlError::not_updatable(&fixed.name));
+        }
+        let Some(columns) = columns.filter(|columns| updatable && !has_duplicates(columns)) else {
+            return Err(SqlError::non_insertable_table(&view.name));
+        };
+        if names.is_none() && scope_table.bases.len() > 1 {
+            return Err(SqlError::view_no_insert_field_list(&full_name));
+        }
+        let mut chosen = scope_table.columns.iter().filter(is_listed).filter_map(|column| column.base);
+        let (at, _) = chosen.next().unwrap_or((0, 0));
+        if chosen.any(|(other, _)| other != at) {
+            return Err(SqlError::view_multiupdate(&full_name));
+        }
+        let mut table = (*scope_table.bases[at].table).clone();
+        for column in &mut table.columns {
+            column.name.clear();
+        }
+        for (column, (base, ordinal)) in scope_table.columns.iter().zip(columns) {
+            if base == at {
+                table.columns[ordinal].name.clone_from(&column.name);
+            }
+        }
+        let through = self
+            .plan_view_checks(&scope, 0, at)?
+            .ok_or_else(|| SqlError::internal("the target of an INSERT into a view is not a view"))?;
+        Ok((Arc::new(table), through))
+    }
+
+    /// Plans the checks for modifying one base table through a view (CHECK OPTION) or a PARTITION clause.
+    fn plan_view_checks(&mut self, scope: &Scope, at: usize, base: usize) -> SqlResult<Option<WriteFilter>> {
+        let scope_table = &scope.tables[at];
+        let table = &scope_table.bases[base].table;
+        let Some(view) = &scope_table.view else {
+            return self.plan_partition_checks(table, &scope_table.partitions);
+        };
+        // Functions in the conditions run with the privileges of the view's definer.
+        let definer = view
+            .view
+            .as_ref()
+            .filter(|view| !view.invoker)
+            .map(|view| AccountName::from_definer(&view.definer));
+        let outer = self.definer.clone();
+        self.definer = definer.or_else(|| outer.clone());
+        let id = table.id;
+        let mut checks = Vec::new();
+        for checked in &scope_table.check_option_views {
+            self.local_check = checked.view.as_ref().and_then(|view| view.check) == Some(CheckOption::Local);
+            checks.extend(self.plan_row_visibility_check(&table_ref_for(checked), id)?);
+            self.local_check = false;
+        }
+        self.definer = outer;
+        Ok(Some(WriteFilter { view: TableName::from_table(view), checks, is_partition_list: false }))
+    }
+
+    /// Plans the check that a modified row belongs to one of the listed partitions.
+    fn plan_partition_checks(
+        &mut self,
+        table: &TableDef,
+        partitions: &[String],
+    ) -> SqlResult<Option<WriteFilter>> {
+        if partitions.is_empty() {
+            return Ok(None);
+        }
+        let name = QualifiedName { database: Some(table.database.clone()), name: table.name.clone() };
+        let some = TableRef::Table { name, alias: None, partitions: partitions.to_vec(), hints: Vec::new() };
+        let checks = self.plan_row_visibility_check(&some, table.id)?.into_iter().collect();
+        Ok(Some(WriteFilter { view: TableName::from_table(table), checks, is_partition_list: true }))
+    }
+
+    /// Plans a query that returns a row if `table_ref` exposes the row of table `id` whose key is
+    /// [`Bind::Old`] 0.
+    fn plan_row_visibility_check(&mut self, table_ref: &TableRef, id: u32) -> SqlResult<Option<Query>> {
+        let tables = std::mem::take(&mut self.tables);
+        let accesses = std::mem::replace(&mut self.accesses, AccessSet::muted());
+        self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
+        let from = self.bind_from(table_ref, None)?;
+        let scope = self.scopes.pop().unwrap_or_default();
+        let query = scope.tables[0].bases.iter().find(|base| base.table.id == id).map(|base| {
+            let sql =
+                sql!("SELECT 1 FROM {} WHERE {} = {}", from, &base.key, Sql::from_bind(BindSource::Old(0)));
+            self.finish_query(&sql, Vec::new())
+        });
+        (self.tables, self.accesses) = (tables, accesses);
+        Ok(query)
+    }
+
+    fn bind_insert_rows(
+        &mut self,
+        rows: &[Vec<Expr>],
+        table: &Arc<TableDef>,
+        columns: &[usize],
+    ) -> SqlResult<Vec<InsertRow>> {
+        let width = columns.len();
+        let mut result = Vec::with_capacity(rows.len());
+        for (n, row) in rows.iter().enumerate() {
+            result.push(match row.len() {
+                0 if width > 0 => InsertRow { cells: vec![InsertValue::Default; width], expressions: None },
+                length if length == width => self.bind_insert_row(row, table, columns)?,
+                _ => return Err(SqlError::column_count(n + 1)),
+            });
+        }
+        Ok(result)
+    }
+
+    fn bind_insert_row(
+        &mut self,
+        row: &[Expr],
+        table: &Arc<TableDef>,
+        columns: &[usize],
+    ) -> SqlResult<InsertRow> {
+        let named = self.load_data_fields.is_empty() && row.iter().any(references_columns);
+        if named {
+            let scope = self.default_row_scope(table)?;
+            self.scopes.push(scope);
+        }
+        let mut cells = Vec::with_capacity(row.len());
+        let (mut list, mut metas) = (Vec::new(), Vec::new());
+        for (expr, &column) in row.iter().zip(columns) {
+            let ty = &table.columns[column].ty;
+            if expr.kind == ExprKind::Default(None) {
+                cells.push(InsertValue::Default);
+                continue;
+            }
+            if !named && let Some(bind) = self.bind_without_evaluation(&expr.kind, ty) {
+                cells.push(InsertValue::Bound(bind));
+                continue;
+            }
+            if has_aggregate(expr) {
+                return Err(SqlError::misused_aggregate());
+            }
+            let assigned = self.bind_value_for_type(expr, ty)?;
+            if named {
+                // Later values in the row may reference this column.
+                self.scope_mut().tables[0].columns[column].sql = assigned.as_stored_in_column(ty);
+            }
+            if let Some(value) = assigned.literal_value() {
+                cells.push(InsertValue::Bound(BindSource::Constant(value.clone())));
+                continue;
+            }
+            cells.push(InsertValue::Expression(list.len()));
+            list.push(assigned.sql());
+            metas.push(ColumnMeta::expression("", assigned.ty));
+        }
+        if named {
+            self.scopes.pop();
+        }
+        let expressions =
+            (!list.is_empty()).then(|| self.finish_query(&sql!("SELECT {}", Sql::join(list, ",")), metas));
+        Ok(InsertRow { cells, expressions })
+    }
+
+    /// Binds a literal or parameter directly, bypassing SQLite. Most inserted values are of this kind.
+    fn bind_without_evaluation(&self, kind: &ExprKind, ty: &ColumnType) -> Option<BindSource> {
+        if let Some(field) = self.load_data_field_index(kind) {
+            return Some(BindSource::Parameter(field));
+        }
+        Some(BindSource::Constant(match kind {
+            ExprKind::Param(n) => return Some(BindSource::Parameter(*n)),
+            ExprKind::Str(text) if type_class(ty) == TypeClass::Blob => {
+                Value::Bytes(self.encode_in_client_charset(text))
+            }
+            ExprKind::Str(text) => Value::Text(text.clone()),
+            ExprKind::Null => Value::Null,
+            ExprKind::Using(text, charset) | ExprKind::Introduced(text, charset) if charset == "binary" => {
+                match &text.kind {
+                    ExprKind::Str(text) => Value::Bytes(self.encode_in_client_charset(text)),
+                    ExprKind::Bytes(bytes) => Value::Bytes(bytes.clone()),
+                    _ => return None,
+                }
+            }
+            _ => return None,
+        }))
+    }
+
+    /// Builds the scope of a row to which no value has been assigned yet: each column evaluates to its
+    /// default.
+    fn default_row_scope(&mut self, table: &Arc<TableDef>) -> SqlResult<Scope> {
+        let mut scope_table = ScopeTable::stored(table, &table.name, "", true);
+        scope_table.source = self.accesses.insert_target();
+        for (scope_column, column) in scope_table.columns.iter_mut().zip(&table.columns) {
+            let value = match &column.default {
+                None | Some(ColumnDefault::Expression(_)) if column.nullable => {
+                    TypedExpr::literal(Value::Null, ColumnType::Null)
+                }
+                None | Some(ColumnDefault::Expression(_)) => {
+                    TypedExpr::literal(implicit_default(&column.ty), column.ty.clone())
+                }
+                Some(_) => self.bind_column_default(column, &column.ty)?,
+            };
+            (scope_column.sql, scope_column.source) = (value.sql(), ColumnOrigin::Computed);
+        }
+        let mut scope = Scope::new();
+        scope.push(scope_table);
+        Ok(scope)
+    }
+
+    /// Returns the bytes of a string literal as the client sent them.
+    pub(super) fn encode_in_client_charset(&self, text: &str) -> Vec<u8> {
+        match self.ctx.session.variables.charsets().0 {
+            Some(charset) => charset.encode(text).into_owned(),
+            None => text.as_bytes().to_vec(),
+        }
+    }
+
+    fn bind_on_duplicate(
+        &mut self,
+        insert: &InsertStatement,
+        table: &Arc<TableDef>,
+        columns: &[usize],
+        selected: Vec<(Expr, ColumnType)>,
+    ) -> SqlResult<Option<Box<OnDuplicate>>> {
+        if insert.on_duplicate.is_empty() {
+            return Ok(None);
+        }
+        let (alias, alias_columns) = insert.row_alias.clone().unzip();
+        self.duplicate = Some(DuplicateKeyContext {
+            table: table.clone(),
+            alias,
+            alias_columns: alias_columns.unwrap_or_default(),
+            insert_columns: columns.to_vec(),
+            assigned: Vec::new(),
+            selected,
+        });
+        self.scopes.push(Scope::new());
+        let (mut ordinals, mut list, mut metas) = (Vec::new(), Vec::new(), Vec::new());
+        for Assignment { column: name, value, .. } in &insert.on_duplicate {
+            let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
+            let target = self.accesses.insert_target();
+            self.accesses.require(target.as_ref(), &table.columns[ordinal].name, Privileges::UPDATE);
+            // Assigning DEFAULT to a generated column has no effect.
+            if table.columns[ordinal].generated.is_some() && value.kind == ExprKind::Default(None) {
+                continue;
+            }
+            // For an AUTO_INCREMENT column, NULL generates a value in a new row but becomes 0 in an existing
+            // one.
+            let is_auto_increment = table.columns[ordinal].auto_increment;
+            let assigned = match value.kind {
+                ExprKind::Default(None) if is_auto_increment => integer_literal(0),
+                _ => self.bind_assigned_value(table, ordinal, value)?,
+            };
+            let assigned = match is_auto_increment && assigned.nullable {
+                true => TypedExpr::new(sql!("ifnull({},0)", assigned.sql()), assigned.ty),
+                false => assigned,
+            };
+            list.push(assigned.sql());
+            metas.push(ColumnMeta::expression(name.clone(), assigned.ty.clone()));
+            ordinals.push(ordinal);
+            let ty = &table.columns[ordinal].ty;
+            let column = TypedExpr::new(assigned.as_stored_in_column(ty), ty.clone());
+            if let Some(row) = &mut self.duplicate {
+                row.assigned.push((ordinal, column.with_coercibility(Coercibility::Implicit)));
+            }
+        }
+        self.scopes.pop();
+        self.duplicate = None;
+        if list.is_empty() {
+            list.push(Sql::from(1));
+            metas.push(ColumnMeta::expression("1", ColumnType::BIGINT));
+        }
+        let values = self.finish_query(&sql!("SELECT {}", Sql::join(list, ",")), metas);
+        Ok(Some(Box::new(OnDuplicate { columns: ordinals, values })))
+    }
+
+    /// Records the target tables bound so far, so that later subqueries are not allowed to read them.
+    pub(super) fn record_target_tables(&mut self) {
+        let scope = self.scope();
+        if scope.statement.is_empty() {
+            return;
+        }
+        let tables = scope.targets.iter().filter_map(|at| scope.tables.get(*at));
+        let changed = tables.flat_map(|scope_table| {
+            scope_table.bases.iter().map(|base| TargetTable {
+                id: base.table.id,
+                alias: scope_table.alias.clone(),
+                view: scope_table.view.clone(),
+                statement: scope.statement,
+            })
+        });
+        self.target_tables = changed.collect();
+    }
+
+    /// Binds `FROM … WHERE … ORDER BY … LIMIT …` and leaves the tables in scope. The tables at the indexes in
+    /// `changed` are read for update.
+    fn bind_dml_clauses(
+        &mut self,
+        rows: &DmlClauses,
+        changed: Vec<usize>,
+        statement: &'static str,
+    ) -> SqlResult<Sql> {
+        self.access = TableAccess::DmlSource;
+        self.scopes.push(Scope { targets: changed, statement, ..Scope::new() });
+        let from = self.bind_from(&rows.tables, None)?;
+        self.record_target_tables();
+        self.enter_clause("where clause", AliasLookup::No);
+        let filter = rows.filter.as_ref().map(|filter| self.bind_filter(filter)).transpose()?;
+        self.enter_clause("order clause", AliasLookup::No);
+        let order = Sql::clause("ORDER BY", Some(&self.bind_order_terms(&rows.order_by)?));
+        let sql = sql!(" FROM {}{}{}", from, Sql::clause("WHERE", filter.as_ref()), order);
+        let limit = self.bind_limit(rows.limit.as_ref())?;
+        if !rows.assigns_variables || rows.order_by.is_empty() {
+            return Ok(sql!("{}{}", sql, limit.clause()));
+        }
+        // There is only one table. Pass its row key through the subquery as a hidden column.
+        if let Some(table) = self.scope_mut().tables.first_mut() {
+            let key = table.bases.first().map(|base| base.key.clone()).unwrap_or_default();
+            let column = ScopeColumn::new("", row_key_meta().ty, key, ColumnOrigin::Computed);
+            table.columns.push(ScopeColumn { invisible: true, ..column });
+        }
+        let rows = self.wrap_in_ordered_subquery(&sql, &limit);
+        if let Some(table) = self.scope_mut().tables.first_mut()
+            && let Some(key) = table.columns.pop()
+        {
+            table.bases.iter_mut().take(1).for_each(|base| base.key = key.sql.clone());
+        }
+        Ok(rows)
+    }
+
+    /// Under `sql_safe_updates`, returns the target tables, whose rows must be found through an index. Fails
+    /// with 1175 if there is no condition at all.
+    fn safe_update_tables(&self, rows: &DmlClauses, scope: &Scope) -> SqlResult<Vec<String>> {
+        if rows.limit.is_some() || self.ctx.session.variables.get_int("sql_safe_updates") == 0 {
+            return Ok(Vec::new());
+        }
+        if rows.filter.is_none() && matches!(rows.tables, TableRef::Table { .. }) {
+            return Err(SqlError::safe_update());
+        }
+        Ok(scope.targets.iter().map(|at| scope.tables[*at].sql.clone()).collect())
+    }
+
+    /// Resolves a FROM clause only to obtain its scope, for example to find the target tables. The generated
+    /// SQL is discarded.
+    pub(crate) fn resolve_table_scope(&mut self, tables: &TableRef) -> SqlResult<Scope> {
+        let used = self.tables.clone();
+        self.scopes.push(Scope { all_are_targets: true, ..Scope::new() });
+        let metadata_only = std::mem::replace(&mut self.metadata_only, true);
+        let found = self.bind_from(tables, None);
+        self.metadata_only = metadata_only;
+        found?;
+        self.tables = used;
+        Ok(self.scopes.pop().unwrap_or_default())
+    }
+
+    pub(crate) fn bind_delete(&mut self, rows: &DmlClauses, names: &[QualifiedName]) -> SqlResult<Statement> {
+        let with = self.bind_with_clause(&rows.with)?;
+        self.check_view_is_updatable(&rows.tables, "DELETE")?;
+        let changed = self.resolve_delete_targets(&rows.tables, names)?;
+        let from = self.bind_dml_clauses(rows, changed.clone(), "DELETE")?;
+        self.target_tables.clear();
+        let scope = self.scopes.pop().unwrap_or_default();
+        let keyed = self.safe_update_tables(rows, &scope)?;
+        let (mut list, mut targets) = (Vec::new(), Vec::new());
+        for at in &changed {
+            let scope_table = &scope.tables[*at];
+            let BaseTable { table, key } = match scope_table.bases.as_slice() {
+                [base] => base.clone(),
+                [] => return Err(SqlError::non_updatable_table(&scope_table.alias, "DELETE")),
+                _ => {
+                    let database = scope_table.database.as_deref().unwrap_or_default();
+                    return Err(SqlError::view_delete_merge_view(format!(
+                        "{database}.{}",
+                        scope_table.alias
+                    )));
+                }
+            };
+            // The multi-table form also needs SELECT.
+            self.accesses.record_delete(scope_table.source.as_ref(), !names.is_empty());
+            targets.push(DeleteTarget { table, key: list.len(), write_filter: None });
+            list.push(key);
+        }
+        self.locking = true;
+        let metas = list.iter().map(|_| row_key_meta()).collect();
+        let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
+        select.require_index_tables = keyed;
+        for (target, at) in targets.iter_mut().zip(changed) {
+            // CHECK OPTION does not apply to deleted rows.
+            let view_checks = self.plan_view_checks(&scope, at, 0)?;
+            target.write_filter = view_checks.map(|through| WriteFilter { checks: Vec::new(), ..through });
+        }
+        Ok(Statement::Delete(Delete { select, targets, ignore: rows.ignore }))
+    }
+
+    fn resolve_delete_targets(
+        &mut self,
+        tables: &TableRef,
+        names: &[QualifiedName],
+    ) -> SqlResult<Vec<usize>> {
+        if names.is_empty() {
+            return Ok(vec![0]);
+        }
+        let scope = self.resolve_table_scope(tables)?;
+        let mut targets = Vec::new();
+        for name in names {
+            let qualifier: Vec<String> = name.database.iter().chain([&name.name]).cloned().collect();
+            let Some(at) = scope.tables.iter().position(|t| table_matches(t, &qualifier)) else {
+                return Err(SqlError::new(1109, format!("Unknown table '{}' in MULTI DELETE", name.name)));
+            };
+            if !targets.contains(&at) {
+                targets.push(at);
+            }
+        }
+        Ok(targets)
+    }
+
+    /// Returns the query that EXPLAIN shows for a statement. For DML, this is the query that finds the rows.
+    pub(crate) fn query_to_explain(&mut self, statement: Statement) -> SqlResult<Query> {
+        match statement {
+            Statement::Query(query) | Statement::SelectInto(query, _) => Ok(query),
+            Statement::Update(update) => Ok(update.select),
+            Statement::Delete(delete) => Ok(delete.select),
+            Statement::Insert(Insert { source, .. }) => match source {
+                InsertSource::Select(query) => Ok(query),
+                InsertSource::Rows(_) => Ok(self
+                    .finish_query(&sql!("SELECT 1"), vec![ColumnMeta::expression("1", ColumnType::BIGINT)])),
+                InsertSource::File { .. } => Err(SqlError::unsupported("EXPLAIN of LOAD DATA")),
+            },
+            _ => Err(SqlError::unsupported(
+                "EXPLAIN of statements other than SELECT, INSERT, REPLACE, UPDATE and DELETE",
+            )),
+        }
+    }
+}
+
+/// Returns the column references in the values of ON DUPLICATE KEY UPDATE, each with its qualifier and name.
+fn duplicate_key_column_refs(insert: &InsertStatement) -> impl Iterator<Item = (&Expr, &[String], &str)> {
+    insert.on_duplicate.iter().flat_map(|it| it.value.subexpressions()).filter_map(|part| match &part.kind {
+        ExprKind::Column { qualifier, name } => Some((part, &**qualifier, &**name)),
+        _ => None,
+    })
+}
+
+/// Returns the columns of the source SELECT that ON DUPLICATE KEY UPDATE references.
+fn referenced_source_columns(insert: &InsertStatement, table: &TableDef) -> Vec<Expr> {
+    let mut found: Vec<Expr> = Vec::new();
+    for (column, qualifier, name) in duplicate_key_column_refs(insert) {
+        let is_target_column = match (qualifier.last(), &insert.row_alias) {
+            (Some(table_name), Some((alias, _))) if table_name.eq_ignore_ascii_case(alias) => true,
+            (Some(table_name), _) => *table_name == insert.table.name,
+            (None, Some((_, names))) if names.iter().any(|other| other.eq_ignore_ascii_case(name)) => true,
+            (None, _) => table.column(name).is_some(),
+        };
+        if !is_target_column && !found.contains(column) {
+            found.push(column.clone());
+        }
+    }
+    found
+}
+
+pub(crate) fn table_ref_for(table: &TableDef) -> TableRef {
+    TableRef::from_name(QualifiedName { database: Some(table.database.clone()), name: table.name.clone() })
+}
+
+fn has_duplicates(columns: &[(usize, usize)]) -> bool {
+    (1..columns.len()).any(|at| columns[..at].contains(&columns[at]))
+}
+
+/// Returns whether an expression references a column or `DEFAULT(column)`.
+pub(crate) fn references_columns(expr: &Expr) -> bool {
+    expr.contains(|part| matches!(part.kind, ExprKind::Column { .. } | ExprKind::Default(Some(_))))
+}
+
+fn row_key_meta() -> ColumnMeta {
+    ColumnMeta::expression("_k", ColumnType::Blob(node_sql_types::types::LobKind::Long))
+}
+
+fn resolve_insert_columns(table: &TableDef, names: Option<&[String]>) -> SqlResult<Vec<usize>> {
+    let Some(names) = names else {
+        return Ok((0..table.columns.len()).filter(|column| !table.columns[*column].invisible).collect());
+    };
+    let mut columns = Vec::with_capacity(names.len());
+    for name in names {
+        let ordinal = table.column(name).ok_or_else(|| SqlError::unknown_column(name, "field list"))?;
+        if columns.contains(&ordinal) {
+            return Err(SqlError::field_specified_twice(name));
+        }
+        columns.push(ordinal);
+    }
+    Ok(columns)
+}

@@ -1,0 +1,200 @@
+//! Coercion of values that are assigned to columns of a different type.
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::convert::u64_from_be_bytes;
+use node_sql_types::error::SqlResult;
+use node_sql_types::json;
+use node_sql_types::types::{ColumnType, Value};
+
+use super::super::ast::{Expr, ExprKind, Query, QueryBody, SelectListItem};
+use super::super::binder::Binder;
+use super::super::coerce::integer_literal;
+use super::super::select::BoundQuery;
+use super::super::sql::{Sql, quote_text, sql};
+use super::super::type_rules::{
+    TypeClass, decimal, fsp, is_enum_or_set, max_char_length, type_class, varchar,
+};
+use super::super::typed_expr::TypedExpr;
+
+impl Binder<'_> {
+    /// Binds the right-hand side of an assignment. DEFAULT means the column's default.
+    pub(super) fn bind_assigned_value(
+        &mut self,
+        table: &Arc<TableDef>,
+        ordinal: usize,
+        value: &Expr,
+    ) -> SqlResult<TypedExpr> {
+        let column = &table.columns[ordinal];
+        match value.kind {
+            ExprKind::Default(None) => self.bind_column_default(column, &column.ty),
+            _ => self.bind_value_for_type(value, &column.ty),
+        }
+    }
+
+    /// Binds an expression and coerces it for a column of type `ty`.
+    pub(super) fn bind_value_for_type(&mut self, value: &Expr, ty: &ColumnType) -> SqlResult<TypedExpr> {
+        let assigned = self.bind_operand(value)?;
+        let is_column = assigned.is_column() || matches!(value.kind, ExprKind::Column { .. });
+        Ok(self
+            .coerce_temporal_for_assignment(assigned, returns_an_operand(value), is_column, ty)
+            .coerce_for_assignment(ty))
+    }
+
+    /// Coerces a temporal value for a column of another type. The result of a conditional expression is
+    /// treated as a string, and a date column assigned to an integer includes the time of day.
+    fn coerce_temporal_for_assignment(
+        &self,
+        value: TypedExpr,
+        is_chosen: bool,
+        is_column: bool,
+        ty: &ColumnType,
+    ) -> TypedExpr {
+        let (from, to) = (type_class(&value.ty), type_class(ty));
+        if !from.is_temporal() || from == to || value.is_literal() {
+            return value;
+        }
+        if is_chosen && (to.is_number() || to.is_temporal()) {
+            return TypedExpr::new(value.sql(), varchar(max_char_length(&value.ty), self.collation));
+        }
+        if is_column && to == TypeClass::Int && from != TypeClass::Time {
+            let datetime = ColumnType::DateTime(fsp(&value.ty));
+            return TypedExpr::new(value.coerce_to(&datetime), datetime).as_number();
+        }
+        value
+    }
+
+    /// Coerces the result columns of a query to the types of the target columns.
+    pub(super) fn coerce_rows_for_assignment(
+        &mut self,
+        query: &Query,
+        selected: &BoundQuery,
+        types: &[&ColumnType],
+    ) -> Sql {
+        let select = match &query.body {
+            QueryBody::Select(select) if !select.distinct && select.group_by.is_empty() => Some(select),
+            _ => None,
+        };
+        let is_chosen =
+            |n: usize| select.and_then(|select| select.items.get(n)?.expr()).is_some_and(returns_an_operand);
+        let alias = self.new_alias("i");
+        let (mut same, mut list) = (true, Vec::new());
+        for (n, meta) in selected.columns.iter().enumerate() {
+            let original = TypedExpr::derived_column(&alias, n, meta);
+            let name = original.sql();
+            let assigned = match types.get(n) {
+                Some(ty) => self
+                    .coerce_temporal_for_assignment(original, is_chosen(n), !meta.org_name.is_empty(), ty)
+                    .coerce_for_assignment(ty)
+                    .sql(),
+                None => name.clone(),
+            };
+            same &= assigned == name;
+            list.push(assigned);
+        }
+        match same {
+            true => selected.sql.clone(),
+            false => sql!("SELECT {} FROM ({}) AS {}", Sql::join(list, ","), &selected.sql, alias),
+        }
+    }
+}
+
+impl TypedExpr {
+    /// Coerces the value for a column of type `ty`, in the cases where converting its string form would give
+    /// a different result.
+    pub(crate) fn coerce_for_assignment(self, ty: &ColumnType) -> Self {
+        if let Some(Value::Bytes(bytes)) = self.literal_value()
+            && type_class(ty).is_number()
+        {
+            if bytes.len() > 8 {
+                // Too large for any integer type: substitute 2^64.
+                let text = Value::Text("18446744073709551616".to_owned());
+                return Self::literal(text, decimal(20, 0));
+            }
+            return integer_literal(u64_from_be_bytes(bytes));
+        }
+        let value = self.unrounded();
+        match (type_class(&value.ty), type_class(ty)) {
+            (TypeClass::Decimal, _) if matches!(ty, ColumnType::Bit(_) | ColumnType::Year) => {
+                value.cast(&ColumnType::BIGINT)
+            }
+            (TypeClass::Decimal, _) if matches!(ty, ColumnType::Enum { .. } | ColumnType::Set { .. }) => {
+                value.cast(&ColumnType::DOUBLE)
+            }
+            (from, _) if from.is_temporal() && *ty == ColumnType::Year => {
+                Self::new(sql!("my_year({})", value.as_datetime()), ColumnType::Year)
+            }
+            (from, to) if (from.is_temporal() || is_enum_or_set(&value.ty)) && to.is_number() => {
+                value.as_number()
+            }
+            // A negative value must stay out of range instead of being rounded to 0.
+            (TypeClass::Decimal, TypeClass::Int) if ty.is_unsigned() && !value.is_literal() => {
+                let original = value.sql();
+                let sql = sql!("(CASE WHEN num_sign({}) < 0 THEN '-1' ELSE {} END)", &original, &original);
+                value.with_sql(sql)
+            }
+            // The result is either an integer or a real, so it has no static type.
+            (TypeClass::Decimal, TypeClass::Date | TypeClass::DateTime) => {
+                Self::new(sql!("whole_number({})", value.sql()), ColumnType::Null)
+            }
+            // Mark the JSON as internal, so that its decimals keep their digits, unlike those in JSON text
+            // from a client.
+            _ if value.ty == ColumnType::Json && *ty == ColumnType::Json && !value.is_literal() => {
+                let sql = sql!("({}||{})", quote_text(json::INTERNAL_JSON_PREFIX), value.sql());
+                value.with_sql(sql)
+            }
+            // TEXT and BLOB columns get the bytes of a BIT value; shorter string types get its decimal
+            // digits.
+            (_, TypeClass::Text | TypeClass::Blob) if ty.is_lob() => value.bit_as_bytes(),
+            (TypeClass::Date, TypeClass::Time) | (TypeClass::Time, TypeClass::Date) => value.cast(ty),
+            (TypeClass::Time, TypeClass::DateTime) => value.cast(&ColumnType::DateTime(fsp(ty))),
+            _ => value,
+        }
+    }
+
+    /// Returns the value as a column of type `ty` would store it, rounded to the column's scale.
+    pub(super) fn as_stored_in_column(&self, ty: &ColumnType) -> Sql {
+        match type_class(ty) {
+            _ if *ty == ColumnType::Json => self.cast(ty).sql(),
+            _ if self.ty == *ty || self.is_parameter() => self.sql(),
+            // A BIT column stores the integer part of a floating-point value.
+            TypeClass::Int if matches!(ty, ColumnType::Bit(_)) => match type_class(&self.ty) {
+                TypeClass::Double => sql!("CAST({} AS INTEGER)", self.sql()),
+                _ => self.sql(),
+            },
+            TypeClass::Int | TypeClass::Decimal | TypeClass::Date | TypeClass::Time => self.cast(ty).sql(),
+            TypeClass::DateTime => self.cast(&ColumnType::DateTime(fsp(ty))).sql(),
+            _ => self.coerce_to(ty),
+        }
+    }
+}
+
+/// Returns whether an expression yields one of several values unchanged, as CASE, COALESCE and MAX do.
+fn returns_an_operand(value: &Expr) -> bool {
+    match &value.kind {
+        ExprKind::Case { .. } | ExprKind::Subquery(_) => true,
+        ExprKind::Function(call) => matches!(
+            call.name.as_str(),
+            "if" | "ifnull" | "coalesce" | "nullif" | "greatest" | "least" | "min" | "max"
+        ),
+        _ => false,
+    }
+}
+
+/// Converts hexadecimal literals in a select list to integers where the target column is numeric.
+pub(super) fn convert_hex_literals<'t>(
+    items: &mut [SelectListItem],
+    types: impl Iterator<Item = &'t ColumnType>,
+) {
+    for (item, ty) in items.iter_mut().zip(types) {
+        // `*` has not been expanded yet, so later items cannot be matched to their columns.
+        let SelectListItem::Expr(expr, _) = item else { return };
+        if let ExprKind::Bytes(bytes) = &expr.kind
+            && type_class(ty).is_number()
+            && bytes.len() <= 8
+        {
+            expr.kind = ExprKind::Int(u64_from_be_bytes(bytes));
+        }
+    }
+}

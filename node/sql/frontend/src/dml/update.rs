@@ -1,0 +1,171 @@
+//! Binding of single-table and multi-table UPDATE.
+
+use node_sql_catalog::accounts::Privileges;
+use node_sql_catalog::plan::{Statement, Update, UpdateTarget};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnMeta;
+
+use super::super::ast::{Assignment, DmlClauses, ExprKind, TableRef};
+use super::super::binder::Binder;
+use super::super::scope::{AliasLookup, BaseTable, ColumnOrigin, Scope, qualified_name};
+use super::super::sql::{Sql, sql};
+use super::row_key_meta;
+
+/// The column that an UPDATE assignment writes to.
+struct AssignmentTarget {
+    /// The table's index in the scope.
+    table: usize,
+    column: usize,
+    /// The index of the base table among the scope table's `bases`.
+    base: usize,
+    /// The column's ordinal in the base table.
+    ordinal: usize,
+}
+
+impl Binder<'_> {
+    pub(crate) fn bind_update(
+        &mut self,
+        rows: &DmlClauses,
+        assignments: &[Assignment],
+    ) -> SqlResult<Statement> {
+        let with = self.bind_with_clause(&rows.with)?;
+        self.check_view_is_updatable(&rows.tables, "UPDATE")?;
+        let destinations = self.resolve_assignment_targets(&rows.tables, assignments)?;
+        let mut changed: Vec<(usize, usize)> =
+            destinations.iter().map(|destination| (destination.table, destination.base)).collect();
+        changed.sort_unstable();
+        changed.dedup();
+        if changed.len() > 1 && (!rows.order_by.is_empty() || rows.limit.is_some()) {
+            return Err(SqlError::wrong_usage("UPDATE", "ORDER BY"));
+        }
+        let from = self.bind_dml_clauses(rows, changed.iter().map(|(at, _)| *at).collect(), "UPDATE")?;
+        self.enter_clause("field list", AliasLookup::No);
+        let (mut list, mut metas, mut targets) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, base) in &changed {
+            let BaseTable { table, key } = self.scope().tables[*at].bases[*base].clone();
+            targets.push(UpdateTarget {
+                table,
+                key: list.len(),
+                assignments: Vec::new(),
+                write_filter: None,
+            });
+            list.push(key);
+            metas.push(row_key_meta());
+        }
+        self.check_one_base_table_per_view(&changed)?;
+        self.check_multi_alias_key_update(&destinations)?;
+        let assigned: Vec<_> =
+            destinations.iter().map(|destination| (destination.table, destination.column)).collect();
+        let in_place_table = self.table_updated_in_place(rows, &assigned);
+        let target_of = |destination: &AssignmentTarget| {
+            changed.iter().position(|t| *t == (destination.table, destination.base)).unwrap_or(0)
+        };
+        let mut in_order: Vec<(&AssignmentTarget, &Assignment)> =
+            destinations.iter().zip(assignments).collect();
+        in_order.sort_by_key(|(destination, _)| target_of(destination));
+        for (destination, assignment) in in_order {
+            let (target, ordinal) = (&mut targets[target_of(destination)], destination.ordinal);
+            let defined = &target.table.columns[ordinal];
+            let named = &self.scope().tables[destination.table];
+            let (source, column) = (named.source.clone(), named.columns[destination.column].name.clone());
+            self.accesses.require(source.as_ref(), &column, Privileges::UPDATE);
+            // Assigning DEFAULT to a generated column has no effect.
+            if defined.generated.is_some() && assignment.value.kind == ExprKind::Default(None) {
+                continue;
+            }
+            let new_value = self.bind_assigned_value(&target.table, ordinal, &assignment.value)?;
+            target.assignments.retain(|(assigned, _)| *assigned != ordinal);
+            target.assignments.push((ordinal, list.len()));
+            if in_place_table == Some(destination.table) {
+                // Later assignments see the new value.
+                let column = &mut self.scope_mut().tables[destination.table].columns[destination.column];
+                column.sql = new_value.as_stored_in_column(&defined.ty);
+                column.source = ColumnOrigin::Computed;
+            }
+            list.push(new_value.sql());
+            metas.push(ColumnMeta::expression(defined.name.clone(), new_value.ty));
+        }
+        self.target_tables.clear();
+        let scope = self.scopes.pop().unwrap_or_default();
+        self.locking = true;
+        let mut select = self.finish_query(&sql!("{}SELECT {}{}", with, Sql::join(list, ","), from), metas);
+        select.require_index_tables = self.safe_update_tables(rows, &scope)?;
+        for (target, (at, base)) in targets.iter_mut().zip(&changed) {
+            target.write_filter = self.plan_view_checks(&scope, *at, *base)?;
+        }
+        Ok(Statement::Update(Update { select, targets, ignore: rows.ignore }))
+    }
+
+    fn resolve_assignment_targets(
+        &mut self,
+        tables: &TableRef,
+        assignments: &[Assignment],
+    ) -> SqlResult<Vec<AssignmentTarget>> {
+        let scope = Scope { clause: "field list", ..self.resolve_table_scope(tables)? };
+        let resolve_destination = |assignment: &Assignment| -> SqlResult<AssignmentTarget> {
+            let found = scope.find_column(&assignment.qualifier, &assignment.column)?;
+            let Some((at, column)) = found else {
+                let name = qualified_name(&assignment.qualifier, &assignment.column);
+                return Err(SqlError::unknown_column(&name, scope.clause));
+            };
+            let table = &scope.tables[at];
+            if table.bases.is_empty() {
+                return Err(SqlError::non_updatable_table(&table.alias, "UPDATE"));
+            }
+            let Some((base, ordinal)) = table.columns[column].base else {
+                return Err(SqlError::not_updatable(&assignment.column));
+            };
+            Ok(AssignmentTarget { table: at, column, base, ordinal })
+        };
+        assignments.iter().map(resolve_destination).collect()
+    }
+
+    /// Rejects a non-updatable view as the only table of a statement. A view with an outer join may still be
+    /// modified in a multi-table statement.
+    pub(super) fn check_view_is_updatable(&self, tables: &TableRef, statement: &str) -> SqlResult<()> {
+        let TableRef::Table { name, alias, .. } = tables else { return Ok(()) };
+        // A common table expression has no database, and needs no privilege.
+        if name.database.is_none()
+            && self.ctes.iter().any(|named| named.name.eq_ignore_ascii_case(&name.name))
+        {
+            return Ok(());
+        }
+        if self.resolve_visible_table(statement, name)?.view.as_ref().is_some_and(|view| !view.updatable) {
+            return Err(SqlError::non_updatable_table(alias.as_ref().unwrap_or(&name.name), statement));
+        }
+        Ok(())
+    }
+
+    /// Fails with 1393 if more than one base table of a view is modified. `changed` holds sorted pairs of
+    /// scope index and base index.
+    fn check_one_base_table_per_view(&self, changed: &[(usize, usize)]) -> SqlResult<()> {
+        let twice = changed.windows(2).find(|pair| pair[0].0 == pair[1].0);
+        match twice.and_then(|pair| self.scope().tables[pair[0].0].view.as_ref()) {
+            Some(view) => Err(SqlError::view_multiupdate(format!("{}.{}", view.database, view.name))),
+            None => Ok(()),
+        }
+    }
+
+    /// Fails with 1706 if the primary key is updated in a table that is modified under two aliases.
+    fn check_multi_alias_key_update(&self, destinations: &[AssignmentTarget]) -> SqlResult<()> {
+        let scope = self.scope();
+        let base =
+            |destination: &AssignmentTarget| &scope.tables[destination.table].bases[destination.base].table;
+        let changes_primary_key = |destination: &&AssignmentTarget| {
+            base(destination).primary().is_some_and(|primary| primary.columns.contains(&destination.ordinal))
+        };
+        for one in destinations.iter().filter(changes_primary_key) {
+            let is_same_table = |other: &&AssignmentTarget| {
+                (other.table, other.base) != (one.table, one.base) && base(other).id == base(one).id
+            };
+            if let Some(other) = destinations.iter().find(is_same_table) {
+                let [one, other] = [one.table.min(other.table), one.table.max(other.table)]
+                    .map(|at| &scope.tables[at].alias);
+                let reason =
+                    "Primary key/partition key update is not allowed since the table is updated both as";
+                return Err(SqlError::multi_update_key_conflict(reason, one, other));
+            }
+        }
+        Ok(())
+    }
+}

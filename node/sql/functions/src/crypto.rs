@@ -1,0 +1,107 @@
+//! SQL functions for AES encryption and random bytes.
+
+use aes::cipher::generic_array::GenericArray;
+use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
+use aes::{Aes128, Aes192, Aes256};
+use node_sql_catalog::context::SessionContext;
+use node_sql_types::error::SqlError;
+use node_sql_types::types::Value;
+
+use super::signature::{BuiltinFunction, function};
+use super::sqlite_binding::{Args, EarlyExit, FunctionResult};
+
+const AES_BLOCK_BYTES: usize = 16;
+
+/// The MySQL functions in this module, with their signatures and implementations.
+pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
+    function("aes_decrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {
+        let (cipher, mut plain) = (cipher(args, ctx)?, args.bytes(0)?.into_owned());
+        if plain.is_empty() || plain.len() % AES_BLOCK_BYTES != 0 {
+            return Err(EarlyExit::Null);
+        }
+        cipher.apply(&mut plain, true);
+        // A wrong key shows up as invalid padding.
+        let padding = usize::from(plain.last().copied().unwrap_or(0));
+        let end = plain.len().checked_sub(padding).filter(|_| (1..=AES_BLOCK_BYTES).contains(&padding));
+        let valid = end.is_some_and(|end| plain[end..].iter().all(|byte| usize::from(*byte) == padding));
+        plain.truncate(end.filter(|_| valid).ok_or(EarlyExit::Null)?);
+        Ok(Value::Bytes(plain))
+    }),
+    function("aes_encrypt(bytes, bytes[, bytes]) blob?", |args, ctx| {
+        let cipher = cipher(args, ctx)?;
+        let mut bytes = args.bytes(0)?.into_owned();
+        let padding = AES_BLOCK_BYTES - bytes.len() % AES_BLOCK_BYTES;
+        bytes.resize(bytes.len() + padding, padding as u8);
+        cipher.apply(&mut bytes, false);
+        Ok(Value::Bytes(bytes))
+    })
+    .length(|it| Some((it.max_bytes(0) / 16 + 1) * 16)),
+];
+
+/// Non-deterministic functions, which must be evaluated for every row.
+pub(super) const VOLATILE: &[BuiltinFunction] = &[function("random_bytes(whole) blob?", |args, _| {
+    let length = args.int(0)?;
+    let Some(length) = usize::try_from(length).ok().filter(|length| (1..=1024).contains(length)) else {
+        return Err(SqlError::new(1690, "length value is out of range in 'random_bytes'").into());
+    };
+    let mut bytes = vec![0; length];
+    getrandom::fill(&mut bytes).map_err(SqlError::internal)?;
+    Ok(Value::Bytes(bytes))
+})];
+
+struct AesCipher {
+    /// A key of 128, 192 or 256 bits.
+    key: Vec<u8>,
+    /// The initialization vector for CBC mode.
+    iv: Option<[u8; AES_BLOCK_BYTES]>,
+}
+
+impl AesCipher {
+    fn apply(self, bytes: &mut [u8], decrypts: bool) {
+        match self.key.len() {
+            16 => self.apply_to_blocks::<Aes128>(bytes, decrypts),
+            24 => self.apply_to_blocks::<Aes192>(bytes, decrypts),
+            _ => self.apply_to_blocks::<Aes256>(bytes, decrypts),
+        }
+    }
+    fn apply_to_blocks<C: BlockEncrypt + BlockDecrypt + KeyInit>(self, bytes: &mut [u8], decrypts: bool) {
+        let (cipher, mut iv) = (C::new(GenericArray::from_slice(&self.key)), self.iv);
+        for block in bytes.chunks_exact_mut(AES_BLOCK_BYTES) {
+            let mix = |block: &mut [u8]| {
+                block.iter_mut().zip(iv.iter().flatten()).for_each(|(byte, with)| *byte ^= with);
+            };
+            let input: [u8; AES_BLOCK_BYTES] = (&*block).try_into().unwrap_or_default();
+            if decrypts {
+                cipher.decrypt_block(GenericArray::from_mut_slice(block));
+                mix(block);
+            } else {
+                mix(block);
+                cipher.encrypt_block(GenericArray::from_mut_slice(block));
+            }
+            if let Some(iv) = &mut iv {
+                iv.copy_from_slice(if decrypts { &input } else { block });
+            }
+        }
+    }
+}
+
+/// Builds the cipher selected by `block_encryption_mode`, with the key from the second argument and the IV
+/// from the third.
+fn cipher(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult<AesCipher> {
+    let mode = ctx.session.lock().variables.get("block_encryption_mode")?.text().to_ascii_lowercase();
+    let known = mode.strip_prefix("aes-").and_then(|mode| mode.split_once('-'));
+    let Some((bits @ ("128" | "192" | "256"), chaining @ ("ecb" | "cbc"))) = known else {
+        return Err(SqlError::unsupported(format!("block_encryption_mode = {mode}")).into());
+    };
+    let bits: usize = bits.parse().expect("the key size matched a numeric literal");
+    // Like MySQL, XOR-fold a key of any length to the key size.
+    let mut key = vec![0; bits / 8];
+    for (at, byte) in args.bytes(1)?.iter().enumerate() {
+        key[at % (bits / 8)] ^= byte;
+    }
+    let iv = match chaining == "cbc" {
+        true => Some(*args.bytes(2)?.first_chunk().ok_or_else(SqlError::aes_invalid_iv)?),
+        false => None,
+    };
+    Ok(AesCipher { key, iv })
+}

@@ -1,0 +1,226 @@
+//! SQL functions for session information, user-level locks, random values and SLEEP.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::context::{KillSignal, SessionContext};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+
+use super::hashing::format_uuid;
+use super::signature::{BuiltinFunction, function};
+use super::sqlite_binding::{Args, FunctionResult, ScalarFn};
+
+/// The MySQL functions in this module, with their signatures and implementations.
+pub(super) const FUNCTIONS: &[BuiltinFunction] = &[
+    function("aurora_version() system? 288", |_, ctx| Ok(ctx.instance.variables.get("aurora_version")?)),
+    function("connection_id() unsigned!", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
+    function("current_role() system? 288", |_, ctx| {
+        let roles: Vec<String> = ctx.session.lock().roles.iter().map(AccountName::quoted).collect();
+        Ok(if roles.is_empty() { "NONE".into() } else { roles.join(",").into() })
+    }),
+    function("current_user() system! 288", |_, ctx| Ok(ctx.session.lock().account.to_string().into())),
+    function("database schema() system? 34", |_, ctx| Ok(ctx.session.lock().database.clone().into())),
+    function("found_rows() int!", |_, ctx| Ok(ctx.session.lock().found_rows.into())),
+    // Always NULL, because a cluster of many instances has no server file system.
+    function("load_file(text) blob?", |_, _| Ok(Value::Null)),
+    function("ps_current_thread_id() unsigned?", |_, ctx| Ok(ctx.session.lock().connection_id.into())),
+    // `performance_schema` thread IDs are the connection IDs.
+    function("ps_thread_id(text) unsigned?", |args, ctx| {
+        let id = u64::try_from(args.int(0)?).unwrap_or(0);
+        Ok(ctx.instance.host.processes().iter().any(|process| process.id == id).then_some(id).into())
+    }),
+    function("row_count() int!", |_, ctx| Ok(ctx.session.lock().row_count.into())),
+    function("session_user system_user user() system! 288", |_, ctx| {
+        let session = ctx.session.lock();
+        Ok(format!("{}@{}", session.user, session.client_host).into())
+    }),
+    function("version() system! 288", |_, ctx| Ok(ctx.instance.variables.get("version")?)),
+];
+
+/// Non-deterministic functions, which must be evaluated for every row.
+pub(super) const VOLATILE: &[BuiltinFunction] = &[
+    // BENCHMARK(count, expression) evaluates the expression only once, before the call.
+    function("benchmark(text, text) int?", |args, _| Ok((args.int(0)? >= 0).then_some(0_i64).into())),
+    function("get_lock(text, text) int? 1", |args, ctx| {
+        let (connection, kill) = named_lock_owner(ctx)?;
+        // A NULL timeout means no waiting.
+        let wait = Duration::try_from_secs_f64(args.get(1).double().unwrap_or(0.0)).ok();
+        Ok(ctx.instance.named_locks.acquire(&args.text(0)?, connection, wait, &kill)?.into())
+    }),
+    function("is_free_lock(text) int? 1", |args, ctx| {
+        named_lock_owner(ctx)?;
+        Ok(ctx.instance.named_locks.holder(&args.text(0)?)?.is_none().into())
+    }),
+    function("is_used_lock(text) unsigned?", |args, ctx| {
+        named_lock_owner(ctx)?;
+        Ok(ctx.instance.named_locks.holder(&args.text(0)?)?.into())
+    }),
+    function("last_insert_id([text]) unsigned!", last_insert_id),
+    function("rand([real]) double!", rand),
+    function("release_all_locks() int?", |_, ctx| {
+        Ok(ctx.instance.named_locks.release_all(named_lock_owner(ctx)?.0).into())
+    }),
+    function("release_lock(text) int? 1", |args, ctx| {
+        let (connection, _) = named_lock_owner(ctx)?;
+        Ok(ctx.instance.named_locks.release(&args.text(0)?, connection)?.into())
+    }),
+    function("sleep(text) int!", sleep),
+    function("uuid() text! 36", |_, _| {
+        let mut bytes: [u8; 16] = random_bytes()?;
+        bytes[6] = bytes[6] & 0x0f | 0x40;
+        bytes[8] = bytes[8] & 0x3f | 0x80;
+        Ok(format_uuid(&bytes).into())
+    }),
+    function("uuid_short() unsigned!", |_, _| Ok((u64::from_be_bytes(random_bytes()?) >> 1).into())),
+];
+
+/// Internal SQL functions that the translator emits.
+pub(super) const HELPERS: &[(&str, ScalarFn)] = &[("next_level", next_level)];
+
+/// Internal SQL functions that must be evaluated for every row.
+pub(super) const VOLATILE_HELPERS: &[(&str, ScalarFn)] = &[
+    ("next_number", |_, _| {
+        static LAST: AtomicI64 = AtomicI64::new(0);
+        Ok(LAST.fetch_add(1, Ordering::Relaxed).into())
+    }),
+    ("my_sysdate", super::clock::sysdate),
+    ("bound_value", |args, ctx| {
+        let index = usize::try_from(args.int(0)?).unwrap_or(usize::MAX);
+        let value = ctx.session.lock().bound_values.get(index).cloned();
+        Ok(to_sqlite_value(value.ok_or_else(|| SqlError::internal("a bound value of the query is missing"))?))
+    }),
+    // In `last_of(keep(1, value), …, value)`, the last argument can read the saved values with `kept(1)`.
+    ("keep", |args, ctx| {
+        let (index, value) = (usize::try_from(args.int(0)?).unwrap_or(0), args.get(1).to_value());
+        let kept = &mut ctx.session.lock().saved_values;
+        kept.resize(kept.len().max(index + 1), Value::Null);
+        kept[index] = value;
+        Ok(Value::Null)
+    }),
+    ("kept", |args, ctx| {
+        let index = usize::try_from(args.int(0)?).unwrap_or(0);
+        Ok(ctx.session.lock().saved_values.get(index).cloned().into())
+    }),
+    ("last_of", |args, _| Ok(args.get(args.len() - 1).to_value())),
+    ("set_user_variable", |args, ctx| {
+        let (name, value, decimal) = (args.text(0)?, args.get(1).to_value(), args.int(2)? != 0);
+        ctx.session.lock().set_user_variable(&name, value.clone(), decimal)?;
+        Ok(value)
+    }),
+    ("system_variable", system_variable),
+    ("user_variable", |args, ctx| {
+        Ok(ctx.session.lock().user_variables.get(&*args.text(0)?).cloned().map(to_sqlite_value).into())
+    }),
+];
+
+fn random_bytes<const N: usize>() -> SqlResult<[u8; N]> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(SqlError::internal)?;
+    Ok(bytes)
+}
+
+/// Returns the connection ID and kill signal for a user-level lock operation. These locks are local to one
+/// instance, so they are refused in multi-master mode, where they could not exclude other writers.
+fn named_lock_owner(ctx: &SessionContext) -> SqlResult<(u64, Arc<KillSignal>)> {
+    if ctx.instance.host.multi_master() {
+        return Err(SqlError::unsupported("named locks in multi-master mode"));
+    }
+    let session = ctx.session.lock();
+    Ok((session.connection_id, session.kill.clone()))
+}
+
+/// `next_level(level)`: increments the recursion depth of a common table expression and checks the limit. The
+/// result is a string, so that its collation can exclude it from row comparisons.
+fn next_level(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let level = args.get(0).int().unwrap_or(0) + 1;
+    if level > ctx.session.lock().variables.recursion_depth() {
+        let advice = "Try increasing @@cte_max_recursion_depth to a larger value.";
+        return Err(SqlError::cte_max_recursion_depth(level, advice).into());
+    }
+    Ok(level.to_string().into())
+}
+
+fn last_insert_id(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let mut session = ctx.session.lock();
+    if !args.is_empty() {
+        let value = args.get(0).int().map(|value| value as u64);
+        session.last_insert_id_expr = value;
+        session.last_insert_id = value.unwrap_or(session.last_insert_id);
+        return Ok(value.into());
+    }
+    Ok(session.last_insert_id.into())
+}
+
+/// Converts an integer above `i64::MAX` to a string, which is how SQLite holds such values.
+fn to_sqlite_value(value: Value) -> Value {
+    match value {
+        Value::UInt(value) if i64::try_from(value).is_err() => value.to_string().into(),
+        value => value,
+    }
+}
+
+/// `system_variable('global' | 'session', name)`.
+fn system_variable(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let (scope, name) = (args.text(0)?, args.text(1)?);
+    if scope == "global" {
+        return Ok(to_sqlite_value(ctx.instance.variables.get(&name)?));
+    }
+    let session = ctx.session.lock();
+    Ok(match &*name {
+        "last_insert_id" => session.last_insert_id.into(),
+        "warning_count" => session.previous_warning_counts.0.into(),
+        "error_count" => session.previous_warning_counts.1.into(),
+        "pseudo_thread_id" => session.connection_id.into(),
+        "timestamp" => Value::Double(session.statement_micros as f64 / 1e6),
+        name => to_sqlite_value(session.variables.get(name)?),
+    })
+}
+
+thread_local! {
+    /// The generator state of RAND() without a seed.
+    static RAND_STATE: Cell<Option<(u32, u32)>> = const { Cell::new(None) };
+}
+
+/// Implements RAND(). `my_rand(seed)` returns the first number of a sequence, and `my_rand(seed, call)` the
+/// next number for that call site.
+fn rand(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    if !args.is_empty() {
+        let seed = args.get(0).int().unwrap_or(0) as u32;
+        // MySQL's generator, so that the same seed produces the same numbers.
+        let first = (seed.wrapping_mul(0x1_0001).wrapping_add(55_555_555), seed.wrapping_mul(0x1000_0001));
+        let mut once = (first.0 % RANDOM_MAX, first.1 % RANDOM_MAX);
+        let Some(call) = args.get(1).int() else { return Ok(next_random(&mut once)) };
+        return Ok(next_random(ctx.session.lock().rand_states.entry(call).or_insert(once)));
+    }
+    let mut state = match RAND_STATE.get() {
+        Some(state) => state,
+        None => [random_bytes()?, random_bytes()?].map(|bytes| u32::from_ne_bytes(bytes) % RANDOM_MAX).into(),
+    };
+    let next = next_random(&mut state);
+    RAND_STATE.set(Some(state));
+    Ok(next)
+}
+
+const RANDOM_MAX: u32 = 0x3fff_ffff;
+
+fn next_random(state: &mut (u32, u32)) -> Value {
+    let next = |value: u64| (value % u64::from(RANDOM_MAX)) as u32;
+    state.0 = next(u64::from(state.0) * 3 + u64::from(state.1));
+    state.1 = next(u64::from(state.0) + u64::from(state.1) + 33);
+    Value::Double(f64::from(state.0) / f64::from(RANDOM_MAX))
+}
+
+/// SLEEP(seconds): waits until the time has elapsed or the statement is killed.
+fn sleep(args: &Args<'_>, ctx: &SessionContext) -> FunctionResult {
+    let Some(seconds) = args.get(0).double().filter(|s| *s >= 0.0) else {
+        return Err(SqlError::new(1210, "Incorrect arguments to sleep.").into());
+    };
+    let killed = ctx.session.lock().kill.clone();
+    let length = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
+    // An interrupted SLEEP returns 1, and the statement then ends.
+    Ok(killed.wait(length).into())
+}

@@ -1,0 +1,103 @@
+//! Persists AUTO_INCREMENT values whose rows have been removed.
+//!
+//! The next value is above the largest one in the table, so nothing needs to be stored while that row exists.
+//! A transaction that removes it also records its value next to the table's rows. No writer then reuses the
+//! value, even after a restart or failover.
+
+use bytes::Bytes;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::convert::auto_increment_value;
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, index_range};
+use node_sql_catalog::row_store::{
+    Isolation, Key, LockWait, ReadMode, RowStore, StoreError, StoreTxn, TxnOptions,
+};
+
+/// The pseudo index id under which the recorded values are stored.
+const AUTO_INCREMENT_INDEX: u32 = 0;
+/// Recorded values are spread over this many keys by remainder, so that writers in multi-master mode do not
+/// conflict.
+const KEY_COUNT: u64 = 16;
+
+fn counter_key(table: u32, number: u64) -> Key {
+    let mut key = index_prefix(table, AUTO_INCREMENT_INDEX);
+    key.push((number % KEY_COUNT) as u8);
+    key.into()
+}
+
+/// Records that all values up to `number` have been used.
+pub(crate) fn record_used(txn: &mut dyn StoreTxn, table: u32, number: u64) -> Result<(), StoreError> {
+    let value = Bytes::copy_from_slice(&number.to_be_bytes());
+    // Any key will do, so do not wait for a transaction that has locked the usual one.
+    for other in 0..KEY_COUNT {
+        let key = counter_key(table, number.wrapping_add(other));
+        match txn.lock(&key, LockWait::NoWait) {
+            // Big-endian bytes sort like the numbers.
+            Ok(recorded) => {
+                return txn.put(key, recorded.map_or(value.clone(), |recorded| recorded.max(value)));
+            }
+            Err(StoreError::LockTimeout) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    txn.put(counter_key(table, number), value)
+}
+
+/// Deletes the recorded values of a table.
+pub(crate) fn clear_recorded(txn: &mut dyn StoreTxn, table: u32) -> Result<(), StoreError> {
+    for (key, _) in
+        txn.scan(&index_range(table, AUTO_INCREMENT_INDEX), false, KEY_COUNT as usize, ReadMode::Latest)?
+    {
+        txn.delete(key)?;
+    }
+    Ok(())
+}
+
+/// Records a value that a row is giving up, unless a larger one is committed. `high_water` caches the largest
+/// value known never to be reused, and is updated.
+pub(crate) fn retire_value(
+    store: &dyn RowStore,
+    txn: &mut dyn StoreTxn,
+    table: &TableDef,
+    (column, number): (usize, u64),
+    high_water: &mut u64,
+) -> Result<(), StoreError> {
+    if number < *high_water {
+        return Ok(());
+    }
+    // Read committed data only: this transaction's own writes may still be rolled back.
+    let options =
+        TxnOptions { isolation: Isolation::ReadCommitted, read_only: true, ..TxnOptions::default() };
+    let mut committed = store.begin(options);
+    committed.begin_statement()?;
+    *high_water = largest_used(table, column, &mut *committed, ReadMode::Latest)?;
+    if number < *high_water { Ok(()) } else { record_used(txn, table.id, number) }
+}
+
+/// Returns the largest AUTO_INCREMENT value that a table has ever used, or its start value minus one.
+pub(crate) fn largest_used(
+    table: &TableDef,
+    column: usize,
+    txn: &mut dyn StoreTxn,
+    mode: ReadMode,
+) -> Result<u64, StoreError> {
+    let unreadable = || StoreError::Unavailable { reason: "a stored row is corrupt".to_owned() };
+    let mut largest_used = table.auto_increment.map_or(0, |next| next.saturating_sub(1));
+    for (_, recorded) in
+        txn.scan(&index_range(table.id, AUTO_INCREMENT_INDEX), false, KEY_COUNT as usize, mode)?
+    {
+        let recorded = <[u8; 8]>::try_from(&recorded[..]).map_err(|_| unreadable())?;
+        largest_used = largest_used.max(u64::from_be_bytes(recorded));
+    }
+    let Some(index) = table.indexes.iter().find(|i| i.columns.first() == Some(&column)) else {
+        return Ok(largest_used);
+    };
+    let id = if index.primary { ROW_INDEX } else { index.id };
+    let last = txn.scan(&index_range(table.id, id), true, 1, mode)?;
+    let row = match last.into_iter().next() {
+        Some((_, row_key)) if !index.primary => txn.get(&row_key, mode)?,
+        last => last.map(|(_, row)| row),
+    };
+    let Some(row) = row else { return Ok(largest_used) };
+    let values = decode_row(table, &row).map_err(|_| unreadable())?;
+    Ok(largest_used.max(values.get(column).and_then(auto_increment_value).unwrap_or(0)))
+}

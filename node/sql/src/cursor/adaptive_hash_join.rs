@@ -1,0 +1,190 @@
+//! Adaptive hash join. SQLite restarts the scan of a join's inner table for every outer row. Once the
+//! restarts have cost as much as a full scan, the table is loaded into a [hash table](super::hash_table). A
+//! join therefore costs at most twice the optimum, whatever the planner estimated.
+
+use bytes::Bytes;
+use node_sql_catalog::catalog_rows::key_after;
+use node_sql_catalog::encoding::{Cell, ROW_INDEX, index_prefix, index_range};
+use node_sql_catalog::row_store::{Key, ReadMode};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+
+use super::hash_table::JoinHashTable;
+use super::{FIRST_BATCH_ROWS, TableScan, next_batch_size};
+use crate::access_path::{AccessPath, HashJoinKey};
+
+/// Cost of restarting a scan, in scanned rows.
+const RESTART_COST: usize = 4;
+/// Cost of fetching the row of an index entry, in scanned rows.
+const INDEX_FETCH_COST: usize = 4;
+/// Cost of reading a row and copying it into the hash table, in scanned rows.
+const HASH_BUILD_COST: usize = 2;
+/// Accumulated cost at which a hash table is first considered.
+const FIRST_CHECK_COST: usize = 16 * RESTART_COST;
+
+/// Identifies a scan by its access path bits and the address of its label. This distinguishes the branches of
+/// an OR on one table.
+pub(crate) type ScanId = (i32, usize);
+
+/// The state of a scan that has been restarted.
+pub(super) struct AdaptiveJoin {
+    plan: ScanId,
+    starts: usize,
+    /// Accumulated cost at which to check the table's size again.
+    next_check_cost: usize,
+    hash_table: HashTableState,
+}
+
+enum HashTableState {
+    NotBuilt,
+    Built(Box<JoinHashTable>),
+    /// There is not enough memory, or the scan has no join key.
+    Unavailable,
+}
+
+impl TableScan {
+    /// Decides whether this restart [probes the hash table](TableScan::probe_hash_table), and builds the
+    /// table once that pays off. `label` returns the plan's label, and `stopped` whether the statement has
+    /// been killed.
+    pub(crate) fn should_use_hash_table(
+        &mut self,
+        plan: ScanId,
+        label: &dyn Fn() -> String,
+        stopped: &dyn Fn() -> bool,
+    ) -> SqlResult<bool> {
+        self.uses_hash_table = false;
+        if !std::mem::replace(&mut self.started, true) || self.mode != ReadMode::Snapshot {
+            return Ok(false);
+        }
+        let begin = || {
+            Box::new(AdaptiveJoin {
+                plan,
+                starts: 0,
+                next_check_cost: FIRST_CHECK_COST,
+                hash_table: HashTableState::NotBuilt,
+            })
+        };
+        let repeated = self.adaptive_hash_join.get_or_insert_with(begin);
+        if repeated.plan != plan {
+            return Ok(false);
+        }
+        match &repeated.hash_table {
+            HashTableState::Built(_) => self.uses_hash_table = true,
+            HashTableState::Unavailable => {}
+            HashTableState::NotBuilt => {
+                repeated.starts += 1;
+                let path = AccessPath::from_bits(plan.0);
+                let index = self.module.table.indexes.get(usize::from(path.index));
+                let row = if index.is_some_and(|index| !index.primary) { INDEX_FETCH_COST } else { 1 };
+                let spent = repeated.starts * RESTART_COST + self.read * row;
+                if spent < repeated.next_check_cost {
+                    return Ok(false);
+                }
+                repeated.next_check_cost =
+                    (self.module.estimated_rows().saturating_mul(HASH_BUILD_COST)).max(spent / 2);
+                if spent >= repeated.next_check_cost {
+                    let found = self.build_hash_table(path, &label(), stopped)?;
+                    self.uses_hash_table = matches!(found, HashTableState::Built(_));
+                    if let Some(repeated) = &mut self.adaptive_hash_join {
+                        repeated.hash_table = found;
+                    }
+                }
+            }
+        }
+        Ok(self.uses_hash_table)
+    }
+
+    fn build_hash_table(
+        &mut self,
+        path: AccessPath,
+        label: &str,
+        stopped: &dyn Fn() -> bool,
+    ) -> SqlResult<HashTableState> {
+        let module = self.module.clone();
+        let table = &*module.table;
+        let Some(joined) = HashJoinKey::from_label(label) else { return Ok(HashTableState::Unavailable) };
+        let mut gathered = JoinHashTable::new(table, joined);
+        let mut slot = module.slot.lock();
+        let txn =
+            slot.txn.as_mut().ok_or_else(|| SqlError::internal("a table was read outside a transaction"))?;
+        let (mut range, mut batch) = (index_range(table.id, ROW_INDEX), FIRST_BATCH_ROWS);
+        loop {
+            let rows = txn.scan(&range, path.descending, batch, ReadMode::Snapshot)?;
+            for (key, row) in &rows {
+                gathered.insert(table, &module.missing_column_values, (key, row))?;
+            }
+            if !gathered.try_reserve_memory() || stopped() {
+                return Ok(HashTableState::Unavailable);
+            }
+            match rows.last() {
+                Some((last, _)) if rows.len() >= batch => match path.descending {
+                    true => range.end = Some(last.clone()),
+                    false => range.start = key_after(last),
+                },
+                _ => break,
+            }
+            batch = next_batch_size(batch, &rows);
+        }
+        Ok(HashTableState::Built(Box::new(gathered)))
+    }
+
+    pub(super) fn hash_table_mut(&mut self) -> Option<&mut JoinHashTable> {
+        match &mut self.adaptive_hash_join.as_mut()?.hash_table {
+            HashTableState::Built(rows) => Some(rows),
+            HashTableState::NotBuilt | HashTableState::Unavailable => None,
+        }
+    }
+
+    pub(super) fn is_probe_exhausted(&self) -> bool {
+        match self.adaptive_hash_join.as_ref().map(|repeated| &repeated.hash_table) {
+            Some(HashTableState::Built(gathered)) => gathered.at_end(),
+            _ => true,
+        }
+    }
+
+    /// Starts a probe of the hash table with the scan's arguments.
+    pub(crate) fn probe_hash_table(&mut self, argument: &dyn Fn(usize) -> Value) {
+        let TableScan { module, adaptive_hash_join: repeated, zone, .. } = self;
+        if let Some(HashTableState::Built(gathered)) =
+            repeated.as_mut().map(|repeated| &mut repeated.hash_table)
+        {
+            gathered.probe(&module.table, *zone, argument);
+        }
+    }
+
+    /// Implements [`TableScan::cell`] for a row in the hash table.
+    pub(super) fn hash_table_cell(&mut self, column: usize) -> SqlResult<Cell<'_>> {
+        let Some(gathered) = self.hash_table_mut() else { return Ok(Cell::Null) };
+        if gathered.cell(column).is_none() {
+            // SQLite also reads columns that it did not declare, especially the key.
+            let tail = gathered.key().to_vec();
+            self.rows = vec![self.fetch_full_row(&tail)?];
+            (self.at, self.is_located) = (0, false);
+            return self.stored_cell(column);
+        }
+        let zone = self.zone;
+        let TableScan { adaptive_hash_join: repeated, module, in_zone, .. } = self;
+        let Some(HashTableState::Built(gathered)) = repeated.as_ref().map(|repeated| &repeated.hash_table)
+        else {
+            return Ok(Cell::Null);
+        };
+        Ok(super::cell_in_time_zone(
+            gathered.cell(column).unwrap_or(Cell::Null),
+            &module.table.columns[column].ty,
+            zone,
+            in_zone,
+        ))
+    }
+
+    fn fetch_full_row(&self, tail: &[u8]) -> SqlResult<(Key, Bytes)> {
+        let mut key = index_prefix(self.module.table.id, ROW_INDEX);
+        key.extend_from_slice(tail);
+        let key = Key::from(key);
+        let mut slot = self.module.slot.lock();
+        let row = slot.txn.as_mut().map(|txn| txn.get(&key, ReadMode::Snapshot)).transpose()?;
+        let row = row
+            .flatten()
+            .ok_or_else(|| SqlError::internal("a row in the join hash table no longer exists"))?;
+        Ok((key, row))
+    }
+}

@@ -1,0 +1,422 @@
+//! Dependencies between definitions. Foreign keys follow renamed tables and columns, and anything that a
+//! foreign key, generated column or CHECK constraint needs cannot be dropped.
+
+use node_sql_catalog::catalog::{ForeignKey, IndexDef, TableDef, check_identifier_length, column_ordinals};
+use node_sql_catalog::catalog_rows::{all_tables_range, decode, scan_all, table_key};
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_range};
+use node_sql_catalog::partitions::Partitioning;
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::row_store::{ReadMode, StoreTxn};
+use node_sql_frontend::referenced_column_names;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::ColumnType;
+
+use super::{DdlExecutor, write_table};
+use crate::foreign_keys::{find_supporting_index, has_parent, missing_parent_error};
+
+/// Maps column names from a table's old definition to its new one.
+struct ColumnMapping<'t> {
+    old: &'t TableDef,
+    new: &'t TableDef,
+}
+
+impl ColumnMapping<'_> {
+    /// Returns a column's new name, or `None` if it was dropped.
+    fn new_name(&self, name: &str) -> Option<String> {
+        let before = &self.old.columns[self.old.column(name)?];
+        Some(self.new.columns.iter().find(|column| column.id == before.id)?.name.clone())
+    }
+
+    /// Updates the column names on one side of a foreign key.
+    fn rename_columns(&self, columns: &mut [String], refusal: impl Fn(&str) -> SqlError) -> SqlResult<()> {
+        for column in columns {
+            match self.new_name(column) {
+                Some(name) => *column = name,
+                // The column never existed: the key was created with `foreign_key_checks` off.
+                None if self.old.column(column).is_none() => {}
+                None => return Err(refusal(column)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the index that supported a foreign key's columns, if no index supports them any more.
+    fn lost_index(&self, before: &[String], now: &[String]) -> Option<&IndexDef> {
+        let lost = find_supporting_index(self.new, &column_ordinals(self.new, now)).is_none();
+        lost.then(|| find_supporting_index(self.old, &column_ordinals(self.old, before))).flatten()
+    }
+}
+
+impl ColumnMapping<'_> {
+    /// Rejects dropping or renaming a column that a generated column or CHECK constraint uses. Their
+    /// expressions are stored as text and are not rewritten.
+    fn check_expression_dependencies(&self) -> SqlResult<()> {
+        let moved = |text: &str| {
+            let missing = |column: &String| {
+                self.old.column(column).is_some()
+                    && !self.new_name(column).is_some_and(|now| now.eq_ignore_ascii_case(column))
+            };
+            Ok::<_, SqlError>(referenced_column_names(text)?.into_iter().find(missing))
+        };
+        for column in &self.new.columns {
+            let before = self.old.columns.iter().find(|before| before.id == column.id);
+            let Some(by) = before.and_then(|before| before.generated.as_ref()) else { continue };
+            if column.generated.as_ref() != Some(by) {
+                continue;
+            }
+            if let Some(missing) = moved(&by.expression)? {
+                return Err(match column.functional_index_expression() {
+                    None => {
+                        SqlError::new(3108, format!("Column '{missing}' has a generated column dependency."))
+                    }
+                    Some(_) => SqlError::new(
+                        3837,
+                        format!(
+                            "Column '{missing}' has a functional index dependency and cannot be dropped or renamed."
+                        ),
+                    ),
+                });
+            }
+        }
+        for check in self.new.checks.iter().filter(|check| self.old.checks.contains(check)) {
+            if let Some(missing) = moved(&check.expression)? {
+                let text = format!(
+                    "Check constraint '{}' uses column '{missing}', hence column cannot be dropped or renamed.",
+                    check.name
+                );
+                return Err(SqlError::new(3959, text));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn references_table(key: &ForeignKey, table: &TableDef) -> bool {
+    key.parent_database == table.database && key.parent_table == table.name
+}
+
+fn needed_index_error(index: &IndexDef) -> SqlError {
+    let text = format!("Cannot drop index '{}': needed in a foreign key constraint", index.name);
+    SqlError::new(1553, text)
+}
+
+/// Returns whether two column types may be joined by a foreign key.
+fn are_types_compatible(one: &ColumnType, other: &ColumnType) -> bool {
+    use ColumnType as T;
+    match (one, other) {
+        (T::Int { kind, unsigned, .. }, T::Int { kind: other, unsigned: sign, .. }) => {
+            (kind, unsigned) == (other, sign)
+        }
+        (T::Char { collation, .. } | T::VarChar { collation, .. }, T::Char { .. } | T::VarChar { .. }) => {
+            other.collation() == Some(*collation)
+        }
+        (T::Binary(_) | T::VarBinary(_), T::Binary(_) | T::VarBinary(_))
+        | (T::DateTime(_) | T::Timestamp(_), T::DateTime(_) | T::Timestamp(_)) => true,
+        _ => std::mem::discriminant(one) == std::mem::discriminant(other),
+    }
+}
+
+/// Fails with 3780 if the referencing and referenced columns have incompatible types.
+fn check_types(child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+    for (column, referenced) in key.columns.iter().zip(&key.parent_columns) {
+        let (Some(own), Some(other)) = (child.column(column), parent.column(referenced)) else { continue };
+        if !are_types_compatible(&child.columns[own].ty, &parent.columns[other].ty) {
+            let text = format!(
+                "Referencing column '{column}' and referenced column '{referenced}' in foreign key constraint '{}' are incompatible.",
+                key.name
+            );
+            return Err(SqlError::new(3780, text));
+        }
+    }
+    Ok(())
+}
+
+/// Validates a foreign key against its own table.
+fn validate_foreign_key(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
+    if key.columns.len() != key.parent_columns.len() {
+        let generated = key.name.starts_with(&format!("{}_ibfk_", table.name));
+        let name = if generated { "foreign key without name" } else { &key.name };
+        let text = format!(
+            "Incorrect foreign key definition for '{name}': Key reference and table reference don't match"
+        );
+        return Err(SqlError::new(1239, text));
+    }
+    for name in &key.columns {
+        let Some(position) = table.column(name) else {
+            return Err(SqlError::unknown_key_column(name));
+        };
+        let column = &table.columns[position];
+        let clauses = [("DELETE", &key.on_delete), ("UPDATE", &key.on_update)];
+        if let Some(generated) = &column.generated {
+            if !generated.stored {
+                let text = format!(
+                    "Foreign key '{}' uses virtual column '{name}' which is not supported.",
+                    key.name
+                );
+                return Err(SqlError::new(3733, text));
+            }
+            let sets = |(event, action): &(&str, &String)| {
+                *action == "SET NULL" || *event == "UPDATE" && *action == "CASCADE"
+            };
+            if let Some((event, action)) = clauses.into_iter().find(sets) {
+                let text = format!(
+                    "Cannot define foreign key with ON {event} {action} clause on a generated column."
+                );
+                return Err(SqlError::new(3104, text));
+            }
+        }
+    }
+    check_nullable(table, key)
+}
+
+/// Fails with 1830 if a SET NULL action applies to a NOT NULL column.
+fn check_nullable(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
+    let sets = [&key.on_delete, &key.on_update].into_iter().any(|action| action == "SET NULL");
+    let fixed = |name: &&String| table.column(name).is_some_and(|position| !table.columns[position].nullable);
+    match key.columns.iter().find(fixed).filter(|_| sets) {
+        Some(name) => {
+            let text = format!(
+                "Column '{name}' cannot be NOT NULL: needed in a foreign key constraint '{}' SET NULL",
+                key.name
+            );
+            Err(SqlError::new(1830, text))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Rejects cascading actions on the base columns of a stored generated column.
+pub(super) fn check_cascades(table: &TableDef, key: &ForeignKey) -> SqlResult<()> {
+    if ![&key.on_delete, &key.on_update]
+        .iter()
+        .any(|action| ["CASCADE", "SET NULL"].contains(&action.as_str()))
+    {
+        return Ok(());
+    }
+    for generated in table.columns.iter().filter_map(|column| column.generated.as_ref()) {
+        let columns = referenced_column_names(&generated.expression)?;
+        let of_key = |column: &String| key.columns.iter().any(|own| own.eq_ignore_ascii_case(column));
+        if generated.stored && columns.iter().any(of_key) {
+            return Err(SqlError::cannot_add_foreign_key());
+        }
+    }
+    Ok(())
+}
+
+impl DdlExecutor<'_> {
+    /// Validates a foreign key and locks its parent table. Returns `None` for a self-reference, or for a
+    /// missing parent while `foreign_key_checks` is off.
+    pub(super) fn lock_parent_table(
+        &mut self,
+        txn: &mut dyn StoreTxn,
+        table: &TableDef,
+        key: &ForeignKey,
+    ) -> SqlResult<Option<TableDef>> {
+        validate_foreign_key(table, key)?;
+        check_cascades(table, key)?;
+        let own = key.parent_database == table.database && key.parent_table == table.name;
+        let row = match own {
+            true => None,
+            false => txn.lock(&table_key(&key.parent_database, &key.parent_table), self.wait)?,
+        };
+        let other: Option<TableDef> = row.map(|row| decode(&row)).transpose()?;
+        let parent = match &other {
+            Some(parent) => parent,
+            None if own => table,
+            None if !self.foreign_key_checks => return Ok(None),
+            None => {
+                let text = format!("Failed to open the referenced table '{}'", key.parent_table);
+                return Err(SqlError::new(1824, text));
+            }
+        };
+        let failed = |code, what: String| {
+            let text = format!(
+                "Failed to add the foreign key constraint. Missing {what} for constraint '{}' in the referenced table '{}'",
+                key.name, parent.name
+            );
+            Err(SqlError::new(code, text))
+        };
+        if let Some(missing) = key.parent_columns.iter().find(|column| parent.column(column).is_none()) {
+            return failed(3734, format!("column '{missing}'"));
+        }
+        check_types(table, key, parent)?;
+        if self.foreign_key_checks
+            && find_supporting_index(parent, &column_ordinals(parent, &key.parent_columns)).is_none()
+        {
+            return failed(1822, "index".to_owned());
+        }
+        Ok(other)
+    }
+
+    /// Checks column types only if `foreign_key_checks` is on. With it off, the two tables can be altered one
+    /// after the other.
+    fn check_changed_types(&self, child: &TableDef, key: &ForeignKey, parent: &TableDef) -> SqlResult<()> {
+        if self.foreign_key_checks { check_types(child, key, parent) } else { Ok(()) }
+    }
+
+    /// Updates and validates a table's own constraints after its definition has changed.
+    pub(super) fn update_own_constraints(&self, old: &TableDef, new: &mut TableDef) -> SqlResult<()> {
+        for check in &mut new.checks {
+            rename_generated_constraint(&mut check.name, "chk", &old.name, &new.name)?;
+        }
+        let mut keys = new.foreign_keys.clone();
+        let renamed = ColumnMapping { old, new };
+        for key in &mut keys {
+            let (name, before) = (key.name.clone(), key.clone());
+            let needed = |column: &str| {
+                let text =
+                    format!("Cannot drop column '{column}': needed in a foreign key constraint '{name}'");
+                SqlError::new(1828, text)
+            };
+            renamed.rename_columns(&mut key.columns, needed)?;
+            let mut lost = renamed.lost_index(&before.columns, &key.columns);
+            if references_table(key, old) {
+                renamed.rename_columns(&mut key.parent_columns, needed)?;
+                key.parent_database.clone_from(&new.database);
+                key.parent_table.clone_from(&new.name);
+                lost = lost.or(renamed.lost_index(&before.parent_columns, &key.parent_columns));
+            }
+            if let Some(index) = lost {
+                return Err(needed_index_error(index));
+            }
+            rename_generated_constraint(&mut key.name, "ibfk", &old.name, &new.name)?;
+        }
+        renamed.check_expression_dependencies()?;
+        let stays =
+            |column: &str| renamed.new_name(column).is_some_and(|now| now.eq_ignore_ascii_case(column));
+        if let Some(partitioning) = &old.partitioning
+            && new.partitioning.is_some()
+            && let Some(column) =
+                partitioning_columns(partitioning, old)?.iter().find(|column| !stays(column))
+        {
+            let text = format!(
+                "Column '{column}' has a partitioning function dependency and cannot be dropped or renamed."
+            );
+            return Err(SqlError::new(3855, text));
+        }
+        new.foreign_keys = keys;
+        for key in &new.foreign_keys {
+            check_nullable(new, key)?;
+            let parent = self.catalog.table(&key.parent_database, &key.parent_table)?;
+            let own = references_table(key, new);
+            if let Some(parent) = parent.as_deref().filter(|_| !own).or(own.then_some(&*new)) {
+                self.check_changed_types(new, key, parent)?;
+            }
+        }
+        self.normalize_partitions(new)
+    }
+
+    /// Updates the foreign keys that reference a changed table. That table is locked, so no such key is being
+    /// added.
+    pub(super) fn update_referencing_tables(
+        &self,
+        txn: &mut dyn StoreTxn,
+        old: &TableDef,
+        new: &TableDef,
+    ) -> SqlResult<()> {
+        // A multi-table RENAME may have created references that the catalog cache does not show yet.
+        let renamed = (&old.database, &old.name) != (&new.database, &new.name);
+        if old.temporary.is_some() || !renamed && self.catalog.referencing_foreign_keys(old)?.is_empty() {
+            return Ok(());
+        }
+        for (_, row) in scan_all(txn, &all_tables_range(), ReadMode::Latest)? {
+            let mut child: TableDef = decode(&row)?;
+            if child.id == old.id
+                || child.id == new.id
+                || !child.foreign_keys.iter().any(|key| references_table(key, old))
+            {
+                continue;
+            }
+            let renamed = ColumnMapping { old, new };
+            let (before, name) = (child.foreign_keys.clone(), child.name.clone());
+            let unchanged = child.clone();
+            for key in child.foreign_keys.iter_mut().filter(|key| references_table(key, old)) {
+                let (constraint, columns) = (key.name.clone(), key.parent_columns.clone());
+                renamed.rename_columns(&mut key.parent_columns, |column| {
+                    let text = format!(
+                        "Cannot drop column '{column}': needed in a foreign key constraint '{constraint}' of table '{name}'"
+                    );
+                    SqlError::new(1829, text)
+                })?;
+                if let Some(index) = renamed.lost_index(&columns, &key.parent_columns) {
+                    return Err(needed_index_error(index));
+                }
+                self.check_changed_types(&unchanged, key, new)?;
+                key.parent_database.clone_from(&new.database);
+                key.parent_table.clone_from(&new.name);
+            }
+            if child.foreign_keys != before {
+                child.version += 1;
+                write_table(txn, &child)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that every existing row has a parent for a new foreign key. Both tables stay read-only until
+    /// the schema change ends; the parent is added to `frozen`.
+    pub(super) fn validate_existing_rows(
+        &mut self,
+        table: &TableDef,
+        key: &ForeignKey,
+        frozen: &mut Vec<TableName>,
+    ) -> SqlResult<()> {
+        let missing = || missing_parent_error(table, key);
+        let name = TableName { database: key.parent_database.clone(), table: key.parent_table.clone() };
+        let parent = if references_table(key, table) {
+            table.clone()
+        } else if frozen.contains(&name) {
+            self.read_definition(&name)?
+        } else {
+            if self.read_definition(&name)?.needs_index_rebuild() {
+                self.rebuild_table(&name)?;
+            }
+            let parent = self.freeze_table(&name)?;
+            frozen.push(name);
+            parent
+        };
+        let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
+            .ok_or_else(missing)?;
+        let columns = column_ordinals(table, &key.columns);
+        let (mut rest, mut batch) = (index_range(table.id, ROW_INDEX), 16);
+        while let Some(rows) = self.read_batch(&mut rest, &mut batch)? {
+            self.transaction(|_, txn| {
+                for (_, row) in &rows {
+                    let row = decode_row(table, row)?;
+                    let values: Vec<_> = columns.iter().map(|column| row[*column].clone()).collect();
+                    let orphan = !values.iter().any(|value| value.is_null())
+                        && !has_parent(txn, &parent, index, &values, ReadMode::Latest)?;
+                    if orphan {
+                        return Err(missing());
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Updates an automatically generated constraint name after a table rename. Fails with 1059 if it becomes too
+/// long.
+fn rename_generated_constraint(name: &mut String, kind: &str, old: &str, new: &str) -> SqlResult<()> {
+    if old != new
+        && let Some(number) = name.strip_prefix(&format!("{old}_{kind}_"))
+    {
+        *name = format!("{new}_{kind}_{number}");
+        check_identifier_length(name)?;
+    }
+    Ok(())
+}
+
+/// Returns the columns that the partitioning uses.
+fn partitioning_columns(partitioning: &Partitioning, table: &TableDef) -> SqlResult<Vec<String>> {
+    let mut all = Vec::new();
+    for rule in std::iter::once(&partitioning.rule).chain(&partitioning.subpartition_rule) {
+        all.extend(match &rule.expression {
+            Some(expression) => referenced_column_names(expression)?,
+            None => rule.column_names(table),
+        });
+    }
+    Ok(all)
+}

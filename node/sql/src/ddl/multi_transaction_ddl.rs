@@ -1,0 +1,184 @@
+//! Schema changes that span several transactions.
+//!
+//! During such a change the table is read-only, and a *pending* row lists the keys written so far. The last
+//! transaction deletes that row and publishes the change. If the instance dies earlier, the next writer, or
+//! the next session that needs the table, discards those keys and restores the table.
+
+use node_sql_catalog::catalog::{TableDef, TableState};
+use node_sql_catalog::catalog_rows::{
+    GarbageKeys, PendingDdl, decode, encode, pending_ddl_key, pending_ddl_range, scan_all, table_key,
+};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::row_store::{Key, ReadMode, StoreTxn};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::{DdlExecutor, definition, mark_garbage, write_table};
+
+impl DdlExecutor<'_> {
+    /// Makes the statement wait while another schema change of the table is in progress.
+    pub(super) fn wait_if_changing(&self, table: &TableDef) -> SqlResult<()> {
+        if table.state == TableState::Public { Ok(()) } else { Err(SqlError::ddl_wait_timeout(table.id)) }
+    }
+
+    /// Builds the pending row, which lists the keys to discard if this instance dies.
+    pub(super) fn pending_record(&self, table: &TableDef, unfinished: &[GarbageKeys]) -> PendingDdl {
+        let (first, more) = unfinished.split_first().unwrap_or((&GarbageKeys::NONE, &[]));
+        PendingDdl {
+            database: table.database.clone(),
+            table: table.stored_name().to_owned(),
+            owner: self.host.server_id(),
+            writer_term: self.host.writer_term(),
+            unfinished: first.clone(),
+            more_unfinished: more.to_vec(),
+            created_table: false,
+        }
+    }
+
+    /// Makes a table read-only and writes its pending row. The table's rows may be read once this has
+    /// committed and [`DdlExecutor::barrier`] has returned.
+    pub(super) fn begin_schema_change(
+        &mut self,
+        txn: &mut dyn StoreTxn,
+        table: &mut TableDef,
+        unfinished: &[GarbageKeys],
+    ) -> SqlResult<()> {
+        self.engine.context.instance.tables_in_ddl.lock().insert(table.id);
+        self.changing_tables.push(table.id);
+        txn.put(pending_ddl_key(table.id), encode(1, &self.pending_record(table, unfinished))?)?;
+        table.state = TableState::ReadOnly;
+        table.version += 1;
+        write_table(txn, table)
+    }
+
+    /// Deletes the pending row. Fails if another instance considered this one dead and rolled the change
+    /// back.
+    pub(super) fn end_schema_change(&self, txn: &mut dyn StoreTxn, table: &TableDef) -> SqlResult<()> {
+        let row = txn.lock(&pending_ddl_key(table.id), self.wait)?;
+        let pending: Option<PendingDdl> = row.map(|row| decode(&row)).transpose()?;
+        let own = (self.host.server_id(), self.host.writer_term());
+        if pending.is_none_or(|pending| (pending.owner, pending.writer_term) != own) {
+            return Err(SqlError::stale_definition());
+        }
+        Ok(txn.delete(pending_ddl_key(table.id))?)
+    }
+
+    /// Makes a table read-only, and waits until all its rows are visible.
+    pub(super) fn freeze_table(&mut self, name: &TableName) -> SqlResult<TableDef> {
+        let table = self.transaction(|executor, txn| {
+            let mut table = executor.lock_table(txn, name)?;
+            executor.wait_if_changing(&table)?;
+            executor.begin_schema_change(txn, &mut table, &[])?;
+            Ok(table)
+        })?;
+        self.barrier().inspect_err(|_| self.cancel_schema_change(name))?;
+        Ok(table)
+    }
+
+    /// Makes a table writable again after this session's schema change has failed.
+    pub(super) fn cancel_schema_change(&mut self, name: &TableName) {
+        if let Err(error) = self.roll_back_change(name, true) {
+            tracing::warn!(%error, ?name, "cannot roll back a failed schema change; the table stays read-only until the next statement that writes to it");
+        }
+    }
+
+    /// Returns whether the instance that started the change is no longer the active writer.
+    pub(super) fn is_abandoned(&self, pending: &PendingDdl) -> bool {
+        !self.host.is_current_writer(&pending.owner, pending.writer_term)
+    }
+
+    /// Like `is_abandoned`, but also true if a session of this instance ended without rolling its change
+    /// back.
+    fn is_orphaned(&self, table: u32, pending: &PendingDdl) -> bool {
+        let own = (&pending.owner, pending.writer_term) == (&self.host.server_id(), self.host.writer_term());
+        self.is_abandoned(pending)
+            || own && !self.engine.context.instance.tables_in_ddl.lock().contains(&table)
+    }
+
+    /// Tries to make a table writable by rolling back an abandoned change or upgrading its storage format.
+    /// Returns false if the table is still not writable.
+    pub(crate) fn try_make_writable(&mut self, table: u32) -> SqlResult<bool> {
+        let key = pending_ddl_key(table);
+        let row = self.transaction(|_, txn| Ok(txn.get(&key, ReadMode::Latest)?))?;
+        let Some(row) = row else {
+            return match self.outdated_tables()?.into_iter().find(|other| other.id == table) {
+                Some(table) if self.store.is_writable() => self.upgrade_table(&table),
+                outdated => Ok(outdated.is_none()),
+            };
+        };
+        if !self.is_orphaned(table, &decode(&row)?) {
+            return Ok(false);
+        }
+        self.roll_back_pending(&key, false)?;
+        Ok(true)
+    }
+
+    /// Rolls back every schema change that a failed instance left unfinished.
+    pub(crate) fn roll_back_abandoned_changes(&mut self) -> SqlResult<()> {
+        let rows = self.transaction(|_, txn| scan_all(txn, &pending_ddl_range(), ReadMode::Latest))?;
+        for (key, row) in rows {
+            let pending: PendingDdl = decode(&row)?;
+            if self.is_abandoned(&pending) {
+                tracing::info!(pending.database, pending.table, "rolling back an unfinished schema change");
+                self.roll_back_pending(&key, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Rolls back a table's unfinished schema change, which belongs to a failed instance or, with `own`, to
+    /// this session.
+    pub(super) fn roll_back_change(&mut self, name: &TableName, own: bool) -> SqlResult<()> {
+        let key = table_key(&name.database, &name.table);
+        let table = self.transaction(|_, txn| definition(txn.get(&key, ReadMode::Latest)?, name))?;
+        if table.state == TableState::ReadOnly {
+            self.roll_back_pending(&pending_ddl_key(table.id), own)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Drops a table that this session created with CREATE TABLE ... SELECT but could not fill.
+    pub(crate) fn discard_unfilled(&mut self, table: u32) -> SqlResult<()> {
+        self.roll_back_pending(&pending_ddl_key(table), true)
+    }
+
+    fn roll_back_pending(&mut self, key: &Key, own: bool) -> SqlResult<()> {
+        let undone = self.transaction(|executor, txn| {
+            let Some(row) = txn.lock(key, executor.wait)? else { return Ok(false) };
+            let pending: PendingDdl = decode(&row)?;
+            let definition = table_key(&pending.database, &pending.table);
+            let table: Option<TableDef> =
+                txn.lock(&definition, executor.wait)?.map(|row| decode(&row)).transpose()?;
+            let table = table.filter(|table| pending_ddl_key(table.id) == *key);
+            let own = own
+                && (&pending.owner, pending.writer_term)
+                    == (&executor.host.server_id(), executor.host.writer_term());
+            let left = |table: &TableDef| own || executor.is_orphaned(table.id, &pending);
+            match &table {
+                Some(table) if !left(table) => return Err(SqlError::ddl_wait_timeout(table.id)),
+                None if !own && !executor.is_abandoned(&pending) => return Ok(false),
+                _ => {}
+            }
+            for unfinished in pending.unfinished() {
+                mark_garbage(txn, unfinished.table, unfinished.index)?;
+            }
+            txn.delete(key.clone())?;
+            match table {
+                Some(table) if pending.created_table => {
+                    mark_garbage(txn, table.id, None)?;
+                    txn.delete(definition)?;
+                }
+                Some(mut table) => {
+                    table.state = TableState::Public;
+                    // Skip the version that the change would have had, because plans may be cached for it.
+                    table.version += 2;
+                    write_table(txn, &table)?;
+                }
+                None => {}
+            }
+            Ok(true)
+        })?;
+        self.has_garbage |= undone;
+        Ok(())
+    }
+}

@@ -1,0 +1,172 @@
+//! CREATE, ALTER and DROP for stored procedures, functions and triggers.
+
+use node_sql_catalog::accounts::GrantLevel;
+use node_sql_catalog::catalog::{Routine, RoutineCharacteristics, TableDef, Trigger};
+use node_sql_catalog::catalog_rows::{database_key, decode, encode, routine_key, scan_all, tables_range};
+use node_sql_catalog::plan::TableName;
+use node_sql_catalog::row_store::ReadMode;
+use node_sql_frontend::parse_characteristics;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::{DdlExecutor, write_table};
+
+impl DdlExecutor<'_> {
+    /// Returns the statement's start time in seconds since the Unix epoch.
+    pub(super) fn now_seconds(&self) -> u64 {
+        u64::try_from(self.now_micros / 1_000_000).unwrap_or(0)
+    }
+
+    pub(super) fn create_routine(&mut self, routine: &Routine, if_not_exists: bool) -> SqlResult<()> {
+        let function = routine.returns.is_some();
+        let exists = self.transaction(|executor, txn| {
+            if txn.get(&database_key(&routine.database), ReadMode::Share)?.is_none() {
+                return Err(SqlError::unknown_database(&routine.database));
+            }
+            let key = routine_key(&routine.database, &routine.name, function);
+            if txn.lock(&key, executor.wait)?.is_some() {
+                return Ok(true);
+            }
+            txn.put(key, encode(1, &Routine { created: executor.now_seconds(), ..routine.clone() })?)?;
+            Ok(false)
+        })?;
+        if !exists {
+            return Ok(());
+        }
+        let kind = if function { "FUNCTION" } else { "PROCEDURE" };
+        self.fail_or_note(
+            SqlError::new(1304, format!("{kind} {} already exists", routine.name)),
+            if_not_exists,
+        )
+    }
+
+    pub(super) fn alter_routine(
+        &mut self,
+        database: &str,
+        name: &str,
+        function: bool,
+        characteristics: &RoutineCharacteristics,
+    ) -> SqlResult<()> {
+        self.transaction(|executor, txn| {
+            let key = routine_key(database, name, function);
+            let Some(row) = txn.lock(&key, executor.wait)? else {
+                let kind = if function { "FUNCTION" } else { "PROCEDURE" };
+                return Err(SqlError::does_not_exist(kind, format!("{database}.{name}")));
+            };
+            let mut routine: Routine = decode(&row)?;
+            let before = parse_characteristics(&routine.characteristics)?;
+            routine.characteristics = before.merge(characteristics.clone()).to_string();
+            Ok(txn.put(key, encode(1, &routine)?)?)
+        })
+    }
+
+    pub(super) fn drop_routine(
+        &mut self,
+        database: &str,
+        name: &str,
+        function: bool,
+        if_exists: bool,
+    ) -> SqlResult<()> {
+        let dropped = self.transaction(|executor, txn| {
+            let key = routine_key(database, name, function);
+            let exists = txn.lock(&key, executor.wait)?.is_some();
+            if exists {
+                txn.delete(key)?;
+                executor.revoke_from_all(
+                    txn,
+                    &GrantLevel::Routine(database.to_owned(), name.to_owned(), function),
+                )?;
+            }
+            Ok(exists)
+        })?;
+        if dropped {
+            return Ok(());
+        }
+        let kind = if function { "FUNCTION" } else { "PROCEDURE" };
+        self.fail_or_note(SqlError::does_not_exist(kind, format!("{database}.{name}")), if_exists)
+    }
+
+    /// Creates a trigger, which is stored in its table's definition.
+    pub(super) fn create_trigger(
+        &mut self,
+        table: &TableName,
+        trigger: &Trigger,
+        beside: Option<&(bool, String)>,
+        if_not_exists: bool,
+    ) -> SqlResult<()> {
+        let exists = self.transaction(|executor, txn| {
+            let tables = scan_all(txn, &tables_range(&table.database), ReadMode::Latest)?;
+            for (_, row) in tables {
+                let other: TableDef = decode(&row)?;
+                if other.triggers.iter().any(|other| other.name == trigger.name) {
+                    return Ok(true);
+                }
+            }
+            let mut table = executor.lock_table(txn, table)?;
+            executor.wait_if_changing(&table)?;
+            let position = match beside {
+                None => table.triggers.len(),
+                Some((follows, name)) => {
+                    let same = |other: &Trigger| {
+                        other.name == *name && (other.event, other.before) == (trigger.event, trigger.before)
+                    };
+                    let missing = || {
+                        let text = format!(
+                            "Referenced trigger '{name}' for the given action time and event type does not exist."
+                        );
+                        SqlError::new(3011, text)
+                    };
+                    table.triggers.iter().position(same).ok_or_else(missing)? + usize::from(*follows)
+                }
+            };
+            table.triggers.insert(position, Trigger { created: executor.now_seconds(), ..trigger.clone() });
+            table.version += 1;
+            write_table(txn, &table)?;
+            Ok(false)
+        })?;
+        if exists {
+            self.fail_or_note(SqlError::new(1359, "Trigger already exists"), if_not_exists)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Sets the histograms of the named columns. `None` removes a column's histogram.
+    pub(crate) fn set_histograms(
+        &mut self,
+        name: &TableName,
+        histograms: Vec<(String, Option<String>)>,
+    ) -> SqlResult<()> {
+        self.transaction(|executor, txn| {
+            let mut table = executor.lock_table(txn, name)?;
+            executor.wait_if_changing(&table)?;
+            for (column, histogram) in &histograms {
+                table.histograms.retain(|(other, _)| other != column);
+                table
+                    .histograms
+                    .extend(histogram.iter().map(|histogram| (column.clone(), histogram.clone())));
+            }
+            table.version += 1;
+            write_table(txn, &table)
+        })
+    }
+
+    pub(super) fn drop_trigger(&mut self, database: &str, name: &str, if_exists: bool) -> SqlResult<()> {
+        let dropped = self.transaction(|executor, txn| {
+            for (key, row) in scan_all(txn, &tables_range(database), ReadMode::Latest)? {
+                let table: TableDef = decode(&row)?;
+                if !table.triggers.iter().any(|trigger| trigger.name == name) {
+                    continue;
+                }
+                let Some(row) = txn.lock(&key, executor.wait)? else { continue };
+                let mut table: TableDef = decode(&row)?;
+                executor.wait_if_changing(&table)?;
+                table.triggers.retain(|trigger| trigger.name != name);
+                table.version += 1;
+                write_table(txn, &table)?;
+                return Ok(true);
+            }
+            Ok(false)
+        })?;
+        if dropped { Ok(()) } else { self.fail_or_note(SqlError::no_such_trigger(), if_exists) }
+    }
+}

@@ -1,0 +1,468 @@
+//! Execution of INSERT, REPLACE, UPDATE and DELETE. SQLite finds the rows, and this module applies the
+//! changes.
+
+mod insert;
+mod load_data;
+mod update;
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{
+    Catalog, ColumnDef, ColumnDefault, TableDef, TableState, Trigger, TriggerEvent,
+};
+use node_sql_catalog::catalog_rows::{definition_key, matches_table_version};
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::convert::{
+    ColumnConverter, auto_increment_value, default_literal, implicit_default, invalid_enum_value,
+};
+use node_sql_catalog::plan::{InsertKind, Statement, WriteFilter};
+use node_sql_catalog::row_store::{Key, LockWait, ReadMode, RowStore};
+use node_sql_catalog::table_locks::MetadataLockMode;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::temporal::{AllowedZeroDates, DateTime, format_timestamp_in_zone};
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::{ColumnType, Value};
+
+use crate::connection::{BindValues, QueryEngine};
+use crate::interpreter::run;
+use crate::row_rules::RowRules;
+use crate::rows::{RowWriter, with_txn};
+use crate::schema::SchemaView;
+use crate::stored_programs::NestedRunner;
+
+/// The result of a DML statement.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DmlResult {
+    /// Affected rows, as MySQL counts them.
+    pub(crate) affected: u64,
+    /// The first generated AUTO_INCREMENT value, or 0.
+    pub(crate) last_insert_id: u64,
+    /// The AUTO_INCREMENT column of the last row written, or 0. Reported to the client if no value was
+    /// generated.
+    pub(crate) last_value: u64,
+    /// The info text of the OK packet.
+    pub(crate) info: String,
+}
+
+/// Executes one DML statement.
+pub(crate) struct DmlExecutor<'a> {
+    pub(crate) engine: &'a QueryEngine,
+    pub(crate) store: &'a Arc<dyn RowStore>,
+    pub(crate) values: BindValues<'a>,
+    pub(crate) wait: LockWait,
+    /// Strict `sql_mode`.
+    pub(crate) strict: bool,
+    /// Maximum size in bytes of a row in a LOAD DATA file.
+    pub(crate) row_limit_bytes: usize,
+    /// `sql_mode` includes `NO_AUTO_VALUE_ON_ZERO`.
+    pub(crate) no_auto_value_on_zero: bool,
+    /// Matched rows count as affected (the client's CLIENT_FOUND_ROWS).
+    pub(crate) found_rows: bool,
+    /// The session's `foreign_key_checks` setting.
+    pub(crate) foreign_key_checks: bool,
+    /// The session's time zone.
+    pub(crate) zone: SqlTimeZone,
+    pub(crate) zeros: AllowedZeroDates,
+    /// The catalog, for translating default expressions and finding stored programs.
+    pub(crate) catalog: &'a SchemaView,
+    /// Cached generated columns and CHECK constraints of the modified tables, by table id.
+    pub(crate) rules: RefCell<HashMap<u32, Option<Rc<RowRules>>>>,
+}
+
+impl<'a> DmlExecutor<'a> {
+    /// Creates an executor configured from the session's variables.
+    pub(crate) fn new(engine: &'a QueryEngine, catalog: &'a SchemaView, values: BindValues<'a>) -> Self {
+        let session = engine.context.session.lock();
+        let variables = &session.variables;
+        let sql_mode = variables.sql_mode();
+        Self {
+            engine,
+            store: &engine.store,
+            values,
+            wait: LockWait::UpTo(variables.lock_wait_timeout()),
+            strict: variables.is_strict(),
+            row_limit_bytes: variables.transaction_limit().bytes(),
+            no_auto_value_on_zero: sql_mode.contains("NO_AUTO_VALUE_ON_ZERO"),
+            found_rows: false,
+            foreign_key_checks: variables.get_int("foreign_key_checks") != 0,
+            zone: variables.zone(),
+            zeros: AllowedZeroDates::from_sql_mode(sql_mode),
+            catalog,
+            rules: RefCell::default(),
+        }
+    }
+
+    /// Executes an INSERT, UPDATE or DELETE.
+    pub(crate) fn execute(&self, statement: &Statement) -> SqlResult<DmlResult> {
+        let ignore = match statement {
+            Statement::Insert(insert) => insert.kind == InsertKind::Ignore,
+            Statement::Update(update) => update.ignore,
+            Statement::Delete(delete) => delete.ignore,
+            _ => return Err(SqlError::internal("expected an INSERT, UPDATE or DELETE statement")),
+        };
+        let session = &self.engine.context.session;
+        let outer = {
+            let mut session = session.lock();
+            let ignores = std::mem::replace(&mut session.ignore_errors, ignore);
+            (std::mem::replace(&mut session.strict_dml, self.strict && !ignore), ignores)
+        };
+        let changed = match statement {
+            Statement::Insert(insert) => self.insert(insert),
+            Statement::Update(update) => self.update(update),
+            Statement::Delete(delete) => self.delete(delete),
+            _ => Ok(DmlResult::default()),
+        };
+        let mut session = session.lock();
+        (session.strict_dml, session.ignore_errors) = outer;
+        match session.error.take() {
+            // An error recorded in the session is the root cause; the returned error is only its consequence.
+            Some(error) => Err(error),
+            None => changed,
+        }
+    }
+
+    /// Runs the table's triggers for an event on one row. BEFORE triggers may modify `new`.
+    fn fire_triggers(
+        &self,
+        table: &Arc<TableDef>,
+        (event, before): (TriggerEvent, bool),
+        old: &[Value],
+        new: &mut [Value],
+        number: usize,
+    ) -> SqlResult<()> {
+        let fires = |trigger: &Trigger| trigger.event == event && trigger.before == before;
+        if !table.triggers.iter().any(fires) {
+            return Ok(());
+        }
+        if before
+            && event != TriggerEvent::Delete
+            && table.columns.iter().any(|column| column.generated.is_some())
+        {
+            self.with_rules(table, |rules| {
+                let Some(rules) = rules else { return Ok(()) };
+                let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
+                let mut fit =
+                    |value, column: &ColumnDef| self.convert_value(value, column, number, self.strict);
+                rules.compute_generated_columns(self.engine, table, new, &shown, &mut fit)
+            })?;
+        }
+        let programs = self.catalog.triggers(table)?;
+        let _using = self.engine.mark_tables_in_use(std::iter::once(table.id));
+        for (trigger, program) in table.triggers.iter().zip(programs.iter()).filter(|(t, _)| fires(t)) {
+            let rows = [(TriggerEvent::Insert, old), (TriggerEvent::Delete, &*new)];
+            // An INSERT has no old row, a DELETE no new one.
+            let rows = rows.into_iter().filter(|(without, _)| *without != trigger.event);
+            let mut locals: Vec<Value> =
+                rows.flat_map(|(_, row)| row_in_time_zone(table, row, self.zone).into_owned()).collect();
+            // Strict mode does not apply to a trigger's own expressions. Its DML statements enable it
+            // themselves.
+            let session = &self.engine.context.session;
+            let outer = std::mem::replace(&mut session.lock().strict_dml, false);
+            let ran = run(program, &mut locals, &mut NestedRunner::new(self.engine, self.catalog));
+            session.lock().strict_dml = outer;
+            ran?;
+            if before && event != TriggerEvent::Delete {
+                let first = if event == TriggerEvent::Update { table.columns.len() } else { 0 };
+                let given = row_in_time_zone(table, new, self.zone).into_owned();
+                for (position, column) in table.columns.iter().enumerate() {
+                    let value = std::mem::replace(&mut locals[first + position], Value::Null);
+                    if value.is_null() {
+                        // NOT NULL is checked after all triggers have run.
+                        new[position] = value;
+                    } else if value != given[position] {
+                        // Zero dates follow the `sql_mode` of the trigger.
+                        let zeros = AllowedZeroDates::from_sql_mode(&trigger.sql_mode);
+                        new[position] = self.convert_value_with(zeros, value, column, number, self.strict)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn writer<'b>(&self, table: &'b TableDef) -> RowWriter<'b>
+    where
+        'a: 'b,
+    {
+        RowWriter { store: &**self.store, slot: &self.engine.slot, table, wait: self.wait }
+    }
+
+    /// Ensures that the table's definition matches the plan until the transaction commits.
+    pub(crate) fn pin_definition(&self, table: &TableDef) -> SqlResult<()> {
+        if table.id == 0 {
+            let account = self.engine.context.session.lock().account_for_errors();
+            return Err(SqlError::database_denied(&account, &table.database));
+        }
+        if table.temporary.is_some() && self.engine.slot.lock().is_xa_branch {
+            let text =
+                "Temporary tables cannot be accessed inside XA transactions when xa_detach_on_prepare=ON";
+            return Err(SqlError::new(4091, text));
+        }
+        self.engine.lock_table(table, MetadataLockMode::Write)?;
+        self.store.reset_auto_increment_if_altered(table.id, table.auto_increment_resets);
+        self.check_definition_at_commit(
+            table,
+            table.state == TableState::ReadOnly || table.needs_index_rebuild(),
+        )
+    }
+
+    /// Makes the commit conditional on the table's definition being unchanged. With `wait`, the statement is
+    /// retried after the schema change in progress has finished.
+    pub(crate) fn check_definition_at_commit(&self, table: &TableDef, wait: bool) -> SqlResult<()> {
+        let key = definition_key(table);
+        let row = with_txn(&self.engine.slot, |txn| txn.get(&key, ReadMode::Latest))?;
+        if !row.is_some_and(|row| matches_table_version(&row, table)) {
+            return Err(SqlError::stale_definition());
+        }
+        if wait {
+            return Err(SqlError::ddl_wait_timeout(table.id));
+        }
+        with_txn(&self.engine.slot, |txn| txn.add_read_check(&key))
+    }
+
+    fn warn(&self, error: SqlError) {
+        self.engine.context.session.lock().warn(WarningLevel::Warning, error.code, error.message);
+    }
+
+    /// Returns `error` in strict mode. Otherwise raises it as a warning and returns `fallback`.
+    fn fail_or_warn(&self, error: SqlError, strict: bool, fallback: Value) -> SqlResult<Value> {
+        if strict {
+            return Err(error);
+        }
+        self.warn(error);
+        Ok(fallback)
+    }
+
+    /// Converts a value to a column's type. NULL in a NOT NULL column is an error in strict mode, and
+    /// otherwise becomes the implicit default.
+    pub(crate) fn convert_value(
+        &self,
+        value: Value,
+        column: &ColumnDef,
+        row: usize,
+        strict: bool,
+    ) -> SqlResult<Value> {
+        self.convert_value_with(self.zeros, value, column, row, strict)
+    }
+
+    fn convert_value_with(
+        &self,
+        zeros: AllowedZeroDates,
+        value: Value,
+        column: &ColumnDef,
+        row: usize,
+        strict: bool,
+    ) -> SqlResult<Value> {
+        if value.is_null() {
+            if column.nullable {
+                return Ok(Value::Null);
+            }
+            return self.fail_or_warn(SqlError::not_null(&column.name), strict, null_replacement(column));
+        }
+        let mut warn = |level, error: SqlError| {
+            self.engine.context.session.lock().warn(level, error.code, error.message);
+        };
+        ColumnConverter { strict, row, zone: self.zone, zero_dates: zeros, warn: &mut warn }
+            .convert(value, column)
+    }
+
+    /// Converts the value assigned to a column. NULL is kept for now if a BEFORE UPDATE trigger may replace
+    /// it.
+    fn convert_assignment(
+        &self,
+        table: &TableDef,
+        column: usize,
+        value: Value,
+        (row, strict): (usize, bool),
+    ) -> SqlResult<Value> {
+        if value.is_null() && has_trigger_before(table, TriggerEvent::Update) {
+            return Ok(value);
+        }
+        let fitted = self.convert_value(value, &table.columns[column], row, strict);
+        fitted.map_err(|error| error.qualify_json_column(&table.name))
+    }
+
+    /// Returns the statement's start time as a value of type `ty`.
+    fn now(&self, ty: &ColumnType) -> Value {
+        current_time(ty, self.engine.context.session.lock().statement_micros, self.zone)
+    }
+
+    /// Returns the default value for a column that the row omits.
+    fn default_value(&self, column: &ColumnDef, row: usize, strict: bool) -> SqlResult<Value> {
+        match &column.default {
+            Some(ColumnDefault::Literal(text)) => {
+                self.convert_value(default_literal(text, &column.ty), column, row, strict)
+            }
+            Some(ColumnDefault::CurrentTimestamp) => Ok(self.now(&column.ty)),
+            // Default expressions may refer to other columns, so they are evaluated later.
+            Some(ColumnDefault::Expression(_)) => Ok(Value::Null),
+            Some(ColumnDefault::Null) if column.nullable => Ok(Value::Null),
+            // A NOT NULL ENUM defaults to its first label, even in strict mode.
+            None if matches!(column.ty, ColumnType::Enum { .. }) && !column.nullable => {
+                Ok(implicit_default(&column.ty))
+            }
+            Some(ColumnDefault::Null) | None => {
+                let fallback = if column.nullable { Value::Null } else { implicit_default(&column.ty) };
+                self.fail_or_warn(SqlError::no_default(&column.name), strict, fallback)
+            }
+        }
+    }
+
+    /// Runs `body` for one row. With IGNORE, a constraint violation is rolled back and becomes a warning, and
+    /// `None` is returned.
+    fn apply_with_ignore<T>(
+        &self,
+        ignore: bool,
+        body: impl FnOnce() -> SqlResult<T>,
+    ) -> SqlResult<Option<T>> {
+        if !ignore {
+            return body().map(Some);
+        }
+        let mark = with_txn(&self.engine.slot, |txn| Ok(txn.savepoint()))?;
+        match body() {
+            Err(error) if matches!(error.code, 1048 | 1062 | 1369 | 1451 | 1452 | 1526 | 1748 | 3819) => {
+                with_txn(&self.engine.slot, |txn| {
+                    txn.rollback_to(mark);
+                    Ok(())
+                })?;
+                self.warn(error);
+                Ok(None)
+            }
+            done => done.map(Some),
+        }
+    }
+
+    /// Computes the row's generated columns and evaluates its CHECK constraints.
+    pub(crate) fn apply_row_rules(
+        &self,
+        table: &Arc<TableDef>,
+        row: &mut [Value],
+        number: usize,
+        strict: bool,
+    ) -> SqlResult<()> {
+        self.with_rules(table, |rules| {
+            let Some(rules) = rules else { return Ok(()) };
+            let shown = |row: &[Value]| row_in_time_zone(table, row, self.zone).into_owned();
+            let mut fit = |value, column: &ColumnDef| self.convert_value(value, column, number, strict);
+            rules.apply(self.engine, table, row, &shown, &mut fit)
+        })
+    }
+
+    fn with_rules<T>(
+        &self,
+        table: &Arc<TableDef>,
+        body: impl FnOnce(Option<&RowRules>) -> SqlResult<T>,
+    ) -> SqlResult<T> {
+        let cached = self.rules.borrow().get(&table.id).cloned();
+        let rules = match cached {
+            Some(rules) => rules,
+            None => {
+                let rules = RowRules::for_table(table, self.engine, self.catalog)?.map(Rc::new);
+                self.rules.borrow_mut().insert(table.id, rules.clone());
+                rules
+            }
+        };
+        body(rules.as_deref())
+    }
+
+    /// Enforces WITH CHECK OPTION: a row written through a view must be visible in that view.
+    fn check_views(&self, through: Option<&WriteFilter>, key: &Key) -> SqlResult<()> {
+        let Some(WriteFilter { view, checks, is_partition_list: partitions }) = through else {
+            return Ok(());
+        };
+        let key = [Value::Bytes(key.to_vec())];
+        for check in checks {
+            let mut shown = false;
+            let values = BindValues { old: &key, ..self.values };
+            self.engine.query(check, values, false, &mut |_| {
+                shown = true;
+                Ok(())
+            })?;
+            if !shown && *partitions {
+                return Err(SqlError::new(1748, "Found a row not matching the given partition set"));
+            }
+            if !shown {
+                let text = format!("CHECK OPTION failed '{}.{}'", view.database, view.table);
+                return Err(SqlError::new(1369, text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Advances the AUTO_INCREMENT counter past the value in a written row, and returns that value. Rejected
+    /// rows do not advance the counter.
+    fn advance_auto_increment(&self, table: &TableDef, row: &[Value]) -> Option<u64> {
+        let value = auto_increment_value(&row[table.auto_increment_column()?])?;
+        self.store.advance_auto_increment(table.id, value);
+        Some(value)
+    }
+
+    /// Applies ON UPDATE CURRENT_TIMESTAMP to the columns that the statement does not assign.
+    fn apply_on_update_timestamps(&self, table: &TableDef, assigned: &[usize], row: &mut [Value]) {
+        for (position, column) in table.columns.iter().enumerate() {
+            if column.on_update_now && !assigned.contains(&position) {
+                row[position] = self.now(&column.ty);
+            }
+        }
+    }
+}
+
+/// Converts the TIMESTAMP columns of a stored row to the session's time zone.
+pub(crate) fn row_in_time_zone<'r>(
+    table: &TableDef,
+    row: &'r [Value],
+    zone: SqlTimeZone,
+) -> Cow<'r, [Value]> {
+    let is_timestamp = |column: &ColumnDef| matches!(column.ty, ColumnType::Timestamp(_));
+    if zone == SqlTimeZone::UTC || !table.columns.iter().any(is_timestamp) {
+        return Cow::Borrowed(row);
+    }
+    let mut row = row.to_vec();
+    for (column, value) in table.columns.iter().zip(&mut row).filter(|(column, _)| is_timestamp(column)) {
+        if let Value::Text(text) = value {
+            *text = format_timestamp_in_zone(text, column.ty.decimals(), zone);
+        }
+    }
+    Cow::Owned(row)
+}
+
+/// Converts microseconds since the Unix epoch to a value of type `ty` in the given time zone.
+pub(crate) fn current_time(ty: &ColumnType, micros: i64, zone: SqlTimeZone) -> Value {
+    let zone = if matches!(ty, ColumnType::Timestamp(_)) { SqlTimeZone::UTC } else { zone };
+    let now = zone.utc_to_local(DateTime::from_micros(micros));
+    let fsp = ty.decimals();
+    // MySQL truncates the fraction of the current time instead of rounding it.
+    let unit = 10_u32.pow(6 - u32::from(fsp.min(6)));
+    let now = DateTime { micros: now.micros / unit * unit, ..now };
+    Value::Text(if matches!(ty, ColumnType::Date) { now.format_date() } else { now.format(fsp) })
+}
+
+fn has_trigger_before(table: &TableDef, event: TriggerEvent) -> bool {
+    table.triggers.iter().any(|trigger| trigger.before && trigger.event == event)
+}
+
+/// Returns error 3105: a value was specified for a generated column.
+fn generated_column_error(table: &TableDef, column: &ColumnDef) -> SqlError {
+    let (column, table) = (&column.name, &table.name);
+    let text =
+        format!("The value specified for generated column '{column}' in table '{table}' is not allowed.");
+    SqlError::new(3105, text)
+}
+
+/// Returns the value that replaces NULL in a NOT NULL column outside strict mode.
+fn null_replacement(column: &ColumnDef) -> Value {
+    match column.ty {
+        // Use the empty value; the first label is only the default for an omitted column.
+        ColumnType::Enum { ref labels, .. } => invalid_enum_value(labels).into(),
+        _ => implicit_default(&column.ty),
+    }
+}
+
+/// Returns error 1467: the AUTO_INCREMENT range is exhausted.
+fn auto_increment_exhausted() -> SqlError {
+    SqlError::new(1467, "Failed to read auto-increment value from storage engine")
+}

@@ -1,0 +1,79 @@
+//! LOAD DATA: inserts the rows of a file and warns about rows with missing or extra fields.
+
+use std::cmp::Ordering;
+use std::sync::atomic;
+
+use node_sql_catalog::catalog::ColumnDef;
+use node_sql_catalog::load_data::RowReader;
+use node_sql_catalog::plan::{Insert, InsertRow};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::types::Value;
+
+use super::DmlExecutor;
+use super::insert::InsertState;
+use crate::connection::BindValues;
+
+/// The field mapping of a LOAD DATA statement, and the state of its current row.
+#[derive(Default)]
+pub(super) struct LoadDataState {
+    /// The target column of each field; `None` if the field only sets a user variable.
+    fields: Vec<Option<usize>>,
+    /// Number of columns for which the current row has no field.
+    missing: usize,
+}
+
+impl LoadDataState {
+    pub(super) fn has_field_for(&self, column: usize) -> bool {
+        self.fields.contains(&Some(column))
+    }
+}
+
+impl DmlExecutor<'_> {
+    pub(super) fn insert_file(
+        &self,
+        insert: &Insert,
+        mut rows: RowReader<'_>,
+        fields: &[Option<usize>],
+        row: &InsertRow,
+        state: &mut InsertState,
+    ) -> SqlResult<()> {
+        let kill = self.engine.context.session.lock().kill.flag();
+        state.file = Some(LoadDataState { fields: fields.to_vec(), missing: 0 });
+        while let Some(row_fields) = rows.next_row()? {
+            if kill.load(atomic::Ordering::SeqCst) {
+                return Err(SqlError::interrupted());
+            }
+            if let Some(file) = &mut state.file {
+                file.missing = fields.iter().skip(row_fields.len()).flatten().count();
+            }
+            let values = BindValues { parameters: &row_fields, ..self.values };
+            self.insert_cells(insert, row, values, state)?;
+            if row_fields.len().cmp(&fields.len()) == Ordering::Greater {
+                let text = "was truncated; it contained more data than there were input columns";
+                self.warn(SqlError::new(1262, format!("Row {} {text}", state.row_number)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Raises a warning for each column that the current row of the file lacks.
+    pub(super) fn warn_missing_fields(&self, state: &InsertState) {
+        for _ in 0..state.file.as_ref().map_or(0, |file| file.missing) {
+            let text = format!("Row {} doesn't contain data for all columns", state.row_number);
+            self.warn(SqlError::new(1261, text));
+        }
+    }
+
+    /// Handles a NULL field for a NOT NULL column.
+    pub(super) fn replace_null_field(
+        &self,
+        column: &ColumnDef,
+        row: usize,
+        strict: bool,
+    ) -> SqlResult<Value> {
+        let name = &column.name;
+        let text =
+            format!("Column set to default value; NULL supplied to NOT NULL column '{name}' at row {row}");
+        self.fail_or_warn(SqlError::new(1263, text), strict, super::null_replacement(column))
+    }
+}

@@ -1,0 +1,230 @@
+//! Foreign key enforcement: parent checks and referential actions.
+//!
+//! Writing a child row takes a shared lock on its parent row, and changing a parent takes an exclusive lock,
+//! so neither misses the other. Across instances, the child's transaction puts a read check on the parent row
+//! and the parent's transaction seals it, so one of the two commits fails.
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{
+    Catalog, ForeignKey, IndexDef, ReferencingForeignKey, TableDef, TableState, column_ordinals,
+};
+use node_sql_catalog::catalog_rows::key_after as after_key;
+use node_sql_catalog::encoding::{ROW_INDEX, decode_row, index_prefix, prefix_range, push_key};
+use node_sql_catalog::row_store::{Key, ReadMode, StoreError, StoreTxn};
+use node_sql_catalog::table_locks::MetadataLockMode;
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::literals::quote_identifier;
+use node_sql_types::types::Value;
+
+use crate::dml::DmlExecutor;
+use crate::rows::with_txn;
+
+/// Maximum depth of cascading actions, as in MySQL.
+const CASCADES_MAX: usize = 15;
+/// Number of child rows read per scan.
+const BATCH: usize = 256;
+
+/// Formats a foreign key for an error message: `` (`db`.`child`, CONSTRAINT `name` FOREIGN KEY (…) REFERENCES
+/// `parent` (…)) ``.
+fn describe_foreign_key(table: &TableDef, key: &ForeignKey) -> String {
+    let list =
+        |names: &[String]| names.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ");
+    let (database, child, name) =
+        (quote_identifier(&table.database), quote_identifier(&table.name), quote_identifier(&key.name));
+    let (columns, parent, referenced) =
+        (list(&key.columns), quote_identifier(&key.parent_table), list(&key.parent_columns));
+    let mut text = format!(
+        "({database}.{child}, CONSTRAINT {name} FOREIGN KEY ({columns}) REFERENCES {parent} ({referenced})"
+    );
+    for (event, action) in [("DELETE", &key.on_delete), ("UPDATE", &key.on_update)] {
+        if action != "NO ACTION" {
+            text.push_str(&format!(" ON {event} {action}"));
+        }
+    }
+    text + ")"
+}
+
+pub(crate) fn missing_parent_error(table: &TableDef, key: &ForeignKey) -> SqlError {
+    let text = format!(
+        "Cannot add or update a child row: a foreign key constraint fails {}",
+        describe_foreign_key(table, key)
+    );
+    SqlError::new(1452, text)
+}
+
+fn row_referenced_error(child: &ReferencingForeignKey) -> SqlError {
+    let why = describe_foreign_key(&child.table, child.key());
+    SqlError::new(1451, format!("Cannot delete or update a parent row: a foreign key constraint fails {why}"))
+}
+
+/// Returns an index that starts with these columns, in this order.
+pub(crate) fn find_supporting_index<'t>(table: &'t TableDef, columns: &[usize]) -> Option<&'t IndexDef> {
+    table.indexes.iter().find(|index| index.supports_foreign_key(columns))
+}
+
+/// Returns the key prefix of the index entries that start with these values.
+fn index_key_prefix(table: &TableDef, index: &IndexDef, values: &[Value]) -> Vec<u8> {
+    let id = if index.primary { ROW_INDEX } else { index.id };
+    let mut key = index_prefix(table.id, id);
+    for (value, column) in values.iter().zip(&index.columns) {
+        push_key(value, &table.columns[*column].ty, None, &mut key);
+    }
+    key
+}
+
+/// Returns whether `parent` has a row with these values in the leading columns of `index`. A locking read
+/// protects the row until the transaction ends.
+pub(crate) fn has_parent(
+    txn: &mut dyn StoreTxn,
+    parent: &TableDef,
+    index: &IndexDef,
+    values: &[Value],
+    mode: ReadMode,
+) -> Result<bool, StoreError> {
+    let range = prefix_range(index_key_prefix(parent, index, values));
+    let locks = mode == ReadMode::Share;
+    let mut found = txn.scan(&range, false, 1, if locks { ReadMode::Latest } else { mode })?;
+    if found.is_empty() && locks {
+        // Wait for another transaction that may have inserted the parent but not committed yet.
+        found = txn.scan(&range, false, 1, ReadMode::GapLock)?;
+    }
+    let Some((entry, row)) = found.into_iter().next() else { return Ok(false) };
+    // Lock the index entry too, because the parent's key may be updated.
+    if !index.primary && txn.get(&entry, mode)?.is_none() {
+        return Ok(false);
+    }
+    let row_key = if index.primary { entry } else { row };
+    let exists = txn.get(&row_key, mode)?.is_some();
+    if locks {
+        txn.add_read_check(&row_key)?;
+    }
+    Ok(exists)
+}
+
+impl DmlExecutor<'_> {
+    /// Checks that a row's parents exist, and locks them until the transaction ends. `old` is the row before
+    /// an update.
+    pub(crate) fn check_parents(
+        &self,
+        table: &Arc<TableDef>,
+        old: Option<&[Value]>,
+        new: &[Value],
+    ) -> SqlResult<()> {
+        if !self.foreign_key_checks {
+            return Ok(());
+        }
+        for key in &table.foreign_keys {
+            let columns = column_ordinals(table, &key.columns);
+            let values: Vec<Value> = columns.iter().map(|column| new[*column].clone()).collect();
+            let same = old.is_some_and(|old| columns.iter().all(|column| old[*column] == new[*column]));
+            if same || values.iter().any(Value::is_null) {
+                continue;
+            }
+            let missing = || missing_parent_error(table, key);
+            let parent = self.catalog.table(&key.parent_database, &key.parent_table)?.ok_or_else(missing)?;
+            self.engine.lock_table(&parent, MetadataLockMode::Read)?;
+            let index = find_supporting_index(&parent, &column_ordinals(&parent, &key.parent_columns))
+                .ok_or_else(missing)?;
+            // The parent's rows may be getting new keys. Another writer that deletes one afterwards seals the new key, which
+            // this transaction has not checked, so it has to commit before the change begins or after it has ended.
+            let moves = parent.state == TableState::ReadOnly
+                && with_txn(&self.engine.slot, |txn| Ok(txn.has_other_writers()))?;
+            self.check_definition_at_commit(&parent, moves || !parent.has_current_sort_order(index))?;
+            let found =
+                with_txn(&self.engine.slot, |txn| has_parent(txn, &parent, index, &values, ReadMode::Share))?;
+            if !found {
+                return Err(missing());
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the referential actions to a row's children. `new` is the updated row, or `None` for a delete.
+    pub(crate) fn apply_referential_actions(
+        &self,
+        table: &Arc<TableDef>,
+        (row_key, old): (&Key, &[Value]),
+        new: Option<&[Value]>,
+        depth: usize,
+    ) -> SqlResult<()> {
+        if !self.foreign_key_checks {
+            return Ok(());
+        }
+        for child in self.catalog.referencing_foreign_keys(table)?.iter() {
+            let key = child.key();
+            let parents = column_ordinals(table, &key.parent_columns);
+            let before: Vec<Value> = parents.iter().map(|column| old[*column].clone()).collect();
+            let after: Option<Vec<Value>> = new.map(|new| parents.iter().map(|c| new[*c].clone()).collect());
+            if before.iter().any(Value::is_null) || after.as_ref() == Some(&before) {
+                continue;
+            }
+            with_txn(&self.engine.slot, |txn| txn.seal(row_key))?;
+            let action = if new.is_some() { &key.on_update } else { &key.on_delete };
+            self.apply_referential_action(child, action, &before, after.as_deref(), depth)?;
+        }
+        Ok(())
+    }
+
+    fn apply_referential_action(
+        &self,
+        child: &ReferencingForeignKey,
+        action: &str,
+        before: &[Value],
+        after: Option<&[Value]>,
+        depth: usize,
+    ) -> SqlResult<()> {
+        let table = &child.table;
+        self.engine.lock_table(table, MetadataLockMode::Read)?;
+        let columns = column_ordinals(table, &child.key().columns);
+        let Some(index) = find_supporting_index(table, &columns) else {
+            return Err(row_referenced_error(child));
+        };
+        self.check_definition_at_commit(table, !table.has_current_sort_order(index))?;
+        let mut rest = prefix_range(index_key_prefix(table, index, before));
+        loop {
+            let found = with_txn(&self.engine.slot, |txn| txn.scan(&rest, false, BATCH, ReadMode::Latest))?;
+            // Continue after the rows that were already processed.
+            if let Some((last, _)) = found.last() {
+                rest.start = after_key(last);
+            }
+            let rows = found.into_iter().map(|(entry, row)| if index.primary { entry } else { row });
+            let rows: Vec<Key> = rows.collect();
+            if rows.is_empty() {
+                return Ok(());
+            }
+            if !matches!(action, "CASCADE" | "SET NULL") {
+                return Err(row_referenced_error(child));
+            }
+            if depth >= CASCADES_MAX {
+                let text = format!("Foreign key cascade delete/update exceeds max depth of {CASCADES_MAX}.");
+                return Err(SqlError::new(3008, text));
+            }
+            self.pin_definition(table)?;
+            let writer = self.writer(table);
+            for row_key in rows {
+                let row = with_txn(&self.engine.slot, |txn| txn.get(&row_key, ReadMode::Update))?;
+                let Some(row) = row else { continue };
+                let old = decode_row(table, &row)?;
+                if action == "CASCADE" && after.is_none() {
+                    // Delete before cascading, because the row may be its own child.
+                    writer.delete(&row_key, &old)?;
+                    self.apply_referential_actions(table, (&row_key, &old), None, depth + 1)?;
+                    continue;
+                }
+                let mut new = old.clone();
+                for (position, column) in columns.iter().enumerate() {
+                    new[*column] = match (action, after) {
+                        ("CASCADE", Some(after)) => {
+                            self.convert_value(after[position].clone(), &table.columns[*column], 1, true)?
+                        }
+                        _ => Value::Null,
+                    };
+                }
+                self.apply_row_rules(table, &mut new, 1, true)?;
+                writer.update(&row_key, &old, &new)?.map_err(|duplicate| duplicate.error)?;
+                self.apply_referential_actions(table, (&row_key, &old), Some(&new), depth + 1)?;
+            }
+        }
+    }
+}

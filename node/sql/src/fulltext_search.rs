@@ -1,0 +1,390 @@
+//! Full-text search: finds the matching rows and computes their relevance.
+//!
+//! Each matched word adds `term frequency × idf²` to a row's relevance, where `idf` is the logarithm of the
+//! total row count divided by the number of rows with the word. A word that is searched twice counts as twice
+//! as common. Boolean operators add or subtract one. All of this matches InnoDB, including the rounding.
+
+mod query_parser;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Instant;
+
+use node_sql_catalog::catalog::{Catalog, IndexDef, TableDef};
+use node_sql_catalog::catalog_rows::key_after;
+use node_sql_catalog::encoding::{decode_row, index_prefix, prefix_range};
+use node_sql_catalog::fulltext::{
+    CachedRowCount, FulltextSearch, ROW_ENTRY_TAG, SearchMode, comparison, index_tokens, indexed_strings,
+    is_indexable_word, normalize_word, word_prefix, words,
+};
+use node_sql_catalog::row_store::{Key, KeyRange, ReadMode};
+use node_sql_types::collation::ComparisonRule;
+use node_sql_types::error::{SqlError, SqlResult};
+
+use crate::connection::QueryEngine;
+use crate::rows::with_txn;
+use query_parser::{BooleanOperator, SearchTerm, SearchTerms, parse_boolean_mode, parse_natural_language};
+
+/// Number of index entries read per scan.
+const BATCH: usize = 1000;
+/// Maximum number of index entries that one search reads, about a gigabyte in memory.
+const ENTRIES_MAX: usize = 5_000_000;
+/// Tables up to this many rows are counted for every search. For larger tables the count is cached for
+/// `COUNT_CACHE_FACTOR` times as long as counting took.
+const UNCACHED_COUNT_MAX_ROWS: u64 = 4_000;
+const COUNT_CACHE_FACTOR: u32 = 100;
+
+/// The relevance of each matching row, by row key.
+pub(crate) type FulltextMatches = HashMap<Key, f32>;
+
+/// Runs a full-text search in the open transaction.
+pub(crate) fn run_search(
+    engine: &QueryEngine,
+    search: &FulltextSearch,
+    text: &str,
+    mode: ReadMode,
+) -> SqlResult<FulltextMatches> {
+    let stale = SqlError::no_fulltext_index;
+    let table = engine.schema_view().table(&search.database, &search.table)?.ok_or_else(stale)?;
+    let index = table.indexes.iter().find(|index| index.id == search.index).ok_or_else(stale)?.clone();
+    if !table.has_current_sort_order(&index) {
+        return Err(SqlError::ddl_wait_timeout(table.id));
+    }
+    let comparison = comparison(&table, &index);
+    let mut searching = SearchExecutor {
+        engine,
+        table,
+        index,
+        comparison,
+        mode,
+        words: Vec::new(),
+        found: ScoredRows::new(),
+        narrowed: false,
+        read: 0,
+    };
+    let pair =
+        |pair: &str| (BooleanOperator::None, SearchTerm::Word { text: pair.to_owned(), is_prefix: false });
+    let terms = match search.mode {
+        SearchMode::Boolean => parse_boolean_mode(text)?,
+        _ if searching.index.ngram => index_tokens(&searching.index, text).into_iter().map(pair).collect(),
+        _ => parse_natural_language(text),
+    };
+    searching.evaluate_terms(&terms)?;
+    if search.mode == SearchMode::Expanded {
+        searching.expand_query()?;
+    }
+    searching.compute_relevance()
+}
+
+/// Statistics of one searched word.
+struct TermStats {
+    form: Vec<u8>,
+    /// Number of rows that contain the word, counted again each time the word is searched.
+    rows: u64,
+    /// Occurrences of the word in each row.
+    counts: HashMap<Key, u16>,
+}
+
+/// The score components of a matching row.
+#[derive(Default)]
+struct RowScore {
+    /// Rank adjustment from boolean operators.
+    rank: f32,
+    /// Positions of the matched words in the search's word list.
+    words: Vec<usize>,
+}
+
+type ScoredRows = BTreeMap<Key, RowScore>;
+
+struct SearchExecutor<'a> {
+    engine: &'a QueryEngine,
+    table: Arc<TableDef>,
+    index: IndexDef,
+    comparison: ComparisonRule,
+    mode: ReadMode,
+    words: Vec<TermStats>,
+    found: ScoredRows,
+    /// A `+` term has been applied, so later `+` terms can only narrow the result.
+    narrowed: bool,
+    read: usize,
+}
+
+impl SearchExecutor<'_> {
+    /// Evaluates a list of terms: optional terms find rows, then `+` terms filter them, then `-` terms remove
+    /// some.
+    fn evaluate_terms(&mut self, terms: &SearchTerms) -> SqlResult<()> {
+        let phase_of = |sign: BooleanOperator| match sign {
+            BooleanOperator::Must => 1,
+            BooleanOperator::MustNot => 2,
+            BooleanOperator::None
+            | BooleanOperator::Penalize
+            | BooleanOperator::LowerRank
+            | BooleanOperator::RaiseRank => 0,
+        };
+        for now in 0..3 {
+            for (sign, part) in terms.iter().filter(|(sign, _)| phase_of(*sign) == now) {
+                // Skip terms that can only remove rows while the result is empty.
+                if !(self.found.is_empty()
+                    && (*sign == BooleanOperator::MustNot || self.narrowed && *sign == BooleanOperator::Must))
+                {
+                    self.evaluate_term(*sign, part)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn evaluate_term(&mut self, sign: BooleanOperator, part: &SearchTerm) -> SqlResult<()> {
+        match part {
+            SearchTerm::Word { text, .. } if self.index.ngram && text.chars().count() > 2 => {
+                self.evaluate_term(sign, &SearchTerm::Phrase { text: text.clone(), distance: 0 })?;
+            }
+            SearchTerm::Word { text, is_prefix } => {
+                let (position, rows) = self.find_word(normalize_word(self.comparison, text), *is_prefix)?;
+                self.merge(
+                    sign,
+                    rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: vec![position] })),
+                );
+            }
+            SearchTerm::Phrase { text, distance } => {
+                let (positions, rows) = self.find_phrase(text, *distance)?;
+                self.merge(
+                    sign,
+                    rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: positions.clone() })),
+                );
+            }
+            SearchTerm::Group(terms) => {
+                let outer = (std::mem::take(&mut self.found), std::mem::take(&mut self.narrowed));
+                self.evaluate_terms(terms)?;
+                let found = std::mem::take(&mut self.found);
+                (self.found, self.narrowed) = outer;
+                self.merge(sign, found.into_iter());
+            }
+        }
+        Ok(())
+    }
+
+    /// Merges a term's rows into the result according to its operator.
+    fn merge(&mut self, sign: BooleanOperator, rows: impl Iterator<Item = (Key, RowScore)>) {
+        let mut kept = ScoredRows::new();
+        for (key, score) in rows {
+            match sign {
+                BooleanOperator::MustNot => {
+                    self.found.remove(&key);
+                }
+                BooleanOperator::Must => match self.found.remove(&key) {
+                    Some(before) => {
+                        let words = [before.words, score.words].concat();
+                        kept.insert(
+                            key,
+                            RowScore { rank: (before.rank + score.rank).clamp(-1.0, 1.0), words },
+                        );
+                    }
+                    // A row may contain several words with the same prefix.
+                    None if kept.contains_key(&key) || !self.narrowed => {
+                        let own = kept.entry(key).or_insert(RowScore { rank: score.rank, words: Vec::new() });
+                        own.words.extend(score.words);
+                    }
+                    None => {}
+                },
+                BooleanOperator::Penalize if !self.found.contains_key(&key) => {}
+                BooleanOperator::None
+                | BooleanOperator::Penalize
+                | BooleanOperator::LowerRank
+                | BooleanOperator::RaiseRank => {
+                    let own =
+                        self.found.entry(key).or_insert(RowScore { rank: score.rank, words: Vec::new() });
+                    let change = match sign {
+                        BooleanOperator::None => 0.0,
+                        BooleanOperator::RaiseRank => 1.0,
+                        _ => -1.0,
+                    };
+                    own.rank = (own.rank + change).clamp(-1.0, 1.0);
+                    own.words.extend(score.words);
+                }
+            }
+        }
+        if sign == BooleanOperator::Must {
+            (self.found, self.narrowed) = (kept, true);
+        }
+    }
+
+    /// Returns the word's position and the rows that contain it, or any word with that prefix.
+    fn find_word(&mut self, form: Vec<u8>, is_prefix: bool) -> SqlResult<(usize, Vec<Key>)> {
+        let mut prefix = word_prefix(&self.table, &self.index, &form);
+        if is_prefix {
+            // Drop the word terminator to match by prefix.
+            prefix.truncate(prefix.len() - 2);
+        }
+        let position = self.words.iter().position(|word| word.form == form).unwrap_or_else(|| {
+            self.words.push(TermStats { form, rows: 0, counts: HashMap::new() });
+            self.words.len() - 1
+        });
+        let mut rows = Vec::new();
+        let word = &mut self.words[position];
+        for_each_entry(self.engine, prefix_range(prefix), self.mode, &mut |entry, row| {
+            let count = entry.last_chunk().map_or(1, |count| u16::from_be_bytes(*count));
+            word.rows += 1;
+            word.counts.entry(row.clone()).or_insert(count);
+            rows.push(row);
+            self.read += 1;
+            if self.read <= ENTRIES_MAX {
+                return Ok(());
+            }
+            let text = "Got error 188 'FTS query exceeds result cache limit' from InnoDB";
+            Err(SqlError::new(1030, text))
+        })?;
+        Ok((position, rows))
+    }
+
+    /// Returns the positions of a phrase's words and the rows that contain it. The phrase starts at its first
+    /// indexed word.
+    fn find_phrase(&mut self, text: &str, distance: usize) -> SqlResult<(Vec<usize>, BTreeSet<Key>)> {
+        let comparison = self.comparison;
+        let ngram = self.index.ngram;
+        let is_kept = |word: &&str| ngram || is_indexable_word(word);
+        let phrase_words: Vec<&str> =
+            self.phrase_tokens(text).into_iter().skip_while(|word| !is_kept(word)).collect();
+        let (mut positions, mut rows) = (Vec::new(), BTreeSet::new());
+        for word in phrase_words.iter().filter(|word| is_kept(word)) {
+            let (position, found) = self.find_word(normalize_word(comparison, word), false)?;
+            let mut found: BTreeSet<Key> = found.into_iter().collect();
+            if !positions.is_empty() {
+                found.retain(|key| rows.contains(key));
+            }
+            rows = found;
+            positions.push(position);
+            if rows.is_empty() {
+                return Ok((positions, rows));
+            }
+        }
+        if phrase_words.len() == 1 {
+            return Ok((positions, rows));
+        }
+        let all: Vec<Vec<u8>> = phrase_words.iter().map(|word| normalize_word(comparison, word)).collect();
+        let near: Vec<&Vec<u8>> = positions.iter().map(|position| &self.words[*position].form).collect();
+        let mut having = BTreeSet::new();
+        for key in rows {
+            let texts = self.row_tokens(&key)?;
+            let has = match distance {
+                0 => texts.iter().any(|text| text.windows(all.len()).any(|some| some == all)),
+                _ => {
+                    let row = texts.concat();
+                    let within = |some: &[Vec<u8>]| near.iter().all(|form| some.contains(form));
+                    row.windows(distance.min(row.len()).max(1)).any(within)
+                }
+            };
+            if has {
+                having.insert(key);
+            }
+        }
+        Ok((positions, having))
+    }
+
+    /// Splits text into the tokens by which phrases are compared.
+    fn phrase_tokens<'t>(&self, text: &'t str) -> Vec<&'t str> {
+        if self.index.ngram { index_tokens(&self.index, text) } else { words(text).collect() }
+    }
+
+    /// Returns the normalized words of each indexed column of a row.
+    fn row_tokens(&self, key: &Key) -> SqlResult<Vec<Vec<Vec<u8>>>> {
+        let Some(row) = with_txn(&self.engine.slot, |txn| txn.get(key, self.mode))? else {
+            return Ok(Vec::new());
+        };
+        let row = decode_row(&self.table, &row)?;
+        let forms = |text| {
+            self.phrase_tokens(text).into_iter().map(|word| normalize_word(self.comparison, word)).collect()
+        };
+        Ok(indexed_strings(&self.index, &row).map(forms).collect())
+    }
+
+    /// WITH QUERY EXPANSION: searches again for all words of the rows that were found.
+    fn expand_query(&mut self) -> SqlResult<()> {
+        let mut more = BTreeSet::new();
+        for (key, score) in &self.found {
+            let Some(row) = with_txn(&self.engine.slot, |txn| txn.get(key, self.mode))? else { continue };
+            let row = decode_row(&self.table, &row)?;
+            let kept = indexed_strings(&self.index, &row).flat_map(|text| index_tokens(&self.index, text));
+            more.extend(kept.map(|word| normalize_word(self.comparison, word)));
+            for word in &score.words {
+                more.remove(&self.words[*word].form);
+            }
+        }
+        for form in more {
+            let (position, rows) = self.find_word(form, false)?;
+            self.merge(
+                BooleanOperator::None,
+                rows.into_iter().map(|key| (key, RowScore { rank: 0.0, words: vec![position] })),
+            );
+        }
+        Ok(())
+    }
+
+    fn compute_relevance(mut self) -> SqlResult<FulltextMatches> {
+        let found = std::mem::take(&mut self.found);
+        if found.is_empty() {
+            return Ok(FulltextMatches::new());
+        }
+        let all = self.count_rows()?;
+        let idf = |word: &TermStats| match word.rows {
+            // A word that occurs in every row still adds a little relevance.
+            rows if rows == all => 1.0001_f64.log10(),
+            rows => (all as f64 / rows as f64).log10(),
+        };
+        let idfs: Vec<f64> = self.words.iter().map(idf).collect();
+        let score = |(key, RowScore { mut rank, mut words }): (Key, RowScore)| {
+            words.sort_unstable();
+            words.dedup();
+            for word in words {
+                let count = self.words[word].counts.get(&key).copied().unwrap_or(0);
+                rank += (f64::from(count) * idfs[word] * idfs[word]) as f32;
+            }
+            (key, rank)
+        };
+        Ok(found.into_iter().map(score).collect())
+    }
+
+    /// Returns the table's row count.
+    fn count_rows(&self) -> SqlResult<u64> {
+        let counts = &self.engine.context.instance.row_counts.0;
+        let index = (self.table.id, self.index.id);
+        if let Some(known) = counts.lock().get(&index)
+            && known.at.elapsed() < known.elapsed * COUNT_CACHE_FACTOR
+        {
+            return Ok(known.rows);
+        }
+        let (begin, mut rows) = (Instant::now(), 0);
+        let mut prefix = index_prefix(self.table.id, self.index.id);
+        prefix.push(ROW_ENTRY_TAG);
+        for_each_entry(self.engine, prefix_range(prefix), self.mode, &mut |_, _| {
+            rows += 1;
+            Ok(())
+        })?;
+        if rows > UNCACHED_COUNT_MAX_ROWS {
+            counts
+                .lock()
+                .insert(index, CachedRowCount { rows, at: Instant::now(), elapsed: begin.elapsed() });
+        }
+        Ok(rows)
+    }
+}
+
+/// Calls `visit` for every index entry in a range, with its row key.
+fn for_each_entry(
+    engine: &QueryEngine,
+    mut range: KeyRange,
+    mode: ReadMode,
+    visit: &mut dyn FnMut(&Key, Key) -> SqlResult<()>,
+) -> SqlResult<()> {
+    loop {
+        let entries = with_txn(&engine.slot, |txn| txn.scan(&range, false, BATCH, mode))?;
+        let more = entries.len() == BATCH;
+        if let Some((last, _)) = entries.last() {
+            range.start = key_after(last);
+        }
+        entries.into_iter().try_for_each(|(entry, row)| visit(&entry, row))?;
+        if !more {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! CREATE TABLE ... SELECT, which creates the table and its rows atomically.
+//!
+//! The definition is written first to reserve the name, in the *unfilled* state: other instances do not see
+//! the table, and sessions on this one wait for it. The transaction that inserts the rows also publishes it.
+//! If that never commits, the next writer, or the next session that needs the name, drops the table.
+
+use std::sync::Arc;
+
+use node_sql_catalog::catalog::{Catalog, TableDef, TableState};
+use node_sql_catalog::catalog_rows::pending_ddl_key;
+use node_sql_catalog::context::InstanceState;
+use node_sql_catalog::plan::{CreateTableSelect, Insert, InsertSource, Statement, TableName};
+use node_sql_types::error::{SqlError, SqlResult};
+
+use super::Session;
+use crate::connection::BindValues;
+use crate::ddl::write_table;
+use crate::dml::DmlResult;
+
+/// Makes an unfilled table visible to this instance's sessions until dropped.
+pub(super) struct UnfilledTableGuard {
+    instance: Arc<InstanceState>,
+    name: (String, String),
+}
+
+impl Drop for UnfilledTableGuard {
+    fn drop(&mut self) {
+        self.instance.tables_being_filled.lock().remove(&self.name);
+    }
+}
+
+impl Session {
+    pub(super) fn register_unfilled_table(&self, table: &TableDef) -> UnfilledTableGuard {
+        let (instance, name) = (self.context.instance.clone(), (table.database.clone(), table.name.clone()));
+        instance.tables_being_filled.lock().insert(name.clone());
+        UnfilledTableGuard { instance, name }
+    }
+
+    /// Inserts the selected rows into the new table. The table is dropped if that fails.
+    pub(super) fn populate_table(
+        &mut self,
+        table: &TableDef,
+        select: &CreateTableSelect,
+        temporary: bool,
+        values: BindValues<'_>,
+    ) -> SqlResult<DmlResult> {
+        let (database, name) = (table.database.clone(), table.name.clone());
+        self.catalog_at_plan = self.store.catalog_version();
+        let view = if temporary { self.view() } else { self.view().without_temporary_tables() };
+        let created = view.table(&database, &name)?;
+        let created = created.ok_or_else(|| SqlError::no_such_table(&database, &name))?;
+        let insert = Statement::Insert(Insert {
+            table: created.clone(),
+            kind: select.kind,
+            columns: select.columns.clone(),
+            source: InsertSource::Select(select.query.clone()),
+            on_duplicate: None,
+            write_filter: None,
+        });
+        if temporary {
+            let filled = self.execute_dml(&insert, values);
+            if filled.is_err() {
+                self.drop_temporary(&[TableName { database, table: name }], true, true)?;
+            }
+            return filled;
+        }
+        // Insert the rows and publish the table in one transaction.
+        self.start_transaction(Some(false));
+        let filled = self.execute_dml(&insert, values).and_then(|changed| {
+            self.publish_filled_table(&created)?;
+            self.commit()?;
+            Ok(changed)
+        });
+        if filled.is_err() {
+            self.reset_transaction();
+            self.with_ddl_executor(|executor| executor.discard_unfilled(created.id))?;
+        }
+        filled
+    }
+
+    fn publish_filled_table(&self, table: &TableDef) -> SqlResult<()> {
+        let mut slot = self.slot.lock();
+        let txn = slot.txn.as_mut().ok_or_else(|| SqlError::internal("no open transaction"))?;
+        txn.delete(pending_ddl_key(table.id))?;
+        match table.state {
+            TableState::Unfilled => {
+                let published =
+                    TableDef { state: TableState::Public, version: table.version + 1, ..table.clone() };
+                write_table(&mut **txn, &published)
+            }
+            TableState::Public | TableState::ReadOnly => Ok(()),
+        }
+    }
+}

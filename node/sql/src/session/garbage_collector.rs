@@ -1,0 +1,89 @@
+//! Background garbage collection of the keys of dropped tables and indexes. It lets DROP and TRUNCATE return
+//! immediately, however large the table is.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use node_locks::Mutex;
+use node_sql_catalog::context::KillSignal;
+use node_sql_types::error::SqlResult;
+
+use super::{Session, SessionManager};
+
+/// MySQL's error code for a write that the storage nodes refuse.
+const STORAGE_ERROR: u16 = 1030;
+const RETRIES_MAX: usize = 600;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+struct CollectorState {
+    running: bool,
+    /// More garbage was recorded since the current pass started.
+    rerun: bool,
+}
+
+/// Runs at most one background thread, and only while there is garbage.
+#[derive(Default)]
+pub(super) struct GarbageCollector {
+    state: Mutex<CollectorState>,
+}
+
+impl GarbageCollector {
+    fn wake(self: &Arc<Self>, sessions: SessionManager) {
+        {
+            let mut state = self.state.lock();
+            if state.running {
+                state.rerun = true;
+                return;
+            }
+            state.running = true;
+        }
+        let collector = self.clone();
+        let work = move || {
+            // Garbage that cannot be deleted now stays recorded until the next catalog change triggers a
+            // pass.
+            while collect_with_retries(&sessions).is_ok() && collector.should_rerun() {}
+            collector.state.lock().running = false;
+        };
+        if thread::Builder::new().name("sweep".to_owned()).spawn(work).is_err() {
+            self.state.lock().running = false;
+        }
+    }
+
+    fn should_rerun(&self) -> bool {
+        let mut state = self.state.lock();
+        state.running = std::mem::take(&mut state.rerun);
+        state.running
+    }
+}
+
+/// Collects garbage, retrying storage errors. A full disk may refuse deletions briefly, and only finishing
+/// the pass frees space.
+fn collect_with_retries(sessions: &SessionManager) -> SqlResult<()> {
+    for _ in 0..RETRIES_MAX {
+        match collect_once(sessions) {
+            Err(error) if error.code == STORAGE_ERROR && sessions.writable() => {
+                KillSignal::default().wait(RETRY_PAUSE);
+            }
+            result => return result,
+        }
+    }
+    collect_once(sessions)
+}
+
+fn collect_once(sessions: &SessionManager) -> SqlResult<()> {
+    sessions.open_internal()?.with_ddl_executor(|executor| executor.collect_garbage())
+}
+
+impl Session {
+    pub(super) fn schedule_garbage_collection(&self) {
+        self.garbage_collector.wake(SessionManager {
+            store: self.store.clone(),
+            instance: self.context.instance.clone(),
+            schema: self.schema.clone(),
+            incarnation: self.incarnation,
+            garbage_collector: self.garbage_collector.clone(),
+        });
+    }
+}

@@ -1,0 +1,213 @@
+//! The life cycle of one statement: planning, execution, retries and error reporting.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use node_locks::large;
+use node_sql_catalog::context::WarningLevel;
+use node_sql_catalog::plan::StatementPlan;
+use node_sql_catalog::retry::MAX_ATTEMPTS;
+use node_sql_catalog::status::StatusCounter;
+use node_sql_frontend::{TranslateContext, out_of_range_expression, translate, unexpected_parameter_error};
+use node_sql_types::error::{RetryReason, SqlError, SqlResult};
+use node_sql_types::types::Value;
+
+use super::plan_cache::{CachedPlan, ParameterKind, parameter_kind};
+use super::{ResultSink, Session};
+use crate::connection::{BindValues, with_translation};
+
+const ER_DATA_OUT_OF_RANGE: u16 = 1690;
+/// Placeholder that functions put in an error message instead of the failing expression.
+const EXPRESSION_PLACEHOLDER: &str = "'the expression'";
+
+impl Session {
+    /// Runs one statement.
+    pub(super) fn run(
+        &mut self,
+        sql: &str,
+        parameters: &[Value],
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        self.set_statement_time();
+        let begun = self.record_statement_start(sql);
+        let profiled = {
+            let mut session = self.context.session.lock();
+            session.save_warning_counts();
+            let (read, write) = session.variables.net_timeouts();
+            sink.set_timeouts(read, write);
+            session.variables.profiling().then(Instant::now)
+        };
+        let result = self
+            .run_with_retry(sql, parameters, sink)
+            .map_err(|error| self.name_failing_expression(error, sql));
+        large::end_statement();
+        if let Some(begun) = profiled.filter(|_| !is_show_profile(sql)) {
+            let mut session = self.context.session.lock();
+            let most = session.variables.get_int("profiling_history_size");
+            let sql = node_sql_frontend::redact_passwords(sql, session.variables.sql_mode());
+            session.profiles.add(&sql, begun.elapsed(), usize::try_from(most).unwrap_or(0));
+        }
+        self.purge_dropped_temporary_tables();
+        if !self.in_transaction() && self.slot.lock().txn.is_none() {
+            // DDL that reads rows, such as DROP PARTITION, takes table locks outside the session's transaction.
+            self.engine.release_metadata_locks();
+        }
+        if let Err(error) = &result {
+            let mut session = self.context.session.lock();
+            if !session.resignalled {
+                session.clear_warnings();
+            }
+            session.add_condition(WarningLevel::Error, error);
+            session.row_count = -1;
+        }
+        self.record_statement_end(sql, begun, result.as_ref().err());
+        result
+    }
+
+    /// Replaces the placeholder in an out-of-range error with the failing expression.
+    fn name_failing_expression(&self, mut error: SqlError, sql: &str) -> SqlError {
+        if error.code == ER_DATA_OUT_OF_RANGE && error.message.ends_with(EXPRESSION_PLACEHOLDER) {
+            let real = error.message.starts_with("DOUBLE");
+            let expression = |ctx: &TranslateContext<'_>| out_of_range_expression(sql, real, ctx);
+            let found = with_translation(&self.context, &self.view(), expression);
+            if let Some(expression) = found {
+                error.message = error.message.replace(EXPRESSION_PLACEHOLDER, &format!("'{expression}'"));
+            }
+        }
+        error
+    }
+
+    pub(super) fn run_with_retry(
+        &mut self,
+        sql: &str,
+        parameters: &[Value],
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        let names = std::mem::take(&mut self.execute_using);
+        let is_text = std::mem::take(&mut self.is_text);
+        let values = BindValues { parameters, names: &names, ..BindValues::default() };
+        self.context.session.lock().begin_retry_scope();
+        let mut tries = 0;
+        let result = loop {
+            let failed = match self.run_once(sql, values, is_text, sink) {
+                Err(failed) => failed,
+                done => break done,
+            };
+            match failed.retry_reason() {
+                Some(reason) if tries < MAX_ATTEMPTS => {
+                    tries += 1;
+                    self.plans.remove(sql);
+                    self.context.session.lock().undo_attempt();
+                    if let Err(error) = self.prepare_retry(reason) {
+                        break Err(error);
+                    }
+                }
+                _ => break Err(failed.without_retry()),
+            }
+        };
+        self.context.session.lock().end_retry_scope();
+        result
+    }
+
+    fn run_once(
+        &mut self,
+        sql: &str,
+        values: BindValues<'_>,
+        is_text: bool,
+        sink: &mut dyn ResultSink,
+    ) -> SqlResult<()> {
+        let plan = self.plan(sql);
+        self.record_statement_type(sql, plan.as_deref());
+        self.context.instance.counters.record_statement(plan.as_ref().ok().and_then(|plan| plan.counter));
+        let plan = plan?;
+        if let Some((account, rules)) =
+            self.limits.as_ref().filter(|(_, rules)| rules.questions + rules.updates > 0)
+        {
+            let changes = plan.translated.statement.is_update();
+            self.context.instance.usage.count_statement(account, rules, changes)?;
+        }
+        if values.parameters.is_empty() && plan.translated.parameter_count > 0 {
+            return Err(unexpected_parameter_error(sql));
+        }
+        if values.parameters.len() < plan.translated.parameter_count {
+            return Err(SqlError::wrong_arguments("EXECUTE"));
+        }
+        if !plan.translated.statement.is_diagnostic() {
+            let mut session = self.context.session.lock();
+            session.clear_warnings();
+            session.last_insert_id_expr = None;
+            session.rand_states.clear();
+            if is_text {
+                session.add_warnings(&plan.translated.warnings);
+            }
+        }
+        if self.should_forward(&plan.translated.statement)? {
+            return self.forward(sql, values.parameters, sink);
+        }
+        let typed = self.typed_plan(sql, &plan, values.parameters)?;
+        self.execute_statement(&typed.as_deref().unwrap_or(&plan.translated).statement, values, sink)
+    }
+
+    /// Returns a plan specialized for the parameter types, if the statement depends on them.
+    fn typed_plan(
+        &self,
+        sql: &str,
+        plan: &CachedPlan,
+        parameters: &[Value],
+    ) -> SqlResult<Option<Arc<StatementPlan>>> {
+        if !plan.translated.typed_by_parameters
+            || parameters.iter().all(|value| parameter_kind(value).is_none())
+        {
+            return Ok(None);
+        }
+        let kinds: Vec<ParameterKind> = parameters.iter().map(parameter_kind).collect();
+        let mut last = plan.typed.lock();
+        if let Some((known, translated)) = &*last
+            && *known == kinds
+        {
+            return Ok(Some(translated.clone()));
+        }
+        let translated = with_translation(&self.context, &self.view(), |ctx| {
+            translate(sql, &TranslateContext { parameters, ..*ctx })
+        })?;
+        Ok(Some(last.insert((kinds, Arc::new(translated))).1.clone()))
+    }
+
+    /// Waits until a statement can be retried.
+    pub(super) fn prepare_retry(&mut self, reason: RetryReason) -> SqlResult<()> {
+        match reason {
+            RetryReason::TableInDdl(table) => self.wait_for_table(table),
+            RetryReason::StalePlan | RetryReason::RowChanged => Ok(()),
+        }
+    }
+
+    /// Waits for a table's schema change to finish, for up to `lock_wait_timeout`.
+    fn wait_for_table(&mut self, table: u32) -> SqlResult<()> {
+        let (kill, timeout) = {
+            let session = self.context.session.lock();
+            let seconds = session.variables.get_int("lock_wait_timeout").unsigned_abs();
+            (session.kill.clone(), Duration::from_secs(seconds))
+        };
+        let instance = self.context.instance.clone();
+        let connection = self.context.session.lock().connection_id;
+        let _waits = instance.table_locks.register_ddl_wait(connection);
+        let begin = Instant::now();
+        let mut pause = Duration::from_millis(2);
+        while !self.with_ddl_executor(|executor| executor.try_make_writable(table))? {
+            if begin.elapsed() >= timeout {
+                return Err(SqlError::lock_timeout());
+            }
+            if kill.wait(pause) {
+                return Err(SqlError::interrupted());
+            }
+            pause = (pause * 2).min(Duration::from_millis(100));
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether the statement is SHOW PROFILE or SHOW PROFILES, which are not profiled.
+fn is_show_profile(sql: &str) -> bool {
+    let event = StatusCounter::for_statement(sql, false).map(StatusCounter::event_name);
+    matches!(event, Some("statement/sql/show_profile" | "statement/sql/show_profiles"))
+}

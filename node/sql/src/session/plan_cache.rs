@@ -1,0 +1,96 @@
+//! A session's plan cache. A repeated SQL text is neither parsed nor translated again.
+
+use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
+
+use node_locks::Mutex;
+use node_sql_catalog::accounts::AccountName;
+use node_sql_catalog::context::SessionState;
+use node_sql_catalog::performance_schema::Digest;
+use node_sql_catalog::plan::StatementPlan;
+use node_sql_catalog::status::StatusCounter;
+use node_sql_types::types::Value;
+
+/// Maximum number of cached plans, and maximum length of a cached text. Long texts contain literal values and
+/// rarely repeat.
+const PLANS_MAX: usize = 64;
+const TEXT_BYTES_MAX: usize = 4096;
+
+pub(super) struct CachedPlan {
+    pub(super) translated: StatementPlan,
+    pub(super) validity: PlanValidity,
+    /// The `Com_` status counter of the statement.
+    pub(super) counter: Option<StatusCounter>,
+    /// The statement digest, if the session is instrumented.
+    pub(super) digest: Option<Arc<Digest>>,
+    /// The last plan specialized for parameter types, for statements where the types matter.
+    pub(super) typed: Mutex<Option<(Vec<ParameterKind>, Arc<StatementPlan>)>>,
+}
+
+/// A parameter's type for planning: a numeric type or NULL, or `None` for strings.
+pub(super) type ParameterKind = Option<Discriminant<Value>>;
+
+pub(super) fn parameter_kind(value: &Value) -> ParameterKind {
+    (!matches!(value, Value::Text(_) | Value::Bytes(_))).then(|| discriminant(value))
+}
+
+/// The session and catalog state for which a plan is valid.
+pub(super) struct PlanValidity {
+    /// The catalog version.
+    catalog: u64,
+    /// The account and the roles whose privileges were checked.
+    account: AccountName,
+    roles: Vec<AccountName>,
+    database: Option<String>,
+    sql_mode: String,
+    /// See [`SessionVariables::plan_generation`].
+    ///
+    /// [`SessionVariables::plan_generation`]: node_sql_catalog::variables::Variables::planned_with
+    variables: u64,
+}
+
+impl PlanValidity {
+    pub(super) fn new(catalog: u64, session: &SessionState) -> Self {
+        let (database, sql_mode) = (session.database.clone(), session.variables.sql_mode().to_owned());
+        let (account, roles) = (session.account.clone(), session.roles.clone());
+        Self { catalog, account, roles, database, sql_mode, variables: session.variables.plan_generation() }
+    }
+    fn matches(&self, catalog: u64, session: &SessionState) -> bool {
+        self.catalog == catalog
+            && self.account == session.account
+            && self.roles == session.roles
+            && self.database == session.database
+            && self.sql_mode == session.variables.sql_mode()
+            && self.variables == session.variables.plan_generation()
+    }
+}
+
+/// Cached plans by SQL text.
+#[derive(Default)]
+pub(super) struct PlanCache {
+    by_text: HashMap<String, Arc<CachedPlan>>,
+}
+
+impl PlanCache {
+    pub(super) fn get(&self, sql: &str, catalog: u64, session: &SessionState) -> Option<Arc<CachedPlan>> {
+        if sql.len() > TEXT_BYTES_MAX {
+            // Avoid hashing long texts, such as the statements of a dump.
+            return None;
+        }
+        self.by_text.get(sql).filter(|plan| plan.validity.matches(catalog, session)).cloned()
+    }
+    pub(super) fn put(&mut self, sql: &str, plan: Arc<CachedPlan>) {
+        if sql.len() > TEXT_BYTES_MAX {
+            return;
+        }
+        if self.by_text.len() >= PLANS_MAX && !self.by_text.contains_key(sql) {
+            // Statements with literal values rarely repeat, so clear the cache instead of tracking recency.
+            self.by_text.clear();
+        }
+        self.by_text.insert(sql.to_owned(), plan);
+    }
+    pub(super) fn remove(&mut self, sql: &str) {
+        self.by_text.remove(sql);
+    }
+}

@@ -1,0 +1,588 @@
+//! The virtual table module through which SQLite reads our rows. It is read-only and eponymous (usable
+//! without CREATE VIRTUAL TABLE). There is one module per table and lock mode, registered when a statement
+//! first needs it.
+//!
+//! It uses SQLite's C API directly because rusqlite's wrapper allocates an index string and copies values for
+//! every scan, and this layer dominates the cost of a point read.
+#![allow(unsafe_code)] // Implements C callbacks; each states what SQLite guarantees.
+
+use std::collections::HashMap;
+use std::ffi::{CStr, CString, c_char, c_int, c_void};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use libsqlite3_sys as ffi;
+use node_locks::Mutex;
+use node_sql_catalog::catalog::TableDef;
+use node_sql_catalog::context::{InstanceState, SessionContext};
+use node_sql_catalog::encoding::{Cell, ROW_INDEX, backfilled_value, index_range};
+use node_sql_catalog::performance_schema::StatementTableIo;
+use node_sql_catalog::plan::{IsolationLevel, TableAccess};
+use node_sql_catalog::row_store::{ReadMode, RowStore, StoreTxn};
+use node_sql_functions::{MIN_SHARED_BYTES, set_large_result};
+use node_sql_types::error::{SqlError, SqlResult};
+use node_sql_types::time_zone::SqlTimeZone;
+use node_sql_types::types::{StorageClass, Value};
+
+use crate::access_path::{
+    AccessPath, AccessPlan, Constraint, ConstraintOp, HashJoinKey, OrderTerm, ScanArgument,
+    choose_access_plan,
+};
+use crate::cursor::TableScan;
+use crate::information_schema::{self, ObjectFilter};
+use crate::schema::SchemaCache;
+
+/// The open transaction and related state, shared between a session and its virtual tables.
+#[derive(Default)]
+pub(crate) struct TxnSlot {
+    pub(crate) txn: Option<Box<dyn StoreTxn>>,
+    /// The error of a failed callback. SQLite itself only receives an error code.
+    pub(crate) error: Option<SqlError>,
+    /// The session's time zone.
+    pub(crate) zone: SqlTimeZone,
+    /// Isolation level of the open transaction. It is SERIALIZABLE only if plain reads take locks.
+    pub(crate) isolation: IsolationLevel,
+    /// An UPDATE under READ COMMITTED is searching without locks, and waits only for the rows that it
+    /// changes.
+    pub(crate) semi_consistent_read: bool,
+    /// The tables that an UPDATE or DELETE is searching. It locks more rows there than it matches.
+    pub(crate) searched: Vec<u32>,
+    /// The transaction is READ ONLY, which also applies to stored functions.
+    pub(crate) read_only: bool,
+    /// The transaction is an XA branch and may outlive its session.
+    pub(crate) is_xa_branch: bool,
+    /// For each table, the largest AUTO_INCREMENT value known never to be reused; see
+    /// [`crate::auto_increment`].
+    pub(crate) auto_increment_high_water: HashMap<u32, u64>,
+    /// Counts of the rows that the running statement has read and written.
+    pub(crate) touched: StatementTableIo,
+}
+
+impl TxnSlot {
+    /// Returns the read mode for a kind of table access at the current isolation level.
+    pub(crate) fn mode(&self, access: TableAccess) -> ReadMode {
+        use IsolationLevel::{RepeatableRead, Serializable};
+        match (access, self.isolation) {
+            (TableAccess::Share, _) | (TableAccess::Snapshot, Serializable) => ReadMode::Share,
+            (TableAccess::DmlSource, RepeatableRead | Serializable) => ReadMode::Share,
+            (TableAccess::Snapshot | TableAccess::DmlSource, _) => ReadMode::Snapshot,
+            (TableAccess::Update | TableAccess::NoWait | TableAccess::SkipLocked, _) => ReadMode::Update,
+        }
+    }
+}
+
+/// A `TxnSlot` shared between a session and its virtual tables. Only one thread uses it at a time.
+pub(crate) type SharedSlot = Arc<Mutex<TxnSlot>>;
+
+/// Computes the rows of system tables.
+#[derive(Clone)]
+pub(crate) struct SystemTableProvider {
+    pub(crate) schema: Arc<SchemaCache>,
+    pub(crate) context: SessionContext,
+}
+
+impl SystemTableProvider {
+    pub(crate) fn rows(
+        &self,
+        table: &TableDef,
+        object_filter: &ObjectFilter<'_>,
+    ) -> SqlResult<Vec<Vec<Value>>> {
+        information_schema::rows(table, &self.schema.view(&self.context), &self.context, object_filter)
+    }
+}
+
+/// The state of the virtual table module for one table and lock mode.
+pub(crate) struct TableModule {
+    pub(crate) table: Arc<TableDef>,
+    pub(crate) access: TableAccess,
+    pub(crate) slot: SharedSlot,
+    store: Arc<dyn RowStore>,
+    instance: Arc<InstanceState>,
+    pub(crate) computed: Option<SystemTableProvider>,
+    /// Each column's value in rows that were written before the column was added.
+    pub(crate) missing_column_values: Vec<Value>,
+    declaration: CString,
+}
+
+impl TableModule {
+    pub(crate) fn new(
+        table: Arc<TableDef>,
+        access: TableAccess,
+        slot: SharedSlot,
+        (store, instance): (Arc<dyn RowStore>, Arc<InstanceState>),
+        computed: Option<SystemTableProvider>,
+    ) -> SqlResult<Self> {
+        let before = table.columns.iter().map(backfilled_value).collect();
+        let declaration = CString::new(declaration(&table)).map_err(SqlError::internal)?;
+        Ok(Self {
+            table,
+            access,
+            slot,
+            store,
+            instance,
+            computed,
+            missing_column_values: before,
+            declaration,
+        })
+    }
+    /// Returns the table's estimated row count.
+    pub(crate) fn estimated_rows(&self) -> usize {
+        let rows = self.store.estimate_rows(&index_range(self.table.id, ROW_INDEX));
+        rows.map_or(1000, |rows| usize::try_from(rows).unwrap_or(usize::MAX))
+    }
+}
+
+fn declaration(table: &TableDef) -> String {
+    let mut sql = "CREATE TABLE x(".to_owned();
+    for column in &table.columns {
+        sql.push('"');
+        sql.push_str(&column.name.replace('"', "\"\""));
+        sql.push_str("\" ");
+        sql.push_str(column.ty.sqlite_declaration());
+        let collation = column.ty.sqlite_collation();
+        if collation != "BINARY" {
+            sql.push_str(" COLLATE ");
+            sql.push_str(collation);
+        }
+        sql.push_str(", ");
+    }
+    sql.push_str("_k BLOB HIDDEN PRIMARY KEY) WITHOUT ROWID");
+    sql
+}
+
+#[repr(C)]
+struct VirtualTable {
+    base: ffi::sqlite3_vtab,
+    module: Arc<TableModule>,
+    db: *mut ffi::sqlite3,
+}
+
+#[repr(C)]
+struct TableCursor {
+    base: ffi::sqlite3_vtab_cursor,
+    cursor: TableScan,
+}
+
+/// Registers a module under a name, replacing any module of that name.
+///
+/// # Safety
+///
+/// `db` must be an open connection that no other thread is using.
+pub(crate) unsafe fn register(db: *mut ffi::sqlite3, name: &str, module: TableModule) -> SqlResult<()> {
+    let name = CString::new(name).map_err(SqlError::internal)?;
+    let client = Arc::into_raw(Arc::new(module)).cast_mut().cast::<c_void>();
+    // SAFETY: the connection is valid; `client` is owned by SQLite from here on (also if this fails) and
+    // freed by `destroy_module`.
+    let code =
+        unsafe { ffi::sqlite3_create_module_v2(db, name.as_ptr(), &MODULE, client, Some(destroy_module)) };
+    if code == ffi::SQLITE_OK {
+        Ok(())
+    } else {
+        Err(SqlError::internal(format!("cannot register a table with SQLite: {code}")))
+    }
+}
+
+unsafe extern "C" fn destroy_module(client: *mut c_void) {
+    // SAFETY: created by `Arc::into_raw` in `register`; SQLite calls this once.
+    drop(unsafe { Arc::from_raw(client.cast::<TableModule>()) });
+}
+
+static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
+    iVersion: 2,
+    xCreate: Some(connect),
+    xConnect: Some(connect),
+    xBestIndex: Some(best_index),
+    xDisconnect: Some(disconnect),
+    xDestroy: Some(disconnect),
+    xOpen: Some(open),
+    xClose: Some(close),
+    xFilter: Some(filter),
+    xNext: Some(next),
+    xEof: Some(eof),
+    xColumn: Some(column),
+    xRowid: Some(rowid),
+    xUpdate: None,
+    xBegin: None,
+    xSync: None,
+    xCommit: None,
+    xRollback: None,
+    xFindFunction: None,
+    xRename: None,
+    xSavepoint: None,
+    xRelease: None,
+    xRollbackTo: None,
+    xShadowName: None,
+    xIntegrity: None,
+};
+
+/// Runs a callback's body and catches panics, which must not unwind into C.
+pub(crate) fn catch_panic(body: impl FnOnce() -> c_int) -> c_int {
+    catch_unwind(AssertUnwindSafe(body)).unwrap_or(ffi::SQLITE_INTERNAL)
+}
+
+unsafe extern "C" fn connect(
+    db: *mut ffi::sqlite3,
+    client: *mut c_void,
+    _argc: c_int,
+    _argv: *const *const c_char,
+    out: *mut *mut ffi::sqlite3_vtab,
+    _message: *mut *mut c_char,
+) -> c_int {
+    catch_panic(|| {
+        let client = client.cast_const().cast::<TableModule>();
+        // SAFETY: SQLite passes the pointer from `register`, which stays alive until `destroy_module`.
+        let module = unsafe {
+            Arc::increment_strong_count(client);
+            Arc::from_raw(client)
+        };
+        // SAFETY: `db` is the calling connection, and the declaration is NUL-terminated.
+        let code = unsafe { ffi::sqlite3_declare_vtab(db, module.declaration.as_ptr()) };
+        if code != ffi::SQLITE_OK {
+            return code;
+        }
+        let base = ffi::sqlite3_vtab { pModule: std::ptr::null(), nRef: 0, zErrMsg: std::ptr::null_mut() };
+        // SAFETY: `out` is valid; the box is freed in `disconnect`. `VirtualTable` starts with the base
+        // struct (repr C).
+        unsafe { *out = Box::into_raw(Box::new(VirtualTable { base, module, db })).cast() };
+        ffi::SQLITE_OK
+    })
+}
+
+unsafe extern "C" fn disconnect(table: *mut ffi::sqlite3_vtab) -> c_int {
+    // SAFETY: created in `connect`; SQLite calls this once, after all cursors are closed.
+    drop(unsafe { Box::from_raw(table.cast::<VirtualTable>()) });
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn open(table: *mut ffi::sqlite3_vtab, out: *mut *mut ffi::sqlite3_vtab_cursor) -> c_int {
+    catch_panic(|| {
+        // SAFETY: the table was created in `connect`.
+        let module = unsafe { (*table.cast::<VirtualTable>()).module.clone() };
+        let base = ffi::sqlite3_vtab_cursor { pVtab: table };
+        let cursor = TableCursor { base, cursor: TableScan::new(module) };
+        // SAFETY: `out` is valid; the box is freed in `close`. `TableCursor` starts with the base struct
+        // (repr C).
+        unsafe { *out = Box::into_raw(Box::new(cursor)).cast() };
+        ffi::SQLITE_OK
+    })
+}
+
+unsafe extern "C" fn close(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: created in `open`; SQLite calls this once.
+    drop(unsafe { Box::from_raw(cursor.cast::<TableCursor>()) });
+    ffi::SQLITE_OK
+}
+
+unsafe extern "C" fn best_index(table: *mut ffi::sqlite3_vtab, info: *mut ffi::sqlite3_index_info) -> c_int {
+    catch_panic(|| {
+        // SAFETY: the table was created in `connect`; `info` is valid during this call.
+        let (module, info) = unsafe { (&(*table.cast::<VirtualTable>()).module, &mut *info) };
+        // SAFETY: `info` and its arrays are valid during this call.
+        unsafe { plan_scan(module, info) }
+    })
+}
+
+unsafe fn slice<'a, T>(start: *const T, length: c_int) -> &'a [T] {
+    let length = usize::try_from(length).unwrap_or(0);
+    if length == 0 || start.is_null() {
+        return &[];
+    }
+    // SAFETY: the caller passes an array from SQLite with its length.
+    unsafe { std::slice::from_raw_parts(start, length) }
+}
+
+fn constraint_op(code: u8) -> ConstraintOp {
+    match c_int::from(code) {
+        ffi::SQLITE_INDEX_CONSTRAINT_EQ => ConstraintOp::Eq,
+        ffi::SQLITE_INDEX_CONSTRAINT_IS => ConstraintOp::Is,
+        ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => ConstraintOp::IsNull,
+        ffi::SQLITE_INDEX_CONSTRAINT_GT => ConstraintOp::Gt,
+        ffi::SQLITE_INDEX_CONSTRAINT_GE => ConstraintOp::Ge,
+        ffi::SQLITE_INDEX_CONSTRAINT_LT => ConstraintOp::Lt,
+        ffi::SQLITE_INDEX_CONSTRAINT_LE => ConstraintOp::Le,
+        ffi::SQLITE_INDEX_CONSTRAINT_LIMIT => ConstraintOp::Limit,
+        ffi::SQLITE_INDEX_CONSTRAINT_OFFSET => ConstraintOp::Offset,
+        _ => ConstraintOp::Other,
+    }
+}
+
+unsafe fn plan_scan(module: &TableModule, info: &mut ffi::sqlite3_index_info) -> c_int {
+    let table = &module.table;
+    let column_of = |column: c_int| usize::try_from(column).unwrap_or(usize::MAX);
+    // SAFETY: SQLite provides these arrays with their lengths.
+    let (offered, order_by) =
+        unsafe { (slice(info.aConstraint, info.nConstraint), slice(info.aOrderBy, info.nOrderBy)) };
+    let raw: *mut ffi::sqlite3_index_info = info;
+    let constraints: Vec<Constraint> = offered
+        .iter()
+        .zip(0..)
+        .map(|(c, position)| {
+            let column = column_of(c.iColumn);
+            let op = constraint_op(c.op);
+            let comparison = matches!(
+                op,
+                ConstraintOp::Eq
+                    | ConstraintOp::Is
+                    | ConstraintOp::Gt
+                    | ConstraintOp::Ge
+                    | ConstraintOp::Lt
+                    | ConstraintOp::Le
+            );
+            let same_collation = match table.columns.get(column) {
+                Some(definition) if comparison && c.usable != 0 => {
+                    // SAFETY: `position` is below the number of constraints; the name is valid during this
+                    // call.
+                    let name = unsafe { CStr::from_ptr(ffi::sqlite3_vtab_collation(raw, position)) };
+                    // Integers sort the same under every collation.
+                    definition.ty.storage_class() == StorageClass::Integer
+                        || name.to_bytes().eq_ignore_ascii_case(definition.ty.sqlite_collation().as_bytes())
+                }
+                _ => true,
+            };
+            // SAFETY: `position` is below the number of constraints; -1 only queries the setting.
+            let is_in = op == ConstraintOp::Eq && unsafe { ffi::sqlite3_vtab_in(raw, position, -1) } != 0;
+            Constraint { column, op, usable: c.usable != 0, same_collation, is_in }
+        })
+        .collect();
+    if module.computed.is_some() {
+        return plan_system_table_scan(info, table, &constraints);
+    }
+    let order: Vec<OrderTerm> = order_by
+        .iter()
+        .map(|o| OrderTerm { column: column_of(o.iColumn), descending: o.desc != 0 })
+        .collect();
+    let statistics = module.instance.statistics.get(table, &*module.store);
+    let mut choice = choose_access_plan(table, &statistics, &constraints, &order);
+    if matches!(module.access, TableAccess::Snapshot | TableAccess::DmlSource) {
+        HashJoinKey::extend_plan(table, &statistics, &constraints, info.colUsed, &mut choice);
+    }
+    // SAFETY: `info` and its arrays are valid during this call.
+    unsafe { write_index_info(info, &choice) }
+}
+
+/// Plans a system table scan, which filters by equality on string columns. SQLite checks these constraints
+/// again.
+fn plan_system_table_scan(
+    info: &mut ffi::sqlite3_index_info,
+    table: &TableDef,
+    constraints: &[Constraint],
+) -> c_int {
+    let mut by = 0;
+    let is_text = |column: usize| {
+        table.columns.get(column).is_some_and(|column| column.ty.collation().is_some()) && column < 31
+    };
+    let mut filters: Vec<(usize, usize)> = Vec::new();
+    for (position, constraint) in constraints.iter().enumerate() {
+        let equal = constraint.usable && constraint.op == ConstraintOp::Eq && constraint.same_collation;
+        if equal && is_text(constraint.column) && by >> constraint.column & 1 == 0 {
+            by |= 1 << constraint.column;
+            filters.push((constraint.column, position));
+        }
+    }
+    filters.sort_unstable();
+    for ((_, position), argument) in filters.iter().zip(1..) {
+        // SAFETY: `position` is below `nConstraint`, the length of this array.
+        unsafe { (*info.aConstraintUsage.add(*position)).argvIndex = argument };
+    }
+    let rows = if by == 0 { 1000 } else { 10 };
+    info.idxNum = by;
+    info.estimatedCost = rows as f64;
+    info.estimatedRows = rows;
+    ffi::SQLITE_OK
+}
+
+unsafe fn write_index_info(info: &mut ffi::sqlite3_index_info, choice: &AccessPlan) -> c_int {
+    let raw: *mut ffi::sqlite3_index_info = info;
+    for (&constraint, argument) in choice.arguments.iter().zip(1..) {
+        // SAFETY: `constraint` is below `nConstraint`, the length of this array.
+        let usage = unsafe { &mut *info.aConstraintUsage.add(constraint) };
+        usage.argvIndex = argument;
+        usage.omit = u8::from(argument as usize <= choice.enforced);
+    }
+    if choice.path.in_position > 0 {
+        let constraint = choice.arguments[usize::from(choice.path.in_position) - 1];
+        // SAFETY: `constraint` is below `nConstraint`. This requests the whole IN list in one call of
+        // `filter`.
+        unsafe { ffi::sqlite3_vtab_in(raw, constraint as c_int, 1) };
+    }
+    info.idxNum = choice.path.to_bits();
+    info.orderByConsumed = c_int::from(choice.ordered);
+    info.estimatedCost = choice.cost;
+    info.estimatedRows = choice.rows as i64;
+    if choice.single {
+        info.idxFlags |= ffi::SQLITE_INDEX_SCAN_UNIQUE;
+    }
+    // SAFETY: the label is passed with its length and copied into SQLite-owned memory, as SQLite requires.
+    info.idxStr =
+        unsafe { ffi::sqlite3_mprintf(c"%.*s".as_ptr(), choice.label.len() as c_int, choice.label.as_ptr()) };
+    if info.idxStr.is_null() {
+        return ffi::SQLITE_NOMEM;
+    }
+    info.needToFreeIdxStr = 1;
+    ffi::SQLITE_OK
+}
+
+/// Copies a SQLite value.
+///
+/// # Safety
+///
+/// `value` must be valid during the call.
+unsafe fn copy_value(value: *mut ffi::sqlite3_value) -> Value {
+    // SAFETY: guaranteed by the caller; text and blob pointers are read before any other call on the value.
+    unsafe {
+        match ffi::sqlite3_value_type(value) {
+            ffi::SQLITE_INTEGER => Value::Int(ffi::sqlite3_value_int64(value)),
+            ffi::SQLITE_FLOAT => Value::Double(ffi::sqlite3_value_double(value)),
+            ffi::SQLITE_TEXT => {
+                let start = ffi::sqlite3_value_text(value);
+                let bytes = slice(start, ffi::sqlite3_value_bytes(value));
+                Value::Text(String::from_utf8_lossy(bytes).into_owned())
+            }
+            ffi::SQLITE_BLOB => {
+                let start = ffi::sqlite3_value_blob(value).cast::<u8>();
+                Value::Bytes(slice(start, ffi::sqlite3_value_bytes(value)).to_vec())
+            }
+            _ => Value::Null,
+        }
+    }
+}
+
+/// # Safety
+///
+/// `value` is an argument of `filter` for which `sqlite3_vtab_in(…, 1)` was called.
+unsafe fn copy_in_list(value: *mut ffi::sqlite3_value) -> Vec<Value> {
+    let mut all = Vec::new();
+    let mut item = std::ptr::null_mut();
+    // SAFETY: guaranteed by the caller.
+    unsafe {
+        let mut code = ffi::sqlite3_vtab_in_first(value, &mut item);
+        while code == ffi::SQLITE_OK && !item.is_null() {
+            all.push(copy_value(item));
+            code = ffi::sqlite3_vtab_in_next(value, &mut item);
+        }
+    }
+    all
+}
+
+unsafe extern "C" fn filter(
+    cursor: *mut ffi::sqlite3_vtab_cursor,
+    bits: c_int,
+    label_at: *const c_char,
+    argc: c_int,
+    argv: *mut *mut ffi::sqlite3_value,
+) -> c_int {
+    catch_panic(|| {
+        // SAFETY: the cursor was created in `open` and is used by one thread.
+        let (cursor_table, cursor) =
+            unsafe { ((*cursor).pVtab, &mut (*cursor.cast::<TableCursor>()).cursor) };
+        // SAFETY: SQLite passes `argv` with its length.
+        let values = unsafe { slice(argv, argc) };
+        if cursor.module.computed.is_some() {
+            // SAFETY: the values are arguments of this call.
+            let texts: Vec<Value> = values.iter().map(|&value| unsafe { copy_value(value) }).collect();
+            return to_sqlite_code(cursor.start_system_table(bits, &texts), cursor);
+        }
+        // SAFETY: the label was created by `write_index_info`, and the table by `connect` on the calling
+        // connection.
+        let label = || unsafe { CStr::from_ptr(label_at) }.to_string_lossy().into_owned();
+        let table = cursor_table.cast::<VirtualTable>();
+        // SAFETY: the table was created in `connect`, and its connection is the calling one.
+        let stopped = || unsafe { ffi::sqlite3_is_interrupted((*table).db) != 0 };
+        match cursor.should_use_hash_table((bits, label_at as usize), &label, &stopped) {
+            Ok(false) => {}
+            Ok(true) => {
+                // SAFETY: the values are arguments of this call.
+                cursor.probe_hash_table(&|position| unsafe { copy_value(values[position]) });
+                return ffi::SQLITE_OK;
+            }
+            Err(error) => return to_sqlite_code(Err(error), cursor),
+        }
+        let path = AccessPath::from_bits(bits);
+        let mut arguments: Vec<ScanArgument> = Vec::with_capacity(values.len());
+        for (position, &value) in values.iter().enumerate() {
+            // SAFETY: the values are arguments of this call; `write_index_info` requested the IN list at
+            // `in_position`.
+            arguments.push(unsafe {
+                if path.in_position > 0 && position + 1 == usize::from(path.in_position) {
+                    ScanArgument::Many(copy_in_list(value))
+                } else {
+                    ScanArgument::One(copy_value(value))
+                }
+            });
+        }
+        to_sqlite_code(cursor.start(path, &arguments), cursor)
+    })
+}
+
+/// Converts a result to a SQLite code, and stores any error for the session.
+fn to_sqlite_code(result: SqlResult<()>, cursor: &TableScan) -> c_int {
+    match result {
+        Ok(()) => ffi::SQLITE_OK,
+        Err(error) => {
+            cursor.module.slot.lock().error = Some(error);
+            ffi::SQLITE_ERROR
+        }
+    }
+}
+
+unsafe extern "C" fn next(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
+    catch_panic(|| {
+        // SAFETY: the cursor was created in `open` and is used by one thread.
+        let cursor = unsafe { &mut (*cursor.cast::<TableCursor>()).cursor };
+        to_sqlite_code(cursor.advance(), cursor)
+    })
+}
+
+unsafe extern "C" fn eof(cursor: *mut ffi::sqlite3_vtab_cursor) -> c_int {
+    // SAFETY: the cursor was created in `open`.
+    c_int::from(unsafe { (*cursor.cast::<TableCursor>()).cursor.at_end() })
+}
+
+unsafe extern "C" fn column(
+    cursor: *mut ffi::sqlite3_vtab_cursor,
+    context: *mut ffi::sqlite3_context,
+    position: c_int,
+) -> c_int {
+    catch_panic(|| {
+        // SAFETY: the cursor was created in `open` and is used by one thread.
+        let cursor = unsafe { &mut (*cursor.cast::<TableCursor>()).cursor };
+        let position = usize::try_from(position).unwrap_or(usize::MAX);
+        // SAFETY: `context` is valid during this call.
+        let result = cursor
+            .cell(position)
+            .and_then(Cell::reserve_memory)
+            .and_then(|cell| unsafe { set_result(context, cell) });
+        to_sqlite_code(result, cursor)
+    })
+}
+
+unsafe fn set_result(context: *mut ffi::sqlite3_context, cell: Cell<'_>) -> SqlResult<()> {
+    let length = |bytes: &[u8]| bytes.len() as u64;
+    // SAFETY: guaranteed by the caller; SQLITE_TRANSIENT makes SQLite copy the bytes before returning.
+    unsafe {
+        match cell {
+            Cell::Null => ffi::sqlite3_result_null(context),
+            Cell::Int(v) => ffi::sqlite3_result_int64(context, v),
+            Cell::Double(v) => ffi::sqlite3_result_double(context, v),
+            Cell::Text(v) | Cell::Bytes(v) if v.len() >= MIN_SHARED_BYTES => {
+                set_large_result(context, v, matches!(cell, Cell::Text(_)))?;
+            }
+            Cell::Text(v) => ffi::sqlite3_result_text64(
+                context,
+                v.as_ptr().cast(),
+                length(v),
+                ffi::SQLITE_TRANSIENT(),
+                ffi::SQLITE_UTF8 as u8,
+            ),
+            Cell::Bytes(v) => {
+                ffi::sqlite3_result_blob64(context, v.as_ptr().cast(), length(v), ffi::SQLITE_TRANSIENT());
+            }
+        }
+    }
+    Ok(())
+}
+
+unsafe extern "C" fn rowid(_cursor: *mut ffi::sqlite3_vtab_cursor, _out: *mut ffi::sqlite3_int64) -> c_int {
+    // The tables are declared WITHOUT ROWID, so SQLite never calls this.
+    ffi::SQLITE_ERROR
+}

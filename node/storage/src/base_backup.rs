@@ -1,0 +1,236 @@
+//! Creates base backups of this node's rows, and bootstraps an empty disk from one
+//! (`docs/rfcs/0012-seeds.md`).
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use node_archive::RestorePoint;
+use node_base_backup::{BACKUP_FORMAT, BackupManifest, BaseBackup, BaseBackupBuilder, BaseBackupError};
+use node_core::ids::VersionVector;
+use node_core::wire::Membership;
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::backup_transfer;
+use crate::connection::Connection;
+use crate::disk::ignore_not_found;
+use crate::formats::{self, FormatError, ROWS_FORMAT};
+use crate::reads::error_chain;
+use crate::rows::{RowStore, RowStoreFiles};
+use crate::shared::{StorageContext, StorageInput};
+
+/// Directory, within the data directory, of the base backup to bootstrap from.
+pub(crate) const BOOTSTRAP_DIR: &str = "seed";
+/// Directory of the row store within a base backup.
+const ROWS_DIR: &str = "rows";
+/// Directory of a base backup that is being sent to an archive.
+const OUTGOING_DIR: &str = "leaving";
+/// Directory, within a new base backup, in which it is test-opened.
+const TRIAL_DIR: &str = "trial";
+
+/// How long a base backup waits for large transactions to be applied. This is less than the one minute after
+/// which the requester has another node write to the same directory.
+const BULK_APPLY_TIMEOUT: Duration = Duration::from_secs(40);
+
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreBackupError {
+    #[error(transparent)]
+    BaseBackup(#[from] BaseBackupError),
+    #[error("the snapshot's rows have a format that this build does not support")]
+    Format(#[from] FormatError),
+    #[error("cannot prepare {0:?} for the snapshot")]
+    Dir(PathBuf, #[source] io::Error),
+    #[error("the snapshot in {dir:?} has rows at position {found}, but its manifest says {expected}")]
+    VectorMismatch { dir: PathBuf, found: Box<VersionVector>, expected: Box<VersionVector> },
+}
+
+/// A request for a base backup of all transactions acknowledged so far.
+#[derive(Debug)]
+pub struct BaseBackupRequest {
+    /// The empty directory in which to create the base backup.
+    pub into: PathBuf,
+    /// Receives the result, with a human-readable message on failure.
+    pub reply: oneshot::Sender<Result<(), String>>,
+}
+
+/// Serves base backup requests one at a time.
+pub(crate) async fn serve_backup_requests(
+    shared: Arc<StorageContext>,
+    mut requests: mpsc::UnboundedReceiver<BaseBackupRequest>,
+) {
+    while let Some(BaseBackupRequest { into, reply }) = requests.recv().await {
+        let result = create_base_backup(&shared, into).await;
+        if let Err(reason) = &result {
+            tracing::warn!(%reason, "failed to create a base backup");
+        }
+        // If the requester has gone, it can still find the base backup on disk.
+        let _ = reply.send(result);
+    }
+}
+
+async fn create_base_backup(shared: &Arc<StorageContext>, into: PathBuf) -> Result<(), String> {
+    let stopping = |_| "the storage node is stopping".to_owned();
+    let _hurry = shared.apply_queue.expedite_for_backup();
+    let started_at = Instant::now();
+    loop {
+        let (reply, checkpoint) = oneshot::channel();
+        shared.inbox.push(StorageInput::Checkpoint(Box::new(|checkpoint| drop(reply.send(checkpoint)))));
+        match checkpoint.await.map_err(stopping)? {
+            Ok(()) => break,
+            // Retry, because applying a multi-gigabyte transaction can outlast the checkpoint's timeout.
+            Err(_)
+                if started_at.elapsed() < BULK_APPLY_TIMEOUT
+                    && shared.apply_queue.has_bulk_backlog()
+                    && shared.stall_reason.lock().is_none() => {}
+            Err(reason) => return Err(reason),
+        }
+    }
+    let waited = started_at.elapsed();
+    let (reply, files) = oneshot::channel();
+    shared.apply_queue.request_files(reply);
+    let files = files.await.map_err(stopping)?;
+    let files =
+        files.map_err(
+            |error| if error.is_disk_full() { shared.disk_full_message() } else { error_chain(&error) },
+        )?;
+    let Membership::Member(volume) = *shared.membership.lock() else {
+        return Err("the storage node has just lost its disk".to_owned());
+    };
+    let (at, tables, held) = (files.at.clone(), files.sstables.len(), files.pause);
+    let manifest = new_manifest(&files.at, shared.config.cluster.clone(), format!("{volume:016x}"), now());
+    let written = tokio::task::spawn_blocking(move || {
+        write_base_backup(files, manifest, &into).map_err(|error| error_chain(&error))?;
+        verify_openable(&into)
+    });
+    written.await.map_err(|error| error.to_string())??;
+    tracing::info!(%at, tables, ?waited, ?held, took = ?started_at.elapsed(), "base backup created");
+    Ok(())
+}
+
+/// Opens a new base backup's rows as a new disk would. The journal and other small files are checksummed only
+/// when they are copied, so earlier damage shows only when they are opened.
+fn verify_openable(dir: &Path) -> Result<(), String> {
+    let backup = BaseBackup::open(dir).map_err(|error| error_chain(&error))?;
+    let trial = dir.join(TRIAL_DIR);
+    let restored = backup.restore_files(&trial).map_err(|error| error_chain(&error));
+    let opened = restored.and_then(|()| {
+        let (_store, writer) = RowStore::open(&trial.join(ROWS_DIR)).map_err(|error| error_chain(&error))?;
+        let expected = node_archive::backup_vector(backup.manifest());
+        match *writer.applied() == expected {
+            true => Ok(()),
+            false => Err(format!("the journal ends at {} instead of {expected}", writer.applied())),
+        }
+    });
+    let cleared = ignore_not_found(std::fs::remove_dir_all(&trial));
+    if let Err(reason) = opened {
+        // Prefer a checksum error, because it names the damaged file.
+        backup.verify().map_err(|error| error_chain(&error))?;
+        return Err(format!("the copy in {:?} cannot be opened: {reason}", dir.join(ROWS_DIR)));
+    }
+    cleared.map(drop).map_err(|error| format!("cannot remove {trial:?}: {error}"))
+}
+
+/// Sends a base backup to a standalone archive whenever it requests one on this connection.
+pub(crate) async fn send_backups_to_archive(shared: Arc<StorageContext>, connection: Arc<Connection>) {
+    loop {
+        connection.backup_requested.notified().await;
+        let _guard = shared.backup_transfer_lock.lock().await;
+        let outgoing_dir = shared.config.data_dir.join(OUTGOING_DIR);
+        // Remove what is left of an interrupted transfer.
+        let cleared =
+            ignore_not_found(std::fs::remove_dir_all(&outgoing_dir)).map_err(|error| error.to_string());
+        let result = match cleared {
+            Ok(_) => create_base_backup(&shared, outgoing_dir.clone()).await,
+            Err(reason) => Err(reason),
+        };
+        let (runtime, archive) = (Handle::current(), connection.clone());
+        let send = move || {
+            let backup =
+                result.and_then(|()| BaseBackup::open(&outgoing_dir).map_err(|error| error_chain(&error)));
+            let sent = backup_transfer::send_base_backup(
+                backup.as_ref().map_err(Clone::clone),
+                &archive.sender,
+                &runtime,
+            );
+            ignore_not_found(std::fs::remove_dir_all(&outgoing_dir)).and(sent)
+        };
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(send).await {
+            tracing::info!(%error, "the transfer of a base backup to an archive was interrupted");
+        }
+    }
+}
+
+/// Returns the current wall-clock time.
+pub(crate) fn now() -> RestorePoint {
+    RestorePoint(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64))
+}
+
+/// Builds the manifest, without the file list, for a base backup in this build's formats.
+pub(crate) fn new_manifest(
+    at: &VersionVector,
+    cluster: String,
+    volume: String,
+    created_at: RestorePoint,
+) -> BackupManifest {
+    BackupManifest {
+        format: BACKUP_FORMAT,
+        rows_format: ROWS_FORMAT,
+        cluster,
+        volume,
+        created_at_ms: created_at.0,
+        at: at.iter().map(|(writer_slot, end)| (writer_slot.0, end.epoch.0, end.seq.0)).collect(),
+        cluster_manifest: None,
+        files: Vec::new(),
+    }
+}
+
+pub(crate) fn write_base_backup(
+    files: RowStoreFiles,
+    manifest: BackupManifest,
+    into: &Path,
+) -> Result<(), BaseBackupError> {
+    let mut builder = BaseBackupBuilder::new(into);
+    for (from, path, checksum) in &files.sstables {
+        builder.link_file(from, format!("{ROWS_DIR}/{path}"), *checksum)?;
+    }
+    for (path, content) in &files.small_files {
+        builder.write_file(format!("{ROWS_DIR}/{path}"), content)?;
+    }
+    builder.finish(manifest).map(drop)
+}
+
+/// Restores the disk's bootstrap backup into the row store, if there is one, and returns its version vector.
+/// This is repeated at every start until the volume has formed, because nothing is written before that.
+pub(crate) fn restore_bootstrap_backup(
+    dir: &Path,
+    membership: Membership,
+) -> Result<Option<VersionVector>, RestoreBackupError> {
+    let backup_dir = dir.join(BOOTSTRAP_DIR);
+    let unusable = |error| RestoreBackupError::Dir(dir.to_owned(), error);
+    ignore_not_found(std::fs::remove_dir_all(dir.join(OUTGOING_DIR))).map_err(unusable)?;
+    if !backup_dir.exists() {
+        return Ok(None);
+    }
+    if let Membership::Member(_) | Membership::Lost(_) = membership {
+        // The backup may be stale: a disk that has lost its votes must copy the current rows from its peers.
+        remove_bootstrap_backup(dir).map_err(unusable)?;
+        return Ok(None);
+    }
+    let backup = BaseBackup::open(&backup_dir)?;
+    let manifest = backup.manifest();
+    formats::check_supported(&backup_dir, u64::from(manifest.rows_format), ROWS_FORMAT)?;
+    for old in [ROWS_DIR, "log", "records"] {
+        ignore_not_found(std::fs::remove_dir_all(dir.join(old))).map_err(unusable)?;
+    }
+    backup.restore_files(dir)?;
+    let at = node_archive::backup_vector(manifest);
+    tracing::info!(cluster = manifest.cluster, %at, "bootstrapping from a base backup");
+    Ok(Some(at))
+}
+
+/// Deletes the bootstrap backup, which is not needed once the volume has formed.
+pub(crate) fn remove_bootstrap_backup(dir: &Path) -> io::Result<()> {
+    ignore_not_found(std::fs::remove_dir_all(dir.join(BOOTSTRAP_DIR))).map(drop)
+}

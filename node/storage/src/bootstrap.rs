@@ -1,0 +1,152 @@
+//! Bootstraps a storage node's disk from a restore point in an archive, before the storage node starts.
+//!
+//! ```text
+//! DIR/begun      the names of the bootstraps applied to this disk, one per line; none is applied twice
+//! DIR/seed.new   the base backup being downloaded
+//! DIR/founder    the volume that this disk joins at its first start, without waiting for the other disks
+//! ```
+//!
+//! In a backtrack, every disk derives the new volume's ID from the bootstrap's name. A disk that still holds
+//! the previous volume has never voted in the new one, so it becomes a member immediately, and a write quorum
+//! of such disks can serve. An empty disk may replace one that has voted, so it is readmitted instead.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use node_archive::RestorePoint;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::backup_transfer::{TransferError, fetch_base_backup};
+use crate::base_backup;
+use crate::certificates::Certificates;
+use crate::damage;
+use crate::disk::{self, ignore_not_found, sync_dir};
+use crate::membership;
+
+/// File that lists the bootstraps already applied to a disk.
+const APPLIED_BOOTSTRAPS_FILE: &str = "begun";
+const DOWNLOAD_DIR: &str = "seed.new";
+const FOUNDER_FILE: &str = "founder";
+
+#[derive(Clone, Debug)]
+pub struct Bootstrap {
+    /// `host:port` of the archive.
+    pub archive: String,
+    /// Name of the cluster that the archive belongs to.
+    pub cluster: String,
+    pub certificates: Option<Arc<Certificates>>,
+    pub target_time: RestorePoint,
+    /// Unique name of this bootstrap. A disk applies each name only once.
+    pub name: String,
+    /// Whether to overwrite the disk's contents. Otherwise the disk must be empty.
+    pub overwrite: bool,
+    /// Whether the other disks have already formed the volume. With `overwrite`, this disk is then only
+    /// erased and later readmitted from them, so it does not need the archive.
+    pub volume_formed: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum BootstrapError {
+    #[error(
+        "the disk holds another volume, which would be lost: delete the previous cluster's PersistentVolumeClaims, or choose another cluster name"
+    )]
+    DiskInUse,
+    #[error("cannot fetch the restore point from the archive at {address}")]
+    Transfer { address: String, source: TransferError },
+    #[error("cannot use the disk {0:?}")]
+    Disk(PathBuf, #[source] io::Error),
+}
+
+impl Bootstrap {
+    /// Installs the base backup on the disk, unless this bootstrap was already applied. Safe to rerun after
+    /// an interruption.
+    pub async fn apply(&self, dir: &Path) -> Result<(), BootstrapError> {
+        let failed = |error| BootstrapError::Disk(dir.to_owned(), error);
+        let applied_names =
+            disk::read_if_exists(&dir.join(APPLIED_BOOTSTRAPS_FILE)).map_err(|error| failed(error.source))?;
+        let mut applied_names = String::from_utf8_lossy(&applied_names.unwrap_or_default()).into_owned();
+        if applied_names.lines().any(|name| name == self.name) {
+            return Ok(());
+        }
+        applied_names.extend([&self.name, "\n"]);
+        if !self.overwrite && dir.join("volume.json").exists() {
+            return Err(BootstrapError::DiskInUse);
+        }
+        let (volume, current_volume) = (self.new_volume_id(), membership::read_volume_id(dir));
+        if self.overwrite && current_volume == Some(volume) {
+            // This disk was readmitted to the new volume.
+            return write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names).map_err(failed);
+        }
+        if self.overwrite && self.volume_formed {
+            tracing::warn!(cluster = self.cluster, "this disk missed a backtrack; erasing it");
+            ignore_not_found(std::fs::remove_dir_all(dir.join(DOWNLOAD_DIR))).map_err(failed)?;
+            let erased = remove_founder_file(dir).and_then(|()| erase_disk(dir));
+            return erased
+                .and_then(|()| write_durably(dir, APPLIED_BOOTSTRAPS_FILE, &applied_names))
+                .map_err(failed);
+        }
+        let (address, new) = (self.archive.clone(), dir.join(DOWNLOAD_DIR));
+        let certificates = self.certificates.as_deref();
+        let fetched =
+            fetch_base_backup(&address, &self.cluster, certificates, self.target_time.0, &new).await;
+        let seed = fetched.map_err(|source| BootstrapError::Transfer { address, source })?;
+        tracing::info!(cluster = self.cluster, bytes = seed.manifest().total_bytes(), "base backup received");
+        // Write the founder file first, because the evidence of the previous volume is erased next and this
+        // process may be interrupted.
+        if self.overwrite && current_volume.is_some() {
+            write_durably(dir, FOUNDER_FILE, &format!("{volume:016x}")).map_err(failed)?;
+        } else if founded_volume(dir).map_err(failed)? != Some(volume) {
+            remove_founder_file(dir).map_err(failed)?;
+        }
+        install_base_backup(dir, &new, &applied_names).map_err(failed)
+    }
+
+    /// Returns the ID of the volume that a backtrack creates. The derivation must never change between
+    /// releases.
+    fn new_volume_id(&self) -> u64 {
+        xxh3_64(format!("{} {}", self.cluster, self.name).as_bytes())
+    }
+}
+
+/// Returns the volume of which this disk is a founding member. It is set only until the disk's first start.
+pub(crate) fn founded_volume(dir: &Path) -> io::Result<Option<u64>> {
+    let text = disk::read_if_exists(&dir.join(FOUNDER_FILE)).map_err(|error| error.source)?;
+    Ok(text.and_then(|text| u64::from_str_radix(std::str::from_utf8(&text).ok()?, 16).ok()))
+}
+
+pub(crate) fn remove_founder_file(dir: &Path) -> io::Result<()> {
+    ignore_not_found(std::fs::remove_file(dir.join(FOUNDER_FILE)))?;
+    sync_dir(dir)
+}
+
+/// Replaces the disk's contents with the downloaded base backup.
+fn install_base_backup(dir: &Path, new: &Path, applied_names: &str) -> io::Result<()> {
+    erase_disk(dir)?;
+    std::fs::rename(new, dir.join(base_backup::BOOTSTRAP_DIR))?;
+    sync_dir(dir)?;
+    write_durably(dir, APPLIED_BOOTSTRAPS_FILE, applied_names)
+}
+
+fn erase_disk(dir: &Path) -> io::Result<()> {
+    // Delete `volume.json` first, so that after a crash the remaining files belong to no volume.
+    for old in ["volume.json", "log", "records", "rows", base_backup::BOOTSTRAP_DIR] {
+        let path = dir.join(old);
+        ignore_not_found(if path.is_dir() {
+            std::fs::remove_dir_all(&path)
+        } else {
+            std::fs::remove_file(&path)
+        })?;
+        sync_dir(dir)?;
+    }
+    damage::clear_marker(dir)
+}
+
+fn write_durably(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let written = dir.join(format!("{name}.new"));
+    std::fs::write(&written, text)?;
+    File::open(&written)?.sync_all()?;
+    std::fs::rename(&written, dir.join(name))?;
+    sync_dir(dir)
+}

@@ -1,0 +1,842 @@
+//! Storage for bulk payloads: the write sets of large transactions, each in its own file outside the accept
+//! log.
+//!
+//! A payload arrives in fragments from the writer or a peer. A dedicated thread writes them, so that votes
+//! never wait behind them. A payload counts as present once all of it is durable. The accept log and the row
+//! store's transaction records only refer to it.
+//!
+//! ```text
+//! records/INCARNATION-NUMBER.part   being received
+//! records/INCARNATION-NUMBER.rec    complete: the payload, then its crc32c as a little-endian u32
+//! records/….gone                    waiting to be deleted
+//! ```
+//!
+//! Deleting a gibibyte takes about a second, so the same thread deletes files too. It does so incrementally,
+//! because many disks discard every freed block and stall other writers while they do.
+//!
+//! A payload is kept until its transaction is durable in the row store. After that, the newest
+//! [`RETAINED_BYTES`] are kept until all peers have them. A payload that no transaction refers to is deleted
+//! at its writer's request or after [`IDLE_TIMEOUT`].
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, Bytes};
+use node_core::coordinator::FRAGMENT_BYTES;
+use node_core::ids::{BulkPayloadId, Incarnation, TxnId, VersionVector};
+use node_core::txn::{SharedTxn, Txn, Write};
+use node_core::wire::{DecodeError, Wire, WireReader};
+use node_locks::{Condvar, Mutex};
+
+pub(crate) use self::copy::PayloadFileWriter;
+use self::key_set::PayloadKeySet;
+use crate::disk;
+
+mod copy;
+mod key_set;
+
+/// Maximum total size of applied payloads that are retained for peers.
+pub(crate) const RETAINED_BYTES: u64 = 256 << 20;
+/// How long a payload that no transaction refers to is kept.
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+/// A payload is synced after this many bytes, which limits how long other writes to the same disk can be
+/// delayed.
+const SYNC_BYTES: u64 = 4 << 20;
+const CHECKSUM_BYTES: u64 = 4;
+/// A file is deleted in steps of this size. After each step, deletion pauses for [`DELETE_PAUSE_FACTOR`]
+/// times the step's duration.
+const DELETE_STEP_BYTES: u64 = 32 << 20;
+const DELETE_PAUSE_FACTOR: u32 = 19;
+/// Read size for a payload, unless a single write is larger.
+const READ_BATCH_BYTES: usize = 4 << 20;
+/// Approximate memory used per changed row until its transaction is decided.
+const BYTES_PER_INTENT: usize = 256;
+
+#[derive(Debug, thiserror::Error)]
+pub enum BulkPayloadError {
+    #[error("failed to {action} the bulk payload {path:?}")]
+    Io { action: &'static str, path: PathBuf, source: io::Error },
+    #[error("the bulk payload {path:?} is damaged")]
+    Damaged { path: PathBuf },
+    /// The payload has a valid checksum but is malformed.
+    #[error("cannot decode the bulk payload {record}")]
+    Decode { record: BulkPayloadId, source: DecodeError },
+    /// The write intents of undecided transactions would exceed their memory limit.
+    #[error(
+        "undecided transactions change too many rows: {rows} more, {others} already, and there is memory for {max}"
+    )]
+    TooManyRows {
+        /// Rows changed by the rejected transaction.
+        rows: u64,
+        /// Rows changed by other undecided transactions.
+        others: u64,
+        max: u64,
+    },
+    #[error("the bulk payload {record} is missing")]
+    Missing { record: BulkPayloadId },
+}
+
+impl BulkPayloadError {
+    /// Returns whether the disk is full, in which case a retry may succeed.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, BulkPayloadError::Io { source, .. } if disk::is_disk_full(source))
+    }
+}
+
+enum PayloadState {
+    /// The payload's transaction has not committed, and may not have been proposed yet.
+    Uncommitted,
+    /// The transaction is committed but not yet durable in the row store.
+    Committed(TxnId),
+    /// The transaction is durable in the row store, and the payload is kept only for peers.
+    Retained(TxnId),
+}
+
+struct PayloadEntry {
+    total: u64,
+    /// Number of rows that the payload changes. Counted only if votes check keys (multi-master mode).
+    rows: u64,
+    /// Number of bytes written so far.
+    written_bytes: u64,
+    checksum: u32,
+    /// Number of bytes known to be durable.
+    synced: u64,
+    /// Whether the whole payload is durable.
+    complete: bool,
+    state: PayloadState,
+    touched: Instant,
+    file: Option<Arc<File>>,
+    /// The keys parsed from the payload so far, kept until its transaction is proposed. If they are
+    /// unavailable, the proposal reads the file instead and reports any error.
+    key_set: Option<PayloadKeySet>,
+    /// Whether the payload is malformed or holds rows that the row store cannot store. Unknown, and false,
+    /// for payloads from before this start.
+    invalid: bool,
+}
+
+pub(crate) struct PayloadFragment {
+    pub(crate) record: BulkPayloadId,
+    pub(crate) total: u64,
+    pub(crate) from: u64,
+    pub(crate) bytes: Bytes,
+}
+
+/// Called after a fragment has been written, with the number of payload bytes stored so far.
+pub(crate) type WriteCallback = Box<dyn FnOnce(Result<u64, BulkPayloadError>) + Send>;
+
+#[derive(Default)]
+struct PayloadQueue {
+    fragments: VecDeque<(PayloadFragment, WriteCallback)>,
+    /// Files to be removed.
+    to_delete: Vec<PathBuf>,
+    stopped: bool,
+}
+
+pub(crate) struct BulkPayloadStore {
+    dir: PathBuf,
+    /// Maximum number of rows that undecided transactions may change in total. Set only if votes check keys.
+    /// The keys are then parsed while a payload arrives, so that votes do not wait for parsing.
+    rows_max: Option<u64>,
+    entries: Mutex<HashMap<BulkPayloadId, PayloadEntry>>,
+    /// The payloads retained for peers, oldest first.
+    retained: Mutex<VecDeque<BulkPayloadId>>,
+    queue: Mutex<PayloadQueue>,
+    arrived: Condvar,
+}
+
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> BulkPayloadError {
+    let path = path.to_owned();
+    move |source| BulkPayloadError::Io { action, path, source }
+}
+
+impl BulkPayloadStore {
+    /// Opens the payload directory, creating it if necessary. Incomplete payloads are deleted and will be
+    /// sent again. `key_memory_max` limits the memory for parsed keys, and is set only if votes check keys.
+    pub(crate) fn open(
+        dir: &Path,
+        key_memory_max: Option<usize>,
+    ) -> Result<BulkPayloadStore, BulkPayloadError> {
+        std::fs::create_dir_all(dir).map_err(io_error("create the directory for", dir))?;
+        let (mut entries, mut to_delete) = (HashMap::new(), Vec::new());
+        for entry in std::fs::read_dir(dir).map_err(io_error("find", dir))? {
+            let path = entry.map_err(io_error("find", dir))?.path();
+            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+            match name.strip_suffix(".rec").and_then(parse_payload_id) {
+                Some(record) => {
+                    let bytes = std::fs::metadata(&path).map_err(io_error("stat", &path))?.len();
+                    entries.insert(record, PayloadEntry::complete(bytes.saturating_sub(CHECKSUM_BYTES)));
+                }
+                None if name.ends_with(".part") => {
+                    to_delete.push(mark_for_deletion(&path).map_err(io_error("rename", &path))?);
+                }
+                None if name.ends_with(".gone") => to_delete.push(path),
+                None => {}
+            }
+        }
+        let (entries, retained) = (Mutex::new(entries), Mutex::default());
+        let queue = Mutex::new(PayloadQueue { to_delete, ..PayloadQueue::default() });
+        let (dir, arrived) = (dir.to_owned(), Condvar::new());
+        let rows_max = key_memory_max.map(|bytes| (bytes / BYTES_PER_INTENT) as u64);
+        Ok(BulkPayloadStore { dir, rows_max, entries, retained, queue, arrived })
+    }
+
+    // ---- receiving ----
+
+    /// Queues a fragment for writing. The payload thread calls `callback` afterwards.
+    pub(crate) fn push(&self, fragment: PayloadFragment, callback: WriteCallback) {
+        self.queue.lock().fragments.push_back((fragment, callback));
+        self.arrived.notify_one();
+    }
+    /// Writes queued fragments and deletes unneeded files until [`BulkPayloadStore::stop`] is called.
+    pub(crate) fn run(&self) {
+        let mut queue = self.queue.lock();
+        let mut resume_deleting_at = Instant::now();
+        while !queue.stopped {
+            if resume_deleting_at <= Instant::now()
+                && let Some(path) = queue.to_delete.pop()
+            {
+                drop(queue);
+                let began = Instant::now();
+                let removed = delete_incrementally(&path);
+                resume_deleting_at = Instant::now() + DELETE_PAUSE_FACTOR * began.elapsed();
+                queue = self.queue.lock();
+                match removed {
+                    Ok(true) => {}
+                    Ok(false) => queue.to_delete.push(path),
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    Err(error) => log_delete_failure(&path, &error),
+                }
+            } else if let Some((fragment, callback)) = queue.fragments.pop_front() {
+                drop(queue);
+                callback(self.write_fragment(&fragment));
+                queue = self.queue.lock();
+            } else if queue.to_delete.is_empty() {
+                queue = self.arrived.wait(queue);
+            } else {
+                queue = self.arrived.wait_until(queue, resume_deleting_at).0;
+            }
+        }
+    }
+    pub(crate) fn stop(&self) {
+        self.queue.lock().stopped = true;
+        self.arrived.notify_one();
+    }
+    /// Writes a fragment if it continues the stored data. Returns the number of payload bytes stored.
+    fn write_fragment(&self, fragment: &PayloadFragment) -> Result<u64, BulkPayloadError> {
+        let PayloadFragment { record, total, from, bytes } = fragment;
+        let part = self.path(*record, "part");
+        let (file, mut key_set, (upto, checksum, synced)) = {
+            let mut entries = self.entries.lock();
+            let rows = match entries.get(record) {
+                Some(entry) if entry.written_bytes > 0 => entry.rows,
+                Some(_) | None => self.check_row_limit(fragment, &entries)?,
+            };
+            let entry = entries.entry(*record).or_insert_with(|| PayloadEntry::empty(*total));
+            entry.rows = rows;
+            entry.touched = Instant::now();
+            let end = from.saturating_add(bytes.len() as u64);
+            if entry.complete
+                || *from > entry.written_bytes
+                || end <= entry.written_bytes
+                || end > entry.total
+            {
+                return Ok(entry.written_bytes);
+            }
+            (entry.file.clone(), entry.key_set.take(), (entry.written_bytes, entry.checksum, entry.synced))
+        };
+        if upto == 0 {
+            key_set = Some(if self.rows_max.is_some() {
+                PayloadKeySet::default()
+            } else {
+                PayloadKeySet::validate_only()
+            });
+        }
+        let bytes = bytes.slice((upto - from) as usize..);
+        let key_set = key_set.and_then(|mut key_set| key_set.push(&bytes).is_ok().then_some(key_set));
+        let fits =
+            key_set.as_ref().is_some_and(|key_set| key_set.is_storable(upto + bytes.len() as u64 == *total));
+        let written = self.append(&part, file, bytes, (upto, checksum, synced), *total);
+        let complete = matches!(written, Ok((_, upto, ..)) if upto == *total);
+        let mut entries = self.entries.lock();
+        match written {
+            Ok((file, upto, checksum, synced)) => {
+                let Some(entry) = entries.get_mut(record) else {
+                    // The payload was discarded during the write.
+                    drop(std::fs::remove_file(self.path(*record, if complete { "rec" } else { "part" })));
+                    return Ok(0);
+                };
+                entry.file = (!complete).then_some(file);
+                entry.key_set = key_set.filter(|key_set| !(complete && key_set.is_validate_only()));
+                entry.invalid |= !fits;
+                (entry.written_bytes, entry.checksum, entry.synced, entry.complete) =
+                    (upto, checksum, synced, complete);
+                Ok(upto)
+            }
+            Err(error) => {
+                // The transfer restarts from the beginning, so delete the partial file.
+                entries.remove(record);
+                drop(std::fs::remove_file(&part));
+                Err(error)
+            }
+        }
+    }
+    /// Reads the row count from a payload's first fragment. Fails if undecided transactions would then change
+    /// too many rows.
+    fn check_row_limit(
+        &self,
+        fragment: &PayloadFragment,
+        entries: &HashMap<BulkPayloadId, PayloadEntry>,
+    ) -> Result<u64, BulkPayloadError> {
+        let Some(max) = self.rows_max.filter(|_| fragment.from == 0 && !fragment.bytes.is_empty()) else {
+            return Ok(0);
+        };
+        let decode = |source| BulkPayloadError::Decode { record: fragment.record, source };
+        let rows = WireReader::new(fragment.bytes.clone()).read_uint().map_err(decode)?;
+        let undecided = entries.values().filter(|entry| matches!(entry.state, PayloadState::Uncommitted));
+        let others = undecided.map(|entry| entry.rows).fold(0, u64::saturating_add);
+        if rows.saturating_add(others) > max {
+            return Err(BulkPayloadError::TooManyRows { rows, others, max });
+        }
+        Ok(rows)
+    }
+    fn append(
+        &self,
+        part: &Path,
+        file: Option<Arc<File>>,
+        bytes: Bytes,
+        (mut upto, mut checksum, mut synced): (u64, u32, u64),
+        total: u64,
+    ) -> Result<(Arc<File>, u64, u32, u64), BulkPayloadError> {
+        let file = match file {
+            Some(file) => file,
+            None => {
+                let mut options = OpenOptions::new();
+                options.write(true).create(true).truncate(true);
+                Arc::new(options.open(part).map_err(io_error("begin", part))?)
+            }
+        };
+        file.write_all_at(&bytes, upto).map_err(io_error("write", part))?;
+        upto += bytes.len() as u64;
+        checksum = crc32c::crc32c_append(checksum, &bytes);
+        if upto == total {
+            file.write_all_at(&checksum.to_le_bytes(), upto).map_err(io_error("write", part))?;
+            file.sync_all().map_err(io_error("sync", part))?;
+            std::fs::rename(part, part.with_extension("rec")).map_err(io_error("complete", part))?;
+            File::open(&self.dir).and_then(|dir| dir.sync_all()).map_err(io_error("complete", part))?;
+        } else if upto - synced >= SYNC_BYTES {
+            file.sync_data().map_err(io_error("sync", part))?;
+            synced = upto;
+        }
+        Ok((file, upto, checksum, synced))
+    }
+
+    // ---- reading ----
+
+    /// Returns the number of payload bytes stored. This reaches the total only once the whole payload is
+    /// durable.
+    pub(crate) fn stored_bytes(&self, record: BulkPayloadId) -> u64 {
+        self.entries.lock().get(&record).map_or(0, |entry| entry.written_bytes)
+    }
+    /// Returns false if the payload is known to be malformed or to hold rows that cannot be stored.
+    pub(crate) fn is_storable(&self, record: BulkPayloadId) -> bool {
+        self.entries.lock().get(&record).is_none_or(|entry| !entry.invalid)
+    }
+    /// Marks a payload as malformed.
+    pub(crate) fn mark_invalid(&self, record: BulkPayloadId) {
+        if let Some(entry) = self.entries.lock().get_mut(&record) {
+            entry.invalid = true;
+        }
+    }
+    /// Returns whether the transaction's bulk payload, if it has one, is completely stored here.
+    pub(crate) fn has_payload_for(&self, txn: &SharedTxn) -> bool {
+        txn.bulk.as_ref().is_none_or(|bulk| self.stored_bytes(bulk.record) >= bulk.bytes)
+    }
+    /// Verifies a payload's checksum and returns a reader for its writes.
+    pub(crate) fn read_writes(&self, record: BulkPayloadId) -> Result<PayloadReader, BulkPayloadError> {
+        let end = match self.entries.lock().get(&record) {
+            Some(entry) if entry.complete => entry.total,
+            Some(_) | None => return Err(BulkPayloadError::Missing { record }),
+        };
+        let changes = self.open_reader(record, end)?;
+        changes.verify_checksum()?;
+        Ok(changes)
+    }
+    fn open_reader(&self, record: BulkPayloadId, end: u64) -> Result<PayloadReader, BulkPayloadError> {
+        let path = self.path(record, "rec");
+        let file = File::open(&path).map_err(io_error("open", &path))?;
+        let mut changes =
+            PayloadReader { record, path, file, offset: 0, end, buffer: Bytes::new(), remaining_writes: 0 };
+        changes.read_header()?;
+        Ok(changes)
+    }
+    /// Returns a bulk transaction with its written and checked keys filled in, without values. Other
+    /// transactions are returned unchanged.
+    pub(crate) fn with_keys(&self, txn: &SharedTxn) -> Result<SharedTxn, BulkPayloadError> {
+        let Some(bulk) = txn.bulk.as_ref().filter(|_| txn.writes.is_empty()) else { return Ok(txn.clone()) };
+        let cached = match self.entries.lock().get_mut(&bulk.record) {
+            Some(entry) if entry.complete => entry.key_set.take(),
+            Some(_) | None => return Err(BulkPayloadError::Missing { record: bulk.record }),
+        };
+        let (writes, checks) = match cached {
+            Some(key_set) => key_set.finish(),
+            None => self.read_key_set(bulk.record)?.finish(),
+        }
+        .map_err(|source| BulkPayloadError::Decode { record: bulk.record, source })?;
+        let (id, deps, bulk) = (txn.id, txn.deps.clone(), txn.bulk.clone());
+        Ok(Arc::new(Txn { id, deps, writes, checks, bulk }))
+    }
+    /// Parses the keys from the payload file, for a payload that arrived before this node started.
+    fn read_key_set(&self, record: BulkPayloadId) -> Result<PayloadKeySet, BulkPayloadError> {
+        // Verify the checksum first, so that damage is not reported as a decoding error.
+        self.read_writes(record)?;
+        let (mut key_set, mut at) = (PayloadKeySet::default(), 0);
+        while let Some((_, bytes)) = self.read_fragment(record, at)?
+            && !bytes.is_empty()
+        {
+            key_set.push(&bytes).map_err(|source| BulkPayloadError::Decode { record, source })?;
+            at += bytes.len() as u64;
+        }
+        Ok(key_set)
+    }
+    /// Returns a payload's total size and the fragment at offset `from`, or `None` if the complete payload is
+    /// not here.
+    pub(crate) fn read_fragment(
+        &self,
+        record: BulkPayloadId,
+        from: u64,
+    ) -> Result<Option<(u64, Bytes)>, BulkPayloadError> {
+        let total = match self.entries.lock().get_mut(&record) {
+            Some(entry) if entry.complete => {
+                entry.touched = Instant::now();
+                entry.total
+            }
+            Some(_) | None => return Ok(None),
+        };
+        let path = self.path(record, "rec");
+        let file = File::open(&path).map_err(io_error("open", &path))?;
+        let mut bytes = vec![0; total.saturating_sub(from).min(FRAGMENT_BYTES as u64) as usize];
+        file.read_exact_at(&mut bytes, from).map_err(io_error("read", &path))?;
+        Ok(Some((total, bytes.into())))
+    }
+
+    // ---- retention ----
+
+    /// Records that the payload's transaction has committed and is queued for the row store.
+    pub(crate) fn mark_committed(&self, record: BulkPayloadId, txn: TxnId) {
+        if let Some(entry) = self.entries.lock().get_mut(&record) {
+            entry.state = PayloadState::Committed(txn);
+        }
+    }
+    /// Moves the payloads that are durable in the row store up to `applied` to the retained list, and trims
+    /// that list.
+    pub(crate) fn mark_durable(&self, applied: &VersionVector) {
+        let mut entries = self.entries.lock();
+        if entries.is_empty() {
+            return;
+        }
+        let mut retained = self.retained.lock();
+        for (record, entry) in entries.iter_mut() {
+            if let PayloadState::Committed(txn) = entry.state
+                && applied.sees(txn)
+            {
+                entry.state = PayloadState::Retained(txn);
+                retained.push_back(*record);
+            }
+        }
+        let bytes = |record: &BulkPayloadId| entries.get(record).map_or(0, |entry| entry.total);
+        let mut all: u64 = retained.iter().map(bytes).sum();
+        let mut to_delete = Vec::new();
+        // Always keep the newest payload, however large, because a peer may be fetching it.
+        while all > RETAINED_BYTES
+            && retained.len() > 1
+            && let Some(oldest) = retained.pop_front()
+        {
+            all -= bytes(&oldest);
+            to_delete.push(oldest);
+        }
+        to_delete.into_iter().for_each(|record| self.remove(record, &mut entries));
+    }
+    /// Deletes the oldest retained payloads, down to `bytes_min`, if their transactions have been delivered
+    /// everywhere and they have not been read for `idle`.
+    pub(crate) fn drop_delivered(&self, delivered: &VersionVector, bytes_min: u64, idle: Duration) {
+        let mut entries = self.entries.lock();
+        let mut retained = self.retained.lock();
+        let mut all: u64 =
+            retained.iter().filter_map(|record| entries.get(record)).map(|entry| entry.total).sum();
+        let is_droppable = |entry: &PayloadEntry| {
+            matches!(entry.state, PayloadState::Retained(txn) if delivered.sees(txn))
+                && entry.touched.elapsed() >= idle
+        };
+        while all > bytes_min
+            && let Some(oldest) = retained.pop_front_if(|record| entries.get(record).is_none_or(is_droppable))
+        {
+            all -= entries.get(&oldest).map_or(0, |entry| entry.total);
+            self.remove(oldest, &mut entries);
+        }
+    }
+    /// Deletes an uncommitted payload that no transaction will refer to.
+    pub(crate) fn discard(&self, record: BulkPayloadId) {
+        let mut entries = self.entries.lock();
+        if entries.get(&record).is_some_and(|entry| matches!(entry.state, PayloadState::Uncommitted)) {
+            self.remove(record, &mut entries);
+        }
+    }
+    /// Deletes payloads that have been unused for `idle` and are either uncommitted, or retained and larger
+    /// than [`RETAINED_BYTES`]. Payloads in `referenced`, which undecided transactions refer to, are kept.
+    pub(crate) fn sweep(&self, referenced: impl FnOnce() -> BTreeSet<BulkPayloadId>, idle: Duration) {
+        let mut entries = self.entries.lock();
+        let unneeded = |entry: &PayloadEntry| match entry.state {
+            PayloadState::Uncommitted => true,
+            PayloadState::Committed(_) => false,
+            PayloadState::Retained(_) => entry.total > RETAINED_BYTES,
+        };
+        let old = |entry: &PayloadEntry| unneeded(entry) && entry.touched.elapsed() >= idle;
+        let old: Vec<BulkPayloadId> =
+            entries.iter().filter(|(_, entry)| old(entry)).map(|(id, _)| *id).collect();
+        if old.is_empty() {
+            return;
+        }
+        let referenced = referenced();
+        old.into_iter().filter(|id| !referenced.contains(id)).for_each(|id| self.remove(id, &mut entries));
+    }
+    fn remove(&self, record: BulkPayloadId, entries: &mut HashMap<BulkPayloadId, PayloadEntry>) {
+        let Some(entry) = entries.remove(&record) else { return };
+        let path = self.path(record, if entry.complete { "rec" } else { "part" });
+        match mark_for_deletion(&path) {
+            Ok(path) => self.queue.lock().to_delete.push(path),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => log_delete_failure(&path, &error),
+        }
+        self.arrived.notify_one();
+    }
+    /// Returns the total size of all payloads on disk.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        self.entries.lock().values().map(|entry| entry.written_bytes).sum()
+    }
+    fn path(&self, record: BulkPayloadId, extension: &str) -> PathBuf {
+        self.dir.join(format!("{record}.{extension}"))
+    }
+}
+
+fn log_delete_failure(path: &Path, error: &io::Error) {
+    tracing::warn!(%error, ?path, "failed to delete an unused bulk payload; it remains until the next start");
+}
+
+/// Reads a payload's writes in batches, because the payload may not fit into memory.
+pub(crate) struct PayloadReader {
+    record: BulkPayloadId,
+    path: PathBuf,
+    file: File,
+    /// The file offset read so far. `end` is the payload's length.
+    offset: u64,
+    end: u64,
+    /// Bytes that have been read but not yet decoded.
+    buffer: Bytes,
+    /// Number of writes not yet decoded.
+    remaining_writes: u64,
+}
+
+impl PayloadReader {
+    /// Returns the next few megabytes of writes, or an empty list at the end.
+    pub(crate) fn next_batch(&mut self) -> Result<Vec<Write>, BulkPayloadError> {
+        let mut writes = Vec::new();
+        let mut bytes = READ_BATCH_BYTES;
+        while self.remaining_writes > 0 && writes.is_empty() {
+            self.fill_buffer(bytes)?;
+            let mut reader = WireReader::new(self.buffer.clone());
+            let mut left = reader.remaining();
+            while self.remaining_writes > 0 {
+                match Write::get(&mut reader) {
+                    Ok(write) => writes.push(write),
+                    // The write continues beyond the buffered bytes.
+                    Err(DecodeError::Incomplete) if self.offset < self.end => break,
+                    Err(source) => return Err(self.decode_error(source)),
+                }
+                self.remaining_writes -= 1;
+                left = reader.remaining();
+            }
+            self.buffer.advance(self.buffer.len() - left);
+            bytes *= 2;
+        }
+        Ok(writes)
+    }
+    fn read_header(&mut self) -> Result<(), BulkPayloadError> {
+        self.fill_buffer(READ_BATCH_BYTES)?;
+        let mut reader = WireReader::new(self.buffer.clone());
+        self.remaining_writes = reader.read_uint().map_err(|source| self.decode_error(source))?;
+        self.buffer.advance(self.buffer.len() - reader.remaining());
+        Ok(())
+    }
+    /// Reads until the buffer holds `bytes` bytes or the payload ends.
+    fn fill_buffer(&mut self, bytes: usize) -> Result<(), BulkPayloadError> {
+        let missing = (bytes.saturating_sub(self.buffer.len()) as u64).min(self.end - self.offset);
+        if missing == 0 {
+            return Ok(());
+        }
+        let mut more = vec![0; self.buffer.len() + missing as usize];
+        more[..self.buffer.len()].copy_from_slice(&self.buffer);
+        let read = self.file.read_exact_at(&mut more[self.buffer.len()..], self.offset);
+        read.map_err(io_error("read", &self.path))?;
+        self.offset += missing;
+        self.buffer = more.into();
+        Ok(())
+    }
+    fn verify_checksum(&self) -> Result<(), BulkPayloadError> {
+        let (mut at, mut checksum) = (0, 0);
+        let mut part = vec![0; FRAGMENT_BYTES];
+        while at < self.end {
+            let part = &mut part[..(self.end - at).min(FRAGMENT_BYTES as u64) as usize];
+            self.file.read_exact_at(part, at).map_err(io_error("read", &self.path))?;
+            checksum = crc32c::crc32c_append(checksum, part);
+            at += part.len() as u64;
+        }
+        let mut expected = [0; CHECKSUM_BYTES as usize];
+        self.file.read_exact_at(&mut expected, at).map_err(io_error("read", &self.path))?;
+        match checksum.to_le_bytes() == expected {
+            true => Ok(()),
+            false => Err(BulkPayloadError::Damaged { path: self.path.clone() }),
+        }
+    }
+    fn decode_error(&self, source: DecodeError) -> BulkPayloadError {
+        BulkPayloadError::Decode { record: self.record, source }
+    }
+}
+
+impl PayloadEntry {
+    fn empty(total: u64) -> PayloadEntry {
+        let state = PayloadState::Uncommitted;
+        PayloadEntry {
+            total,
+            rows: 0,
+            written_bytes: 0,
+            checksum: 0,
+            synced: 0,
+            complete: false,
+            state,
+            touched: Instant::now(),
+            file: None,
+            key_set: None,
+            invalid: false,
+        }
+    }
+    fn complete(total: u64) -> PayloadEntry {
+        PayloadEntry { written_bytes: total, synced: total, complete: true, ..PayloadEntry::empty(total) }
+    }
+}
+
+/// Renames a file to mark it for deletion, and returns the new path.
+fn mark_for_deletion(path: &Path) -> io::Result<PathBuf> {
+    let to_delete = path.with_added_extension("gone");
+    std::fs::rename(path, &to_delete)?;
+    Ok(to_delete)
+}
+
+/// Deletes a small file, or truncates a large one by one step and syncs it. Returns true once the file is
+/// deleted.
+fn delete_incrementally(path: &Path) -> io::Result<bool> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    let bytes = file.metadata()?.len();
+    if bytes <= DELETE_STEP_BYTES {
+        return std::fs::remove_file(path).map(|()| true);
+    }
+    file.set_len(bytes - DELETE_STEP_BYTES)?;
+    file.sync_all().map(|()| false)
+}
+
+/// Parses a payload ID from a file name without its extension.
+fn parse_payload_id(name: &str) -> Option<BulkPayloadId> {
+    let (incarnation, number) = name.split_once('-')?;
+    Some(BulkPayloadId {
+        incarnation: Incarnation(u64::from_str_radix(incarnation, 16).ok()?),
+        number: number.parse().ok()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use node_core::ids::{Epoch, Seq, WriterSlot};
+    use node_core::txn::{BulkPayload, BulkPayloadRef};
+
+    use super::*;
+
+    const RECORD: BulkPayloadId = BulkPayloadId { incarnation: Incarnation(7), number: 3 };
+
+    fn record(bytes: usize) -> BulkPayload {
+        let write = Write { key: Bytes::from_static(b"key"), base: None, value: Some(vec![5; bytes].into()) };
+        BulkPayload::new(&vec![write], &vec![])
+    }
+
+    fn txn(seq: u64, bytes: u64) -> SharedTxn {
+        let id = TxnId { writer_slot: WriterSlot(0), epoch: Epoch(1), seq: Seq(seq) };
+        let bulk = Some(Arc::new(BulkPayloadRef { record: RECORD, bytes, ranges: vec![] }));
+        Arc::new(Txn { id, deps: VersionVector::new(), writes: vec![], checks: vec![], bulk })
+    }
+
+    fn fragment(all: &Bytes, from: usize, to: usize) -> PayloadFragment {
+        PayloadFragment {
+            record: RECORD,
+            total: all.len() as u64,
+            from: from as u64,
+            bytes: all.slice(from..to),
+        }
+    }
+
+    #[test]
+    fn reordered_and_duplicate_fragments_form_a_durable_payload() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+        let all = record(1000).bytes;
+        let steps = [(0, 400, 400), (500, 900, 400), (0, 300, 400), (300, 700, 700), (0, 0, 700)];
+        for (from, to, expected) in steps {
+            assert_eq!(records.write_fragment(&fragment(&all, from, to)).expect("written"), expected);
+        }
+        assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
+        assert_eq!(
+            records.write_fragment(&fragment(&all, 700, all.len())).expect("written"),
+            all.len() as u64
+        );
+        drop(records);
+        let records = BulkPayloadStore::open(dir.path(), None).expect("open again");
+        assert_eq!(records.stored_bytes(RECORD), all.len() as u64);
+        assert_eq!(records.with_keys(&txn(1, 0)).expect("it is here").writes.len(), 1);
+        let (total, first) = records.read_fragment(RECORD, 0).expect("read").expect("here");
+        assert_eq!((total, first), (all.len() as u64, all));
+    }
+
+    #[test]
+    fn restart_discards_incomplete_payload_and_damage_is_detected() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+        let all = record(100).bytes;
+        records.write_fragment(&fragment(&all, 0, 50)).expect("written");
+        drop(records);
+        let records = BulkPayloadStore::open(dir.path(), None).expect("open again");
+        assert_eq!(records.stored_bytes(RECORD), 0);
+        records.write_fragment(&fragment(&all, 0, all.len())).expect("written");
+        let path = records.path(RECORD, "rec");
+        let mut bytes = std::fs::read(&path).expect("read");
+        bytes[20] ^= 1;
+        std::fs::write(&path, bytes).expect("write");
+        assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Damaged { .. })));
+    }
+
+    #[test]
+    fn keys_of_a_new_payload_are_available_without_rereading_it() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let records = BulkPayloadStore::open(dir.path(), Some(1 << 20)).expect("open");
+        let all = record(1000).bytes;
+        for (from, to) in [(0, 400), (300, 700), (700, all.len())] {
+            // The transaction may be proposed before the whole payload has arrived.
+            assert!(matches!(records.with_keys(&txn(1, 0)), Err(BulkPayloadError::Missing { .. })));
+            records.write_fragment(&fragment(&all, from, to)).expect("written");
+        }
+        std::fs::remove_file(records.path(RECORD, "rec")).expect("it is there");
+        assert_eq!(records.with_keys(&txn(1, 0)).expect("it is known").writes.len(), 1);
+        assert!(records.with_keys(&txn(1, 0)).is_err(), "only once");
+    }
+
+    #[test]
+    fn unstorable_payload_is_detected_on_arrival() {
+        let keys = |keys: [&'static str; 2]| {
+            let writes = keys.map(|key| Write { key: key.into(), base: None, value: None });
+            Bytes::from([&writes.to_vec().to_bytes()[..], &[0]].concat())
+        };
+        for (all, fits) in [
+            (keys(["a", "b"]), true),
+            (keys(["b", "a"]), false),
+            (keys(["a", "b"]).slice(1..), false),
+            (keys(["a", "b"]).slice(..5), false),
+        ] {
+            for rows_max in [None, Some(1 << 20)] {
+                let dir = tempfile::tempdir().expect("temp dir");
+                let records = BulkPayloadStore::open(dir.path(), rows_max).expect("open");
+                // The payload is kept, because a node that has not voted on it yet may still need it.
+                assert_eq!(
+                    records.write_fragment(&fragment(&all, 0, all.len())).expect("written"),
+                    all.len() as u64
+                );
+                assert_eq!(records.is_storable(RECORD), fits, "{all:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn large_file_is_deleted_incrementally() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let path = dir.path().join("long");
+        let file = File::create(&path).expect("create");
+        file.set_len(2 * DELETE_STEP_BYTES + 1).expect("lengthen");
+        let left = [(); 3].map(|()| {
+            let removed = delete_incrementally(&path).expect("removed");
+            assert_eq!(removed, !path.exists());
+            file.metadata().expect("it is open").len()
+        });
+        assert_eq!(left, [DELETE_STEP_BYTES + 1, 1, 1]);
+        assert!(!path.exists());
+    }
+
+    #[test]
+    fn rows_of_undecided_transactions_are_limited_by_memory() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let records = BulkPayloadStore::open(dir.path(), Some(3 * BYTES_PER_INTENT)).expect("open");
+        let write = |key: &'static str| Write { key: key.into(), base: None, value: None };
+        let all = BulkPayload::new(&vec![write("a"), write("b")], &vec![]).bytes;
+        let other = BulkPayloadId { number: 4, ..RECORD };
+        let bring =
+            |record| records.write_fragment(&PayloadFragment { record, ..fragment(&all, 0, all.len()) });
+        bring(RECORD).expect("there is room for it");
+        assert!(matches!(bring(other), Err(BulkPayloadError::TooManyRows { rows: 2, others: 2, max: 3 })));
+        records.mark_committed(RECORD, txn(1, 0).id);
+        bring(other).expect("there is room again");
+    }
+
+    #[test]
+    fn payload_is_kept_while_it_is_needed() {
+        let dir = tempfile::tempdir().expect("temp dir");
+        let records = BulkPayloadStore::open(dir.path(), None).expect("open");
+        let all = record(100).bytes;
+        let here = || records.stored_bytes(RECORD) > 0;
+        records.write_fragment(&fragment(&all, 0, all.len())).expect("written");
+        records.sweep(BTreeSet::new, IDLE_TIMEOUT);
+        records.sweep(|| BTreeSet::from([RECORD]), Duration::ZERO);
+        assert!(here(), "it is new, or named");
+        records.mark_committed(RECORD, txn(2, 0).id);
+        records.sweep(BTreeSet::new, Duration::ZERO);
+        records.discard(RECORD);
+        assert!(here(), "it is committed");
+        let mut applied = VersionVector::new();
+        applied.advance(WriterSlot(0), txn(2, 0).id.position());
+        records.mark_durable(&applied);
+        assert!(here(), "peers may ask for it");
+        records.entries.lock().get_mut(&RECORD).expect("here").total = RETAINED_BYTES + 1;
+        records.mark_durable(&applied);
+        records.sweep(BTreeSet::new, IDLE_TIMEOUT);
+        assert!(here(), "it is the newest");
+        records.sweep(BTreeSet::new, Duration::ZERO);
+        assert!(!here());
+        records.write_fragment(&fragment(&all, 0, 10)).expect("written");
+        records.discard(RECORD);
+        assert!(!here());
+        std::thread::scope(|scope| {
+            scope.spawn(|| records.run());
+            let (answer, answered) = std::sync::mpsc::channel();
+            let read_header = Instant::now();
+            // Leave the payload thread time to delete files between requests.
+            while std::fs::read_dir(dir.path()).expect("a directory").next().is_some() {
+                assert!(read_header.elapsed() < Duration::from_secs(30), "it is removed in time");
+                let answer = answer.clone();
+                records.push(
+                    fragment(&all, 0, 0),
+                    Box::new(move |_| answer.send(()).expect("the receiver is waiting")),
+                );
+                answered.recv().expect("it is answered");
+            }
+            records.stop();
+        });
+    }
+}

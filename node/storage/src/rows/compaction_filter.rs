@@ -1,0 +1,105 @@
+//! Compaction filters that drop purged tombstones and transaction records that are no longer retained.
+//!
+//! Invariant: the filters use only horizons that are already durable in the row store.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use fjall::compaction::filter::{
+    CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
+};
+use node_core::ids::{TxnId, VersionVector};
+use node_core::purge::{PurgeStage, is_purgeable};
+use node_core::wire::RowVersion;
+use node_locks::RwLock;
+
+use super::{VALUE_HEADER_BYTES_MAX, decode};
+
+/// A key that is never purged.
+///
+/// On opening, fjall replays every journal entry that is newer than the newest entry of the SSTables. If
+/// purging removed all newer entries, rows that were copied through the journal would reappear. This key is
+/// therefore written after the last copied row, as a tombstone unless it has a version.
+pub(super) const ANCHOR_KEY: &[u8] = &[0];
+
+/// The purge horizons, shared by the readers, the writer and the compactions of one open row store.
+#[derive(Default)]
+pub(super) struct PurgeState {
+    pub(super) stage: RwLock<PurgeStage>,
+    /// Tombstones covered by this version vector may be removed.
+    pub(super) tombstones: RwLock<VersionVector>,
+    /// Records of the transactions covered by this version vector may be removed.
+    pub(super) records: RwLock<VersionVector>,
+    /// Set while the row store is closing, to abort running compactions.
+    pub(super) cancelled: AtomicBool,
+}
+
+/// Returns whether an entry of the `latest` keyspace may be removed. An undecodable entry is kept for
+/// scrubbing to find.
+pub(super) fn is_garbage(key: &[u8], value: &[u8], horizon: &VersionVector) -> bool {
+    // Fast path: a tombstone is short, and its last byte says that no value follows.
+    value.len() <= VALUE_HEADER_BYTES_MAX
+        && value.last() == Some(&0)
+        && key != ANCHOR_KEY
+        && decode::<RowVersion>("row", value).is_ok_and(|version| is_purgeable(&version, horizon))
+}
+
+#[derive(Clone, Copy)]
+enum FilteredKeyspace {
+    Rows,
+    Records,
+}
+
+struct PurgeFilterFactory(FilteredKeyspace, AssertUnwindSafe<Arc<PurgeState>>);
+
+/// Returns the compaction filter factory for a keyspace, if it needs one.
+pub(super) fn for_keyspace(name: &str, purged: &Arc<PurgeState>) -> Option<Arc<dyn Factory>> {
+    let content = match name {
+        "latest" => FilteredKeyspace::Rows,
+        "txns" => FilteredKeyspace::Records,
+        _ => return None,
+    };
+    Some(Arc::new(PurgeFilterFactory(content, AssertUnwindSafe(purged.clone()))))
+}
+
+impl Factory for PurgeFilterFactory {
+    fn name(&self) -> &'static str {
+        "purge"
+    }
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        let (content, purged) = (self.0, self.1.0.clone());
+        let horizon = match content {
+            FilteredKeyspace::Rows => purged.tombstones.read().clone(),
+            FilteredKeyspace::Records => purged.records.read().clone(),
+        };
+        Box::new(PurgeFilter { content, horizon, purged })
+    }
+}
+
+struct PurgeFilter {
+    content: FilteredKeyspace,
+    horizon: VersionVector,
+    purged: Arc<PurgeState>,
+}
+
+impl CompactionFilter for PurgeFilter {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
+        if self.purged.cancelled.load(Ordering::Relaxed) {
+            return Err(std::io::Error::other("the row store is being closed").into());
+        }
+        let value = item.value()?;
+        Ok(match self.content {
+            // `Remove` leaves an LSM tombstone until the last level, because lower levels may hold older
+            // versions.
+            FilteredKeyspace::Rows if is_garbage(item.key(), &value, &self.horizon) => Verdict::Remove,
+            FilteredKeyspace::Rows => Verdict::Keep,
+            FilteredKeyspace::Records => {
+                match decode::<TxnId>("transaction", &value[..value.len().min(VALUE_HEADER_BYTES_MAX)]) {
+                    Ok(txn) if self.horizon.sees(txn) => Verdict::Destroy,
+                    Ok(_) | Err(_) => Verdict::Keep,
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! Data stored by each earlier release must give the same query results as in that release, from the first
+//! statement on. For each release, `node/tests/released` has a volume, the SQL that created it, queries and
+//! their expected results. `make volume` adds the next release.
+
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use mysql::prelude::Queryable;
+
+use crate::harness::{
+    BACKTRACK_WINDOW, DEFAULT_TIMEOUT, PlaygroundFixture, members, poll, port_of, query_value, run,
+};
+
+const RELEASES: [&str; 3] = ["f42e9e9", "07946d1", "4134f1c"];
+/// Builds for which a snapshot file exists.
+const SNAPSHOTS: [&str; 2] = ["70af592", "4134f1c"];
+/// Releases whose volume comes with an archive and with a snapshot named `loaded`.
+const WITH_HISTORY: [&str; 1] = ["4134f1c"];
+
+fn file(name: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+}
+
+fn text_of(name: &str) -> String {
+    // The expected results contain binary data.
+    String::from_utf8_lossy(&std::fs::read(file(name)).expect("it is in the repository")).into_owned()
+}
+
+fn start_from_release(release: &str) -> PlaygroundFixture {
+    PlaygroundFixture::from_data_archive(&text_of("stored.yaml"), &file(&format!("{release}.tar.xz")))
+}
+
+/// Runs a query file with the `mysql` client and returns its output.
+fn run_queries(cluster: &PlaygroundFixture, instance: &str, query_file: &str) -> String {
+    let state = cluster.status();
+    let one = members(&state, "instances").find(|one| one["name"] == instance).expect("it is there");
+    let text = |key: &str| state["credentials"][key].as_str().expect("it has credentials").to_owned();
+    let output = Command::new("mysql")
+        .args(["--no-defaults", "--force", "--default-character-set=utf8mb4", "--host=127.0.0.1"])
+        .arg(format!("--port={}", port_of(&one["port"])))
+        .arg(format!("--user={}", text("user")))
+        .env("MYSQL_PWD", text("password"))
+        .stdin(std::fs::File::open(file(query_file)).expect("it is in the repository"))
+        .stderr(Stdio::inherit())
+        .output();
+    String::from_utf8_lossy(&output.expect("the mysql client is installed").stdout).into_owned()
+}
+
+/// Removes the next AUTO_INCREMENT values, because earlier releases did not store which values they had
+/// allocated.
+fn strip_auto_increment(text: &str) -> String {
+    let rest = |part: &str| part.trim_start_matches(|c: char| c.is_ascii_digit()).to_owned();
+    text.split("AUTO_INCREMENT=").map(rest).collect::<Vec<_>>().join("AUTO_INCREMENT=")
+}
+
+fn assert_expected_results(cluster: &PlaygroundFixture, release: &str, instance: &str) {
+    let expected = strip_auto_increment(&text_of(&format!("{release}.answers")));
+    let found = strip_auto_increment(&run_queries(cluster, instance, &format!("{release}.ask.sql")));
+    for (line_index, (expected, found)) in expected.lines().zip(found.lines()).enumerate() {
+        assert_eq!(expected, found, "{release} on {instance}, line {}", line_index + 1);
+    }
+    assert_eq!(expected.lines().count(), found.lines().count(), "{release} on {instance}");
+}
+
+#[test]
+fn volumes_of_every_release_give_correct_results_on_every_instance() {
+    for release in RELEASES {
+        let cluster = start_from_release(release);
+        let writer = cluster.writer();
+        assert_expected_results(&cluster, release, &writer);
+        assert_expected_results(&cluster, release, &cluster.replica());
+        let mut client = cluster.connect("cluster");
+        let twice = client.query_drop("INSERT INTO kept.many VALUES (9999, 'TEXT 000130', 1)");
+        let error = twice.expect_err("a UNIQUE key has it").to_string();
+        assert!(error.contains("1062"), "{error}");
+        let done = || cluster.http(&writer, "/v1/status").contains("\"outdated_tables\":0").then_some(());
+        assert!(poll(DEFAULT_TIMEOUT, done).is_some(), "all tables of {release} are eventually rewritten");
+        assert_expected_results(&cluster, release, &writer);
+    }
+}
+
+#[test]
+fn released_view_stored_as_source_text_reports_its_tables() {
+    let cluster = start_from_release("07946d1");
+    let used =
+        "SELECT TABLE_NAME FROM information_schema.VIEW_TABLE_USAGE WHERE VIEW_NAME = 'of_two' ORDER BY 1";
+    let used: Vec<String> = cluster.connect("cluster").query(used).expect("the catalog can be read");
+    assert_eq!(used, ["child", "parent"]);
+}
+
+#[test]
+fn snapshot_of_earlier_build_gives_the_same_results() {
+    for build in SNAPSHOTS {
+        let snapshot = file(&format!("{build}.snapshot.xz"));
+        let cluster = PlaygroundFixture::from_snapshot(&text_of("stored.yaml"), &snapshot);
+        assert_expected_results(&cluster, build, &cluster.writer());
+        assert_expected_results(&cluster, build, &cluster.replica());
+    }
+}
+
+#[test]
+fn clone_of_released_volume_gives_the_same_results() {
+    let release = RELEASES[0];
+    let clone = start_from_release(release).clone_with(&[]);
+    assert_expected_results(&clone, release, &clone.writer());
+}
+
+#[test]
+fn released_volume_backtracks_to_earliest_restorable_time() {
+    for release in RELEASES.into_iter().filter(|release| !WITH_HISTORY.contains(release)) {
+        let cluster = PlaygroundFixture::from_data_archive(
+            &(text_of("stored.yaml") + BACKTRACK_WINDOW),
+            &file(&format!("{release}.tar.xz")),
+        );
+        cluster.wait_for_restore_point();
+        run(&mut cluster.connect("cluster"), "DROP DATABASE kept");
+        // The tables may not have been rewritten in the new format by that time.
+        let (first, _) = cluster.archive().restorable_ranges().expect("it reads")[0];
+        cluster.playground(&["backtrack", "--to", &first.to_string()]);
+        assert_expected_results(&cluster, release, &cluster.writer());
+        assert_expected_results(&cluster, release, &cluster.replica());
+    }
+}
+
+#[test]
+fn a_released_snapshot_and_a_released_archive_are_restored() {
+    for release in WITH_HISTORY {
+        // This manifest has no backtrack window, which would prune the old history at once.
+        let cluster = start_from_release(release);
+        let (_, last) =
+            *cluster.archive().restorable_ranges().expect("it reads").last().expect("it has history");
+        for way_back in [&["restore", "loaded"][..], &["backtrack", "--to", &last.to_string()]] {
+            run(&mut cluster.connect("cluster"), "DROP DATABASE kept");
+            cluster.playground(way_back);
+            assert_expected_results(&cluster, release, &cluster.writer());
+            assert_expected_results(&cluster, release, &cluster.replica());
+        }
+    }
+}
+
+#[test]
+fn export_of_released_volume_gives_the_same_results() {
+    for release in [RELEASES[0], WITH_HISTORY[0]] {
+        let cluster = start_from_release(release);
+        let exported = cluster.data().with_file_name("exported");
+        let exported = exported.to_str().expect("temporary paths are text");
+        cluster.playground(&["snapshot", "--output", exported]);
+        let begun = cluster.start_sibling(&text_of("stored.yaml"), &["--seed", exported]);
+        assert_expected_results(&begun, release, &begun.writer());
+    }
+}
+
+#[test]
+fn writer_crash_during_volume_upgrade_leaves_data_correct() {
+    let release = RELEASES[0];
+    let cluster = start_from_release(release);
+    for _ in 0..3 {
+        // While the other instance is still starting, the killed one may become the writer again.
+        cluster.wait_until_ready();
+        let writer = cluster.writer();
+        cluster.playground(&["kill", &writer]);
+        cluster.playground(&["start", &writer]);
+        cluster.wait_for_another_writer(&writer);
+        assert_expected_results(&cluster, release, &cluster.writer());
+    }
+    let mut client = cluster.connect("cluster");
+    run(&mut client, "UPDATE kept.words SET w = CONCAT(w, '!') WHERE w = 'ANGSTROM'");
+    assert_eq!(query_value(&mut client, "SELECT n FROM kept.words WHERE w = 'Ångström!'"), 2);
+    run(&mut client, "ALTER TABLE kept.many ADD COLUMN c INT, ADD KEY (a, b)");
+    assert_eq!(
+        query_value(&mut client, "SELECT COUNT(*) FROM kept.many FORCE INDEX (a_2) WHERE a LIKE 'text%'"),
+        3600
+    );
+}

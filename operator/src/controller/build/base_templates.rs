@@ -1,0 +1,256 @@
+//! Pins pod templates across operator upgrades.
+//!
+//! A pod template consists of a *base template* (arguments, volumes, probes, security context), which changes
+//! between operator builds, and the user's overrides (`pod::apply_overrides`). An image keeps the base
+//! template that it was first started with, because an older binary may not know a newer build's arguments.
+//! The base templates are therefore stored by image in an annotation of the StatefulSet.
+//!
+//! Whether a pod must be replaced depends only on its revision, which is a hash of the image and the user's
+//! overrides. Upgrading the operator therefore restarts no pods.
+
+use crds::names::Component;
+use crds::tls::BetweenNodes;
+use crds::validate::ValidatedCluster;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::pod::apply_overrides;
+
+/// Annotation with [`BaseTemplates`] as JSON. It is on the StatefulSet, or on its Service while the
+/// StatefulSet is being recreated.
+pub(crate) const ANNOTATION_BASE_TEMPLATES: &str = "borealis.dev/frames";
+/// Annotation with a pod's [`pod_revision`].
+pub(crate) const ANNOTATION_REVISION: &str = "borealis.dev/revision";
+
+/// Number of images whose base templates are kept: the current one, and earlier ones for a downgrade.
+const BASE_TEMPLATES_MAX: usize = 3;
+
+/// The base pod templates of a StatefulSet.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct BaseTemplates {
+    /// One base template per image. The last entry is the current one.
+    images: Vec<ImageTemplate>,
+    /// The revision assumed for pods without a revision annotation, which an older operator created.
+    #[serde(rename = "unmarked")]
+    pub(crate) legacy_revision: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct ImageTemplate {
+    image: String,
+    #[serde(rename = "frame")]
+    base_template: Value,
+}
+
+impl BaseTemplates {
+    /// Adopts the pod template of a StatefulSet that an older operator created. Its pods count as up to date
+    /// if the spec is `unchanged` since then, or if it matches the template.
+    pub(crate) fn adopt(
+        template: &Value,
+        desired: &ValidatedCluster,
+        component: Component,
+        unchanged: bool,
+    ) -> BaseTemplates {
+        let container = &template["spec"]["containers"][0];
+        let text = |name: &str| container[name].as_str().unwrap_or_default();
+        let image = text("image").to_owned();
+        let mut rendered =
+            apply_overrides(template.clone(), desired, component, (&image, text("imagePullPolicy")));
+        if let Some(annotations) = rendered["metadata"]["annotations"].as_object_mut() {
+            annotations.remove(ANNOTATION_REVISION);
+        }
+        let as_specified = unchanged || is_canonically_equal(&rendered, template);
+        let legacy_revision = as_specified.then(|| pod_revision(desired, component, &image));
+        BaseTemplates {
+            images: vec![ImageTemplate { image, base_template: template.clone() }],
+            legacy_revision,
+        }
+    }
+
+    /// Returns the annotation that stores these templates.
+    pub(crate) fn annotation(&self) -> Value {
+        json!({ ANNOTATION_BASE_TEMPLATES: serde_json::to_string(self).expect("BaseTemplates serializes to JSON") })
+    }
+
+    pub(crate) fn current_image(&self) -> Option<&str> {
+        self.images.last().map(|entry| entry.image.as_str())
+    }
+
+    pub(crate) fn current_template(&self) -> Value {
+        self.images.last().map(|entry| entry.base_template.clone()).unwrap_or_default()
+    }
+
+    /// Makes `image` the current image. If it is `operator_image` or the first image, it gets this build's
+    /// base template, which `new` generates.
+    pub(crate) fn with_image(
+        mut self,
+        image: &str,
+        operator_image: &str,
+        new: impl FnOnce() -> Value,
+    ) -> BaseTemplates {
+        if self.current_image() == Some(image) {
+            return self;
+        }
+        let known = self.images.iter().position(|entry| entry.image == image);
+        let entry = match known {
+            Some(known) => self.images.remove(known),
+            // An unknown image is assumed to accept the same arguments as its predecessor.
+            None if image != operator_image && !self.images.is_empty() => {
+                ImageTemplate { image: image.to_owned(), base_template: self.current_template() }
+            }
+            None => ImageTemplate { image: image.to_owned(), base_template: new() },
+        };
+        self.images.push(entry);
+        let old = self.images.len().saturating_sub(BASE_TEMPLATES_MAX);
+        self.images.drain(..old);
+        self
+    }
+}
+
+/// Returns a hash of everything that requires a pod to be replaced. Unset fields are ignored, so the hash is
+/// the same in every build, even one that adds spec fields.
+pub(crate) fn pod_revision(desired: &ValidatedCluster, component: Component, image: &str) -> String {
+    let mut overrides = match component {
+        Component::Instance => json!({ "pod": desired.instance_template, "secret": desired.secret_name }),
+        Component::Storage => json!({ "pod": desired.storage_template }),
+    };
+    overrides["betweenNodes"] = json!(desired.between_nodes.filter(|mode| *mode != BetweenNodes::Disabled));
+    let mut text = image.to_owned();
+    write_canonical(&overrides, &mut text);
+    format!("{:016x}", xxh3_64(text.as_bytes()))
+}
+
+/// Returns whether two JSON values are equal, ignoring null and empty fields.
+fn is_canonically_equal(one: &Value, other: &Value) -> bool {
+    let canonical = |value| {
+        let mut text = String::new();
+        write_canonical(value, &mut text);
+        text
+    };
+    canonical(one) == canonical(other)
+}
+
+/// Appends a canonical form of `value`, with sorted keys and without empty fields.
+fn write_canonical(value: &Value, text: &mut String) {
+    match value {
+        Value::Null => {}
+        Value::Object(fields) => {
+            let mut names: Vec<&String> = fields.keys().collect();
+            names.sort_unstable();
+            for name in names {
+                let before = text.len();
+                text.push_str(&format!("{{{name:?}:"));
+                let value_start = text.len();
+                write_canonical(&fields[name], text);
+                if text.len() == value_start {
+                    text.truncate(before);
+                } else {
+                    text.push('}');
+                }
+            }
+        }
+        Value::Array(items) => {
+            for item in items {
+                text.push('[');
+                write_canonical(item, text);
+                text.push(']');
+            }
+        }
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => text.push_str(&value.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::build::pod::base_template;
+    use crate::controller::build::tests::{settings, shop};
+
+    fn base_templates(images: &[&str]) -> BaseTemplates {
+        let old = json!({ "spec": { "containers": [{ "image": "a:1" }] } });
+        let begin = BaseTemplates::adopt(&old, &shop(|_| {}), Component::Storage, true);
+        images
+            .iter()
+            .fold(begin, |base_templates, image| base_templates.with_image(image, "own:2", || json!("new")))
+    }
+
+    #[test]
+    fn image_keeps_base_template_across_operator_builds() {
+        assert_eq!(base_templates(&["a:1"]), base_templates(&[]));
+        assert_ne!(base_templates(&["a:1"]).current_template(), json!("new"));
+    }
+
+    #[test]
+    fn operator_image_gets_new_template_and_others_inherit_previous() {
+        assert_eq!(base_templates(&["own:2"]).current_template(), json!("new"));
+        assert_eq!(base_templates(&["other:2"]).current_template(), base_templates(&[]).current_template());
+        assert_eq!(base_templates(&["own:2", "other:2"]).current_template(), json!("new"));
+    }
+
+    #[test]
+    fn downgrade_restores_previous_base_template() {
+        let back = base_templates(&["own:2", "own:2-fixed", "a:1"]);
+        assert_eq!(
+            (back.current_image(), back.current_template()),
+            (Some("a:1"), base_templates(&[]).current_template())
+        );
+    }
+
+    #[test]
+    fn only_recent_base_templates_are_kept() {
+        assert_eq!(base_templates(&["own:2", "b", "c", "d"]).images.len(), BASE_TEMPLATES_MAX);
+    }
+
+    #[test]
+    fn revision_is_stable_across_builds() {
+        let plain = shop(|_| {});
+        let both =
+            [Component::Instance, Component::Storage].map(|component| pod_revision(&plain, component, "a:1"));
+        assert_eq!(both, ["9795011ab2d087b3", "5dc317ce993bf219"]);
+        let more = shop(|spec| _ = spec.storage_template.labels.insert("a".to_owned(), "b".to_owned()));
+        assert_ne!(
+            pod_revision(&more, Component::Storage, "a:1"),
+            pod_revision(&plain, Component::Storage, "a:1")
+        );
+        assert_eq!(
+            pod_revision(&more, Component::Instance, "a:1"),
+            pod_revision(&plain, Component::Instance, "a:1")
+        );
+    }
+
+    #[test]
+    fn legacy_pods_are_current_unless_spec_changed() {
+        let named = |labels: &[(&str, &str)]| {
+            let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+            shop(|spec| spec.instance_template.labels.extend(labels))
+        };
+        let (then, component) = (named(&[]), Component::Instance);
+        let mut template = apply_overrides(
+            base_template(&then, component, &settings()),
+            &then,
+            component,
+            ("a:1", "Always"),
+        );
+        template["metadata"]["annotations"] = Value::Null;
+        template["spec"]["dnsPolicy"] = json!("ClusterFirst");
+        let legacy_revision = |now: &ValidatedCluster, unchanged| {
+            BaseTemplates::adopt(&template, now, component, unchanged).legacy_revision
+                == Some(pod_revision(now, component, "a:1"))
+        };
+        assert!(legacy_revision(&then, true) && legacy_revision(&then, false));
+        assert!(!legacy_revision(&named(&[("team", "web")]), false));
+    }
+
+    #[test]
+    fn empty_values_do_not_affect_revision() {
+        assert!(is_canonically_equal(
+            &json!({ "a": 1, "b": {}, "c": null, "d": { "e": [] } }),
+            &json!({ "a": 1 })
+        ));
+        assert!(!is_canonically_equal(&json!({ "a": 1 }), &json!({ "a": "1" })));
+        assert!(!is_canonically_equal(&json!({ "a": { "b": 1 } }), &json!({ "a": 1, "b": 1 })));
+    }
+}

@@ -1,0 +1,74 @@
+//! Builds the EndpointSlices for the Services that have no selector. They determine where new connections go.
+
+use std::net::IpAddr;
+
+use crds::names::{ClusterName, LABEL_EPOCH};
+use crds::node_api::MYSQL_PORT;
+use serde_json::{Value, json};
+
+use super::{DesiredObject, OwnerCluster, new_object, owned_metadata};
+use crate::children::{ChildKind, LABEL_SLICE_MANAGER, ObservedPod};
+
+/// Annotation of the cluster endpoint's EndpointSlice with the writer's pod name and address.
+pub(crate) const ANNOTATION_WRITER: &str = "borealis.dev/writer";
+
+/// A pod that an EndpointSlice routes to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EndpointBackend {
+    pub(crate) address: IpAddr,
+    pub(crate) pod: ObservedPod,
+}
+
+impl EndpointBackend {
+    /// Returns the backend for a pod, or `None` if the pod has no IP address.
+    pub(crate) fn from_pod(pod: &ObservedPod) -> Option<EndpointBackend> {
+        Some(EndpointBackend { address: pod.address?, pod: pod.clone() })
+    }
+
+    /// Returns the pod's name and address, which also distinguish two pods with the same name.
+    pub(crate) fn identity(&self) -> String {
+        format!("{} {}", self.pod.name, self.address)
+    }
+}
+
+/// Builds the EndpointSlice for `service`. `epoch` is the writer's epoch, for the cluster endpoint only. The
+/// address type is immutable, so `ipv6` must match the pods even if there are no backends.
+pub(crate) fn endpoint_slice(
+    cluster: &ClusterName,
+    owner: &OwnerCluster,
+    service: &str,
+    backends: &[EndpointBackend],
+    epoch: Option<u64>,
+    ipv6: bool,
+) -> DesiredObject {
+    let epoch = epoch.map(|epoch| epoch.to_string());
+    let mut labels =
+        vec![("kubernetes.io/service-name", service), (LABEL_SLICE_MANAGER, crds::names::OPERATOR)];
+    labels.extend(epoch.as_deref().map(|epoch| (LABEL_EPOCH, epoch)));
+    let mut metadata = owned_metadata(owner, cluster, service, &labels);
+    if let (Some(_), Some(writer)) = (&epoch, backends.first()) {
+        metadata["annotations"] = json!({ ANNOTATION_WRITER: writer.identity() });
+    }
+    let rest = json!({
+        "addressType": if ipv6 { "IPv6" } else { "IPv4" },
+        "endpoints": backends.iter().map(|backend| endpoint_entry(owner, backend)).collect::<Vec<_>>(),
+        "ports": [{ "name": "mysql", "port": MYSQL_PORT, "protocol": "TCP" }],
+    });
+    new_object(ChildKind::EndpointSlice, "discovery.k8s.io/v1", metadata, rest)
+}
+
+fn endpoint_entry(owner: &OwnerCluster, backend: &EndpointBackend) -> Value {
+    let pod = &backend.pod;
+    let mut entry = json!({
+        "addresses": [backend.address],
+        "conditions": { "ready": true, "serving": true, "terminating": false },
+        "targetRef": { "kind": "Pod", "namespace": owner.namespace, "name": pod.name, "uid": pod.uid },
+    });
+    if let Some(node) = &pod.node {
+        entry["nodeName"] = json!(node);
+    }
+    if let Some(zone) = &pod.zone {
+        entry["zone"] = json!(zone);
+    }
+    entry
+}

@@ -1,0 +1,130 @@
+//! Configures the archive pod for object storage (`docs/rfcs/0014-object-stores.md`): continuous backup, and
+//! the restore that runs before the archive first starts.
+
+use crds::backup::{Backup, S3Spec};
+use crds::bootstrap::Recovery;
+use serde_json::{Value, json};
+
+use super::{bootstrap, pod};
+
+/// Directory in which the archive finds the restored initial data.
+pub(super) const RESTORE_DIR: &str = "/data/archive/recovered";
+
+/// The arguments, mounts and volumes that a container needs to access a bucket.
+struct BucketAccess {
+    arguments: Vec<String>,
+    mounts: Vec<Value>,
+    volumes: Vec<Value>,
+}
+
+/// Returns the settings for accessing a bucket. `name` is the name of the credentials volume. If the Secret
+/// is missing or wrong, the pod still starts and reports the error.
+fn bucket_access(s3: &S3Spec, name: &str) -> BucketAccess {
+    let mut access = BucketAccess { arguments: s3.arguments(), mounts: vec![], volumes: vec![] };
+    if let Some(secret) = &s3.secret_name {
+        let dir = format!("/etc/borealis/{name}");
+        access.arguments.extend(["--store-keys".to_owned(), dir.clone()]);
+        access.mounts.push(json!({ "name": name, "mountPath": dir, "readOnly": true }));
+        access.volumes.push(json!({ "name": name, "secret": { "secretName": secret, "optional": true } }));
+    }
+    access
+}
+
+pub(super) fn extend_json_array(list: &mut Value, more: Vec<Value>) {
+    if let Some(list) = list.as_array_mut() {
+        list.extend(more);
+    }
+}
+
+/// Configures the archive container to back up to object storage.
+pub(super) fn enable_backup(pod: &mut Value, backup: &Backup) {
+    let BucketAccess { mut arguments, mounts, volumes } = bucket_access(&backup.s3, "store");
+    arguments.extend(["--store-retention-seconds".to_owned(), backup.retention.as_secs().to_string()]);
+    let container = &mut pod["containers"][0];
+    extend_json_array(&mut container["command"], arguments.into_iter().map(Value::from).collect());
+    extend_json_array(&mut container["volumeMounts"], mounts);
+    extend_json_array(&mut pod["volumes"], volumes);
+}
+
+/// Adds the init container that restores a backup from object storage onto the archive's volume. `restore_id`
+/// distinguishes this cluster from earlier ones with the same name that may have used the volume.
+pub(super) fn add_restore_container(pod: &mut Value, recovery: &Recovery, restore_id: &str) {
+    let Recovery { cluster, moment: target_time, snapshot, volume, s3 } = recovery;
+    let Some(s3) = s3 else { return };
+    let BucketAccess { arguments, mut mounts, volumes } = bucket_access(s3, "origin-store");
+    let mut command =
+        [pod::NODE_BINARY, "recover", "--cluster", cluster, "--into", RESTORE_DIR, "--once", restore_id]
+            .map(str::to_owned)
+            .to_vec();
+    command.extend(arguments);
+    command
+        .extend(target_time.iter().flat_map(|target_time| ["--moment".to_owned(), target_time.to_string()]));
+    command.extend(snapshot.iter().flat_map(|name| ["--snapshot".to_owned(), name.clone()]));
+    command.extend(volume.iter().flat_map(|volume| ["--volume".to_owned(), volume.clone()]));
+    mounts.push(json!({ "name": "data", "mountPath": "/data" }));
+    bootstrap::set_init_container(pod, "recover", &command, &mounts);
+    extend_json_array(&mut pod["volumes"], volumes);
+}
+
+#[cfg(test)]
+mod tests {
+    use crds::backup::BackupSpec;
+    use k8s_openapi::api::core::v1::PodSpec;
+
+    use crate::controller::build::tests::{owner, settings, shop};
+    use crate::controller::build::{self, PinnedState};
+
+    /// Returns the archive pod of a cluster that backs up to one bucket and is restored from another.
+    fn pod(pinned: &PinnedState) -> PodSpec {
+        let backup = |text: &str| serde_json::from_str::<BackupSpec>(text).expect("it is one");
+        let desired = shop(|spec| {
+            let own = backup(
+                r#"{"store":{"s3":{"bucket":"own","prefix":"eu","secretName":"keys"}},"retention":"2d"}"#,
+            );
+            let other = backup(r#"{"store":{"s3":{"bucket":"other","secretName":"old-keys"}}}"#);
+            let store = crds::bootstrap::FromStore {
+                time: Some("1970-01-01T00:00:07Z".to_owned()),
+                s3: other.store.map(|store| store.s3),
+                ..Default::default()
+            };
+            spec.bootstrap =
+                Some(crds::bootstrap::BootstrapSpec { store: Some(store), ..Default::default() });
+            spec.backup = Some(own);
+        });
+        let all = build::desired_objects(&desired, &owner(), &settings(), pinned);
+        let set = all.into_iter().find(|object| object.child.name == "shop-storage-log").expect("an archive");
+        serde_json::from_value(set.body["spec"]["template"]["spec"].clone()).expect("the type takes it")
+    }
+
+    #[test]
+    fn archive_uses_bucket_with_credentials_from_secret() {
+        let pod = pod(&PinnedState::default());
+        assert!(pod.init_containers.is_none());
+        let command = pod.containers[0].command.clone().unwrap_or_default().join(" ");
+        let expected = "--store-bucket own --store-prefix eu --store-keys /etc/borealis/store --store-retention-seconds 172800";
+        assert!(command.contains(expected) && command.contains("--window-seconds 86400"), "{command}");
+        let volumes = pod.volumes.unwrap_or_default();
+        let secret =
+            volumes.iter().filter_map(|volume| volume.secret.as_ref()).nth(1).expect("it is mounted");
+        assert_eq!((secret.secret_name.as_deref(), secret.optional), (Some("keys"), Some(true)));
+    }
+
+    #[test]
+    fn restore_runs_before_archive_while_other_pods_are_stopped() {
+        let pod = pod(&PinnedState { restoring: true, ..PinnedState::default() });
+        let first = &pod.init_containers.expect("one more")[0];
+        let command = first.command.clone().unwrap_or_default().join(" ");
+        assert!(
+            command.contains("recover --cluster shop --into /data/archive/recovered --once"),
+            "{command}"
+        );
+        assert!(
+            command.contains("--store-bucket other --store-keys /etc/borealis/origin-store --moment 7000"),
+            "{command}"
+        );
+        let mounts = first.volume_mounts.clone().unwrap_or_default();
+        assert!(mounts.iter().all(|mount| {
+            pod.volumes.iter().flatten().any(|volume| volume.name == mount.name) || mount.name == "data"
+        }));
+    }
+}
