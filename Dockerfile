@@ -1,13 +1,13 @@
-# One image for a container in the place of MySQL's (docs/container.md) and for Kubernetes, with both programs.
+# One image serves as a replacement for the MySQL image and, on Kubernetes, runs the operator and the nodes.
 FROM rust:1.95-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends mold mariadb-client busybox-static ca-certificates && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends python3 mariadb-client busybox-static ca-certificates && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     cargo build --release --locked -p packages --bins \
-    && packages/files.sh /out target/release/borealis target/release/borealis-unpack
+    && packages/files.sh /out target/release/borealis
 
-# packages/archive.py reads this part as well, where there is no Docker.
+# packages/archive.py also reads this stage, to build the image without Docker.
 FROM scratch
 COPY --from=build /out/ /
 ENV PATH=/usr/bin BOREALIS_PLAYGROUND_DIR=/var/lib/mysql

@@ -1,12 +1,11 @@
 """Makes a container image (an archive that `docker load` and `podman load` take) without Docker.
 
-usage: archive.py FOLDER OUT.tar NAME [MEGABYTES]
+usage: archive.py FOLDER OUT.tar NAME
 
 The image holds the files of FOLDER. What it runs, and how, stands in the last part of the Dockerfile. Equal inputs give
-equal images. One of more than so many megabytes is made as well, but is a failure.
+equal images.
 """
 
-import gzip
 import io
 import json
 import shlex
@@ -69,16 +68,12 @@ def layer(folder: Path) -> bytes:
 
 
 def main() -> None:
-    if len(sys.argv) not in (4, 5):
+    if len(sys.argv) != 4:
         sys.exit(__doc__)
     folder, out, name = Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3]
-    largest = float(sys.argv[4]) if len(sys.argv) == 5 else float("inf")
     files = layer(folder)
     save(out, name, files, configuration(DOCKERFILE.read_text()))
-    megabytes = [size / 1e6 for size in (len(files), len(gzip.compress(files, 6)))]
-    print(f"{name}: {megabytes[0]:.0f} MB, {megabytes[1]:.0f} MB to download, in {out}")
-    if megabytes[0] > largest:
-        sys.exit(f"{name} has {megabytes[0]:.1f} MB, and may have {largest:.0f}")
+    print(f"{name}: {len(files) / 1e6:.0f} MB uncompressed, in {out}")
 
 
 main()

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # usage: packages/files.sh FOLDER PROGRAM...
-# Lays out the image's files in FOLDER: the programs with the libraries that they are linked with, MySQL's clients, and a
-# shell for scripts of a first start. It takes them from this machine, a Debian with mariadb-client, bash and busybox. With
-# borealis-unpack among the programs, and borealis-pack beside it, the clients take 8 MB with their libraries, and 23 without.
-# `borealis` becomes borealis-node, and the others are links to it.
+# Lays out the image's files in FOLDER: the programs and their shared libraries, the MySQL clients, a shell for
+# initialization scripts, and the licence texts of all of them. The host must be a Debian with mariadb-client, bash and
+# busybox. `borealis` is installed as borealis-node, with links for its other names.
 set -euo pipefail
 root=$1
 shift
+source=$(cd "$(dirname "$0")/.." && pwd)
+from_host=()
 rm -rf "$root"
 mkdir -p "$root"/{usr/{bin,lib,lib64},etc/mysql/conf.d,docker-entrypoint-initdb.d,var/lib/mysql,data,tmp,run,root}
 for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
@@ -19,9 +20,11 @@ chmod 1777 "$root"/{var/lib/mysql,data,tmp,run}
 program() {
   local library
   install -m 755 "$(readlink -f "$1")" "$root/usr/bin/${2:-$(basename "$1")}"
+  from_host+=("$(readlink -f "$1")")
   strip "$root/usr/bin/${2:-$(basename "$1")}" 2>/dev/null || true
   while read -r library; do
     [ -e "$root$library" ] || install -D -m 755 "$(readlink -f "$library")" "$root$library"
+    from_host+=("$(readlink -f "$library")")
   done < <(ldd "$1" 2>/dev/null | grep -o '/[^ ]*')
 }
 for file; do
@@ -29,10 +32,6 @@ for file; do
     borealis)
       program "$file" borealis-node
       ln -s borealis-node "$root/usr/bin/borealis-operator"
-      ;;
-    borealis-unpack)
-      program "$file"
-      pack=$(dirname "$file")/borealis-pack
       ;;
     *) program "$file" ;;
   esac
@@ -47,24 +46,7 @@ here() {
     })"
   done
 }
-here bash busybox
-others=$(find "$root/usr/lib" "$root/usr/lib64" -type f)
-clients=(mysql mysqladmin mysqldump)
-here "${clients[@]}"
-if [ -e "$root/usr/bin/borealis-unpack" ]; then
-  packed=()
-  for name in "${clients[@]}"; do
-    files=$root/usr/bin/$name
-    while read -r library; do
-      library=$(readlink -f "$root$library")
-      grep -qxF "$library" <<<"$others" || files+=,$library
-    done < <(ldd "$files" | grep -o '/[^ ]*')
-    packed+=("$files")
-  done
-  mkdir "$root/usr/lib/packed"
-  "$pack" "$root/usr/lib/packed" "${packed[@]}"
-  for name in "${clients[@]}"; do ln -sf borealis-unpack "$root/usr/bin/$name"; done
-fi
+here bash busybox mysql mysqladmin mysqldump
 for name in $(busybox --list); do
   [ -e "$root/usr/bin/$name" ] || ln -s busybox "$root/usr/bin/$name"
 done
@@ -75,11 +57,34 @@ for terminal in /{lib,usr/share}/terminfo/{l/linux,s/screen,t/tmux*,x/xterm,x/xt
   [ ! -e "$terminal" ] || install -D -m 644 "$terminal" "$root$terminal"
 done
 
+# dpkg knows a library by its path before or after the merge of /lib into /usr/lib.
+from_host+=(/usr/sbin/update-ca-certificates /lib/terminfo/x/xterm)
+mapfile -t packages < <({ dpkg-query --search "${from_host[@]}" "${from_host[@]#/usr}" 2>/dev/null || true; } \
+  | grep -v '^diversion' | cut -d : -f 1 | sort -u)
+[ ${#packages[@]} -gt 0 ] || {
+  echo "$0: dpkg does not know the files for the image, so their licences are unknown; build the image on Debian" >&2
+  exit 1
+}
+install -D -m 644 -t "$root/licenses" "$source"/{LICENSE,NOTICE}
+python3 "$source/packages/licenses.py" >"$root/licenses/THIRD-PARTY-LICENSES"
+mkdir -p "$root/usr/share"
+cp -rL /usr/share/common-licenses "$root/usr/share/"
+for package in "${packages[@]}"; do
+  install -D -m 644 "/usr/share/doc/$package/copyright" "$root/licenses/debian/$package"
+done
+{
+  echo "The image contains files of these packages, unmodified except that binaries are stripped. Their licences are in"
+  echo "/licenses/debian. To get the source code, run 'apt-get source SOURCE=VERSION' on the distribution named below."
+  grep '^PRETTY_NAME=' /etc/os-release
+  # shellcheck disable=SC2016 # dpkg-query expands these.
+  dpkg-query --show --showformat '${Package} ${Version}, source: ${source:Package}=${source:Version}\n' "${packages[@]}"
+} >"$root/licenses/PACKAGES"
+
 printf '%s\n' 'root:x:0:0:root:/root:/bin/bash' 'mysql:x:999:999::/var/lib/mysql:/bin/bash' \
   'nonroot:x:65532:65532::/tmp:/bin/bash' >"$root/etc/passwd"
 printf '%s\n' 'root:x:0:' 'mysql:x:999:' 'nonroot:x:65532:' >"$root/etc/group"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 # Somebody may put a file of his own in the place of one of them.
 for file in my.cnf mysql/my.cnf; do
-  printf '%s\n' '# Clients find the cluster here, by its port.' '[client]' 'protocol=tcp' >"$root/etc/$file"
+  printf '%s\n' '# Clients connect to the cluster over TCP.' '[client]' 'protocol=tcp' >"$root/etc/$file"
 done

@@ -4,7 +4,7 @@
 set -euo pipefail
 programs=$1 out=$2
 root=$(cd "$(dirname "$0")/.." && pwd)
-version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' "$root/Cargo.toml")
+version=$("$root/packages/version.sh")
 machine=$(uname -m)
 case $machine in x86_64) architecture=amd64 ;; aarch64) architecture=arm64 ;; *) architecture=$machine ;; esac
 name=borealis-$version-linux-$architecture
@@ -23,6 +23,7 @@ lay_out() {
   strip "$1"/borealis-*
   ln -s borealis-operator "$1/kubectl-aurora"
   install -m 644 "$root"/{LICENSE,NOTICE,README.md} "$2"
+  python3 "$root/packages/licenses.py" >"$2/THIRD-PARTY-LICENSES"
   install -m 644 "$root"/examples/*.yaml "$2/examples"
 }
 
@@ -52,7 +53,7 @@ Description: Amazon-Aurora-shaped MySQL clusters
 X
   dpkg-deb --root-owner-group -Zxz --build "$package" "$out/borealis_${version}_$architecture.deb" >/dev/null
 else
-  echo "dpkg-deb is missing: there is no .deb" >&2
+  echo "dpkg-deb is missing, so no .deb was built" >&2
 fi
 (cd "$out" && sha256sum -- * >SHA256SUMS)
 echo "for Linux with glibc $glibc or later, in $out:"
