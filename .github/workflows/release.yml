@@ -1,45 +1,73 @@
-# A tag such as v0.1.0 publishes the packages as a release, and the image for both kinds of processors. It needs nothing but the
-# repository's own token.
+# A tag such as v0.1.0 publishes the packages and the Helm charts as a release, and the image as :0.1.0 for amd64 and
+# arm64. The workflow needs only the repository's own token.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: write
-  packages: write
-env:
-  IMAGE: ghcr.io/${{ github.repository }}
+  contents: read
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    outputs:
+      version: ${{ steps.check.outputs.version }}
+      image: ${{ steps.check.outputs.image }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: check
+        name: Check that the tag, Cargo.toml and the charts agree
+        run: |
+          packages/version.sh "${GITHUB_REF_NAME#v}"
+          printf '%s\n' "version=${GITHUB_REF_NAME#v}" "image=ghcr.io/${GITHUB_REPOSITORY,,}" >>"$GITHUB_OUTPUT"
+  ci:
+    needs: version
+    uses: ./.github/workflows/ci.yml
   build:
+    needs: [version, ci]
+    permissions: {contents: read, packages: write}
     strategy:
       matrix:
         include:
-          - {runner: ubuntu-22.04, architecture: amd64}
-          - {runner: ubuntu-22.04-arm, architecture: arm64}
+          - {runner: ubuntu-24.04, architecture: amd64}
+          - {runner: ubuntu-24.04-arm, architecture: arm64}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
+    env:
+      IMAGE: ${{ needs.version.outputs.image }}:${{ needs.version.outputs.version }}-${{ matrix.architecture }}
+      ARCHITECTURE: ${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
-      - run: make setup packages
-      - run: gh release create "$TAG" --verify-tag --generate-notes || gh release view "$TAG"
-        env: {GH_TOKEN: "${{ github.token }}", TAG: "${{ github.ref_name }}"}
-      - name: Both jobs have a SHA256SUMS
+      - uses: actions/checkout@v5
+      - name: Build the packages against Debian 12's glibc
         run: |
-          mv target/packages/SHA256SUMS "target/packages/SHA256SUMS-$ARCHITECTURE"
-          gh release upload "$TAG" target/packages/* --clobber
-        env: {GH_TOKEN: "${{ github.token }}", TAG: "${{ github.ref_name }}", ARCHITECTURE: "${{ matrix.architecture }}"}
-      - run: docker login ghcr.io --username "$ACTOR" --password-stdin <<<"$TOKEN"
-        env: {ACTOR: "${{ github.actor }}", TOKEN: "${{ github.token }}"}
-      - run: |
-          docker build --tag "$IMAGE:$TAG-$ARCHITECTURE" .
-          docker push "$IMAGE:$TAG-$ARCHITECTURE"
-        env: {TAG: "${{ github.ref_name }}", ARCHITECTURE: "${{ matrix.architecture }}"}
-  image:
-    needs: build
-    runs-on: ubuntu-22.04
+          docker run --rm --volume "$PWD:/src" --workdir /src --env "SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)" \
+            rust:1.95-bookworm make packages
+          sudo mv target/packages/SHA256SUMS "target/packages/SHA256SUMS-$ARCHITECTURE"
+      - uses: actions/upload-artifact@v4
+        with: {name: "packages-${{ matrix.architecture }}", path: target/packages}
+      - run: docker build --tag "$IMAGE" .
+      - run: docker run --rm --entrypoint borealis-node "$IMAGE" --version
+      - run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN" && docker push "$IMAGE"
+        env: {TOKEN: "${{ github.token }}"}
+  publish:
+    needs: [version, build]
+    permissions: {contents: write, packages: write}
+    runs-on: ubuntu-24.04
+    env:
+      IMAGE: ${{ needs.version.outputs.image }}
+      VERSION: ${{ needs.version.outputs.version }}
+      GH_TOKEN: ${{ github.token }}
     steps:
-      - run: docker login ghcr.io --username "$ACTOR" --password-stdin <<<"$TOKEN"
-        env: {ACTOR: "${{ github.actor }}", TOKEN: "${{ github.token }}"}
-      - name: One name for both kinds of processors
-        run: docker buildx imagetools create --tag "$IMAGE:$TAG" --tag "$IMAGE:latest" "$IMAGE:$TAG-amd64" "$IMAGE:$TAG-arm64"
-        env: {TAG: "${{ github.ref_name }}"}
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: {pattern: "packages-*", path: release, merge-multiple: true}
+      - name: Package the charts, with this repository's image as the default
+        run: |
+          sed -i "s|^  repository: .*|  repository: $IMAGE|" charts/borealis-operator/values.yaml
+          helm package charts/borealis-operator charts/aurora-cluster --destination release
+      - name: Publish the image, then the release
+        run: |
+          tags=(--tag "$IMAGE:$VERSION" --tag "$IMAGE:v$VERSION") options=()
+          if [[ $VERSION = *-* ]]; then options+=(--prerelease); else tags+=(--tag "$IMAGE:latest"); fi
+          docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx imagetools create "${tags[@]}" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
+          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "${options[@]}" release/*
