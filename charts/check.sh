@@ -8,9 +8,8 @@ passed=0 failed=0
 
 helm=$(command -v helm || echo "${XDG_CACHE_HOME:-$HOME/.cache}/borealis/bin/helm")
 if [ ! -x "$helm" ]; then
-  echo "no helm: install it, or build it with e2e/cluster/build.sh" >&2
-  echo "0 passed, 0 failed, 1 skipped"
-  exit 0
+  echo "Helm is not installed. Install it, or run 'make charts-test'." >&2
+  exit 1
 fi
 check() { # name command...
   local name=$1 output

@@ -7,7 +7,7 @@ for choice in "unshare --net" "unshare --map-root-user --net"; do
   "${tried[@]}" ip link set lo up 2>/dev/null && alone=("${tried[@]}") && break
 done
 [ ${#alone[@]} -gt 0 ] || {
-  echo "skipped: this needs root, or namespaces for users, and ip"
+  skipped "a network namespace needs the ip command, and root or user namespaces"
   exit
 }
 alone() { # COMMAND...

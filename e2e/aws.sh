@@ -13,6 +13,8 @@ cleanup() {
 }
 trap cleanup EXIT
 
+# shellcheck source=e2e/skip.sh
+. "$root/e2e/skip.sh"
 # shellcheck source=e2e/alone.sh
 . "$root/e2e/alone.sh"
 
@@ -21,7 +23,7 @@ trap cleanup EXIT
 python=$(client_python "$target")
 installed() { # FOLDER PACKAGE...
   [ -d "$1/bin" ] || command -v micromamba >/dev/null || {
-    echo "skipped: ${*:2} come from conda-forge, which needs micromamba"
+    skipped "installing ${*:2} needs micromamba"
     exit
   }
   [ -d "$1/bin" ] || micromamba create --yes --quiet --prefix "$1" --channel conda-forge "${@:2}"

@@ -10,6 +10,8 @@ tests=$root/e2e/containers libraries=$target/testcontainers
 work=$(mktemp -d)
 image=${IMAGE:-localhost/borealis:container-test} passed=0 failed=0 service='' heart=''
 name=borealis-container-test-$$
+# shellcheck source=e2e/skip.sh
+. "$root/e2e/skip.sh"
 
 cleanup() {
   [ -z "$heart" ] || kill "$heart" 2>/dev/null
@@ -65,19 +67,17 @@ X
   done >/dev/null 2>&1 &
   heart=$!
 else
-  echo "skipped: neither Docker nor root, who could install podman, is here"
-  echo "0 passed, 0 failed, 1 skipped"
+  skipped "this suite needs Docker, or root to install podman"
   exit
 fi
 if [ -z "${IMAGE:-}" ]; then
-  "$root/packages/files.sh" "$work/files" "$target"/debug/borealis{,-unpack}
+  "$root/packages/files.sh" "$work/files" "$target/debug/borealis"
   python3 "$root/packages/archive.py" "$work/files" "$work/image.tar" "$image"
   engine load -q -i "$work/image.tar" >/dev/null || exit 1
 fi
 engine run --rm --entrypoint /bin/true "$image" >"$work/can.log" 2>&1 || {
   cat "$work/can.log"
-  echo "skipped: no container can run here"
-  echo "0 passed, 0 failed, 1 skipped"
+  skipped "containers cannot run on this host"
   exit
 }
 
@@ -183,7 +183,7 @@ written_for_mysql() {
   local program
   for program in "${@:3}"; do
     command -v "$program" >/dev/null || {
-      echo "left out: $2, for want of $program"
+      skipped "$2, because $program is not installed" || failed=$((failed + 1))
       return
     }
   done

@@ -40,7 +40,7 @@ lost() {
     return
   }
   find_seaweedfs "$(dirname "$target")/seaweedfs" || {
-    say "left out: see above"
+    skipped "SeaweedFS is not available" || flunk "SeaweedFS is available"
     return
   }
   mkdir -p "$work/store"

@@ -11,7 +11,7 @@
 # faults (random ones, for FAULT_SECONDS in each mode, from FAULT_SEED), failovers (measured, FAILOVERS of each fault;
 # failovers.sh), and, only where they are named, former (UPGRADES from the release FORMER; former.sh), moments (MOMENTS random ones
 # to go back to; back.sh), memory and policy.
-# `run.sh versions` runs small on the oldest, the most used and the newest Kubernetes, and on one without IPv4. `run.sh build`
+# `run.sh versions` runs small on the oldest and the newest Kubernetes, and on the most used one without IPv4. `run.sh build`
 # only fetches or builds what all of them will run on (once per machine).
 set -uo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -19,11 +19,13 @@ root=$here/..
 target=${CARGO_TARGET_DIR:-$root/target}/debug
 # shellcheck source=e2e/cluster/version.sh
 . "$here/cluster/version.sh"
+# shellcheck source=e2e/skip.sh
+. "$root/e2e/skip.sh"
 namespace=borealis-e2e system=borealis-system
 image=${BOREALIS_IMAGE:-localhost/borealis:e2e} client_image=${BOREALIS_CLIENT_IMAGE:-localhost/borealis-client:e2e}
 groups=("$@")
 [ ${#groups[@]} -gt 0 ] || groups=(manifests releases small multi_master single_master life back lost volumes stored rds upgrades faults failovers)
-passed=0 failed=0 skipped=0 failures='' kind_name='' own='' outside=nodeport
+passed=0 failed=0 failures='' kind_name='' own='' outside=nodeport
 work=$(mktemp -d)
 
 say() { printf '%s %s\n' "$(date +%T)" "$*"; }
@@ -56,9 +58,8 @@ finish() { # [skipped]: what failed once more, the first one last, since logs ar
   exit
 }
 skip() {
-  say "skipped: $*"
-  skipped=$((skipped + 1))
-  finish "$skipped"
+  skipped "$@" || failed=$((failed + 1))
+  finish 1
 }
 cleanup() {
   if [ -n "${E2E_KEEP:-}" ]; then
@@ -152,12 +153,15 @@ case ${groups[*]} in build | versions)
   if [ "${groups[*]}" = build ]; then
     for version in "$KUBERNETES" "${others[@]}"; do KUBERNETES=$version "$here/cluster/build.sh" || exit; done
   else
-    [ ${#others[@]} -gt 0 ] || say "left out: other versions come from conda-forge, which needs micromamba"
+    [ ${#others[@]} -gt 0 ] || skipped "installing other Kubernetes versions needs micromamba" || failed=1
     # The same images for all of them.
     export E2E_IMAGES=$work
-    for version in "${others[@]}"; do KUBERNETES=$version "$0" small || failed=1; done
+    ipv6=$KUBERNETES
+    for version in "${others[@]}"; do
+      if [ "$version" = "$most_used" ]; then ipv6=$version; else KUBERNETES=$version "$0" small || failed=1; fi
+    done
     say "without IPv4"
-    FAMILY=ipv6 "$0" small || failed=1
+    KUBERNETES=$ipv6 FAMILY=ipv6 "$0" small || failed=1
   fi
   exit "$failed"
   ;;
@@ -202,7 +206,7 @@ make_images() { # FOLDER
     flunk "the programs build"
     finish
   }
-  release_image "$1/borealis.tar" "$image" "$target"/borealis{,-unpack} || {
+  release_image "$1/borealis.tar" "$image" "$target/borealis" || {
     flunk "there is an image"
     finish
   }
@@ -219,8 +223,9 @@ wait_until() {
   shift 2
   until "$@" >/dev/null 2>&1; do
     [ "$SECONDS" -lt "$end" ] || {
-      echo "waited in vain: $what"
+      echo "timed out waiting until $what"
       k get auroraclusters,pods -o wide | grep -v Completed
+      k get events --field-selector type=Warning --sort-by .lastTimestamp | tail -n 8
       return 1
     }
     sleep 0.1

@@ -5,12 +5,14 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 target=$(realpath "${CARGO_TARGET_DIR:-$root/target}")
 
+# shellcheck source=e2e/skip.sh
+. "$root/e2e/skip.sh"
 # shellcheck source=e2e/alone.sh
 . "$root/e2e/alone.sh"
 # shellcheck source=e2e/seaweedfs.sh
 . "$root/e2e/seaweedfs.sh"
 find_seaweedfs "$target/seaweedfs" || {
-  echo "skipped: see above"
+  skipped "SeaweedFS is not available"
   exit
 }
 PATH=$target/debug:$seaweedfs:$PATH alone python3 "$root/e2e/store.py"

@@ -91,7 +91,7 @@ console_works() { # cluster
 }
 page_works() { # cluster: in a real browser
   command -v npm >/dev/null && [ -x "${CHROMIUM:-/usr/bin/chromium}" ] || {
-    echo "left out: there is no npm or no Chromium"
+    skipped "npm or Chromium is not installed"
     return
   }
   console_of "$1" || return 1

@@ -2,7 +2,7 @@
 # An upgrade and a change of parameters under load, sourced by run.sh. The new release is the same programs by another name.
 
 load_next() { # image
-  release_image "$work/next.tar" "$1" "$target"/borealis{,-unpack} && load_image "$work/next.tar"
+  release_image "$work/next.tar" "$1" "$target/borealis" && load_image "$work/next.tar"
 }
 all_pods() { k get pods -l app.kubernetes.io/instance=shop --sort-by=.metadata.name -o jsonpath='{range .items[*]}{.metadata.name}/{.metadata.uid} {end}'; }
 images() { k get pods -l app.kubernetes.io/instance=shop -o jsonpath='{range .items[*]}{.spec.containers[0].image}{"\n"}{end}' | sort -u; }

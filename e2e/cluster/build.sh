@@ -54,7 +54,8 @@ if [ ! -x "$programs/kube-proxy" ]; then
     micromamba create --quiet --yes --prefix "${programs%/bin}" --channel conda-forge "kubernetes-server=$KUBERNETES" >/dev/null
   else build_kubernetes; fi
 fi
-make_one "$bin/helm" "a minute" helm.sh/helm/v3/cmd/helm
+if [ ! -x "$bin/helm" ] && can_install; then ln -sf "$("$here/../../.ci/conda" helm kubernetes-helm=3)/helm" "$bin/helm"; fi
+make_one "$bin/helm" "two minutes" helm.sh/helm/v3/cmd/helm
 make_one "$bin/etcd" "a minute" ./etcd
 make_one "$bin/coredns" "half a minute" ./coredns
 [ -x "$bin/pause" ] || gcc -static -O2 -o "$bin/pause" "$here/pause.c"

@@ -200,6 +200,13 @@ def go_on_alone(command: list[str]) -> int:
     return subprocess.run(again, env=os.environ | nobody | {ALONE: str(hosts)}, check=False).returncode
 
 
+def skip(reason: str) -> None:
+    """Reports tests that cannot run; in CI that is a failure."""
+    if os.environ.get("CI"):
+        sys.exit(f"cannot skip in CI: {reason}")
+    print(f"skipped: {reason}")
+
+
 def main() -> None:
     TOOLS.mkdir(parents=True, exist_ok=True)
     programs: dict[tuple[str, str], list[str]] = {}
@@ -208,14 +215,14 @@ def main() -> None:
             continue
         missing = [program for program in needs if not shutil.which(program)]
         if missing:
-            print(f"{name} is left out: there is no {missing[0]}")
+            skip(f"{name}, because {missing[0]} is not installed")
         else:
             program = make()
             programs |= {(name, manner): program for manner in manners}
     if ALONE not in os.environ:
         if command := alone():
             raise SystemExit(go_on_alone(command))
-        print("AWS's drivers are left out: they need root, or namespaces for users, so that they reach nobody else")
+        skip("the AWS drivers, because their network namespace needs root or user namespaces")
         programs = {key: command for key, command in programs.items() if key[1] != "aws"}
     with tempfile.TemporaryDirectory(prefix="borealis-pools.") as place:
         cluster = Cluster(Path(place) / "cluster")
