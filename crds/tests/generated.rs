@@ -38,6 +38,10 @@ fn examples_parse_validate_and_round_trip() {
     let mut seen = 0;
     for entry in fs::read_dir(repository_root().join("examples")).expect("there are examples") {
         let path = entry.expect("the folder can be read").path();
+        // The subfolders hold example clients and a kind configuration.
+        if path.is_dir() {
+            continue;
+        }
         let text = fs::read_to_string(&path).expect("the example can be read");
         let manifest = parse(&text).unwrap_or_else(|errors| panic!("{}: {errors:?}", path.display()));
         validate(&manifest).unwrap_or_else(|errors| panic!("{}: {errors:?}", path.display()));
