@@ -54,7 +54,7 @@ pub struct RealismSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "k8s", derive(JsonSchema))]
 pub enum Preset {
-    /// Values for Amazon Aurora MySQL. `docs/realism.md` gives the source of each.
+    /// Values for Amazon Aurora MySQL. `docs/development/simulating-aurora.md` gives the source of each.
     Aurora,
 }
 

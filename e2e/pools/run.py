@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Pools of connections on a cluster whose endpoint follows a failover as late as on Aurora (docs/realism.md).
+"""Connection pools against a stale cluster endpoint, as on Aurora (docs/development/simulating-aurora.md).
 
 A plain pool goes on writing to the old writer after the endpoint has moved, and is refused with error 1290, as is reported of
 Aurora; one that has been taught to leave writes again. AWS's own drivers ask the cluster who writes, and never see that error. Whatever is not installed is left out, and said. `run.py python go` has only those two.

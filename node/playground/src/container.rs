@@ -1,5 +1,5 @@
 //! Runs a whole cluster in one container, as a drop-in replacement for the MySQL image: same environment
-//! variables, directories and log lines (`docs/container.md`).
+//! variables, directories and log lines (`docs/getting-started/container.md`).
 //!
 //! The cluster is a playground whose endpoints start listening only after initialization ([`first_start`]),
 //! so every client sees the accounts and data that the variables and scripts create. An interrupted

@@ -1,4 +1,4 @@
-//! Runs the examples of the manual's page on consistency.
+//! Runs the examples of `docs/concepts/consistency.md` and `docs/concepts/multi-master.md`.
 
 use mysql::Conn;
 use mysql::prelude::Queryable;
