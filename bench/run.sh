@@ -203,7 +203,7 @@ for subject in (one for one in subjects if one.endswith("-master")):
     for name, what in names.items():
         cells = (spent[subject, test, name] / int(hertz) * 1e6 / spent[subject, test, "transactions"] for test in tests)
         print(f"| {what} | " + " | ".join(f"{cell:,.0f}" for cell in cells) + " |")
-print("\nWhat a commit costs and why: docs/rfcs/0007-bulk-and-rows.md, \"Figures\".")
+print("\nWhat a commit costs and why: docs/rfcs/0007-large-transactions.md, \"The cost of a commit\".")
 
 at_rest = collections.defaultdict(list)
 for line in open(rest):
