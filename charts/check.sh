@@ -35,7 +35,7 @@ holds() { # text command...
 operator=$charts/borealis-operator cluster=$charts/aurora-cluster
 everything=(--set serviceMonitor.enabled=true)
 everything_of_operator=("${everything[@]}" --set aws.enabled=true)
-check "the chart's definition is the generated one" diff <("$charts/gen.sh" --print) "$definition"
+check "the chart's CRD matches the generated CRD" diff <("$charts/gen.sh" --print) "$definition"
 check "the operator's chart lints" "$helm" lint --strict --quiet "$operator"
 check "the cluster's chart lints" "$helm" lint --strict --quiet "$cluster"
 check "the operator's chart renders" render borealis "$operator"
@@ -44,20 +44,20 @@ check "the operator's chart renders for one namespace" \
 check "for one namespace there is no ClusterRole" refused holds ClusterRole \
   render borealis "$operator" --set watchNamespace=shop
 verbs_of_pods() { render borealis "$operator" "$@" | grep -A2 'resources: \[pods\]'; }
-check "a console that breaks things may delete pods" holds '[delete]' verbs_of_pods
-check "one that only shows may not" refused holds '[delete]' verbs_of_pods --set console.readOnly=true
+check "the default console may delete pods" holds '[delete]' verbs_of_pods
+check "a read-only console may not delete pods" refused holds '[delete]' verbs_of_pods --set console.readOnly=true
 check "without a console there is no Service for it" refused holds -console render borealis "$operator" --set console.enabled=false
-check "without being asked for there is no API of Amazon RDS" refused holds borealis-aws render borealis "$operator"
-check "with it there is a Service, with rights in one namespace" holds "namespace: shop" \
+check "the RDS API is disabled by default" refused holds borealis-aws render borealis "$operator"
+check "the RDS API gets permissions in one namespace" holds "namespace: shop" \
   render borealis "$operator" --set aws.enabled=true,aws.namespace=shop,aws.template.storage.nodes=3
-check "it serves no namespace that the operator does not" refused \
+check "the RDS API cannot use a namespace that the operator does not watch" refused \
   render borealis "$operator" --set aws.enabled=true,aws.namespace=shop,watchNamespace=other
-check "the definition is kept on uninstall" holds 'helm.sh/resource-policy: keep' \
+check "the CRD is kept on uninstall" holds 'helm.sh/resource-policy: keep' \
   render borealis "$operator"
-check "a policy protects clusters where Kubernetes knows policies" holds 'kind: ValidatingAdmissionPolicyBinding' \
+check "the deletion policy is installed if Kubernetes supports it" holds 'kind: ValidatingAdmissionPolicyBinding' \
   render borealis "$operator" --api-versions admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy
-check "elsewhere there is none" refused holds ValidatingAdmissionPolicyBinding render borealis "$operator"
-check "the definition can be left out" refused holds CustomResourceDefinition \
+check "the deletion policy is omitted otherwise" refused holds ValidatingAdmissionPolicyBinding render borealis "$operator"
+check "the CRD can be left out" refused holds CustomResourceDefinition \
   render borealis "$operator" --set crds.create=false
 check "an unknown value is refused" refused render borealis "$operator" --set replica=1
 check "the cluster's chart renders" render shop "$cluster"
@@ -78,30 +78,51 @@ reused() { # chart file arguments...
 for file in "$charts"/released/*.yaml; do
   chart=$(basename "${file%-????-??-??.yaml}") more=("${everything_of_operator[@]}")
   [ "$chart" = borealis-operator ] || more=("${everything[@]}" --set networkPolicy.enabled=true)
-  check "values of $(basename "${file%.yaml}") go on working" reused "$chart" "$file"
-  check "values of $(basename "${file%.yaml}") go on working with everything" reused "$chart" "$file" "${more[@]}"
+  check "values of $(basename "${file%.yaml}") still work" reused "$chart" "$file"
+  check "values of $(basename "${file%.yaml}") still work with everything" reused "$chart" "$file" "${more[@]}"
 done
 policy() { # a NetworkPolicy that lets one application in, in one line without spaces
   render shop "$cluster" --set 'networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=web' | tr -d ' \n'
 }
-check "a NetworkPolicy lets replicas pass writes on" holds \
+check "a NetworkPolicy allows write forwarding" holds \
   "instance:shopports:-{port:7400,protocol:TCP}-{port:3306,protocol:TCP}" policy
-check "a NetworkPolicy lets the console's SQL in" holds \
+check "a NetworkPolicy allows the console's SQL" holds \
   "{matchLabels:{app.kubernetes.io/name:borealis-operator}}ports:-{port:3306,protocol:TCP}" policy
-check "numbers become text in parameters" holds 'max_connections: "200"' \
+check "numeric parameters become strings" holds 'max_connections: "200"' \
   render shop "$cluster" --set parameters.max_connections=200
 check "realism is passed on" holds "preset: Aurora" \
   render shop "$cluster" --set realism.preset=Aurora
-check "a cluster may begin with another one's rows" holds "cluster: shop" \
+check "a cluster can be bootstrapped from another cluster" holds "cluster: shop" \
   render copy "$cluster" --set bootstrap.pointInTime.cluster=shop
-check "a history may be copied into a store" holds "secretName: keys" \
+check "an S3 backup can be configured" holds "secretName: keys" \
   render shop "$cluster" --set backup.store.s3.bucket=backups,backup.store.s3.secretName=keys
-check "a cluster may come back from there" holds "bucket: backups" \
+check "a cluster can be bootstrapped from S3" holds "bucket: backups" \
   render shop "$cluster" --set bootstrap.store.s3.bucket=backups
-check "a history may be kept, with so much room" holds "archiveSize: 5Gi" \
+check "the archive size can be set" holds "archiveSize: 5Gi" \
   render shop "$cluster" --set backtrackWindow=24h,storage.archiveSize=5Gi
-check "endpoints may lead to some instances" holds "onlyReaders: true" \
+check "custom endpoints can be configured" holds "onlyReaders: true" \
   render shop "$cluster" --set endpoints.reports.onlyReaders=true
+# `helm template` omits NOTES.txt, so a copy of the chart renders the notes into a YAML block.
+notes() { # chart arguments...
+  local copy code=0
+  copy=$(mktemp -d) && cp -r "$1" "$copy/chart"
+  echo 'notes: |{{ include (print .Template.BasePath "/NOTES.txt") . | trim | nindent 2 }}' >"$copy/chart/templates/notes.yaml"
+  render shop "$copy/chart" --show-only templates/notes.yaml "${@:2}" | sed -n 's/^  //p' || code=1
+  rm -r "$copy"
+  return $code
+}
+# Runs the indented lines of the notes in bash, as if pasted, and prints what a stub kubectl receives.
+paste_notes() { # chart arguments...
+  local stub='kubectl() { echo "kubectl $*" >&2; case "$*" in *"-f -") cat >&2 ;; esac; }'
+  bash -euo pipefail -c "$stub"$'\n'"$(notes "$@" | grep '^  ')" 2>&1
+}
+check "the operator's notes create a cluster when pasted" holds "kind: AuroraCluster" paste_notes "$operator"
+check "the operator's notes run to their last command" holds "port-forward service/" \
+  paste_notes "$operator" "${everything_of_operator[@]}"
+check "the operator's notes use the watched namespace" holds "kubectl -n prod wait" \
+  paste_notes "$operator" --set watchNamespace=prod
+check "the cluster's notes run to their last command" holds "delete pvc" \
+  paste_notes "$cluster" "${everything[@]}" --set networkPolicy.enabled=true
 check "no instances are refused" refused render shop "$cluster" --set instances=0
 check "four storage nodes are refused" refused render shop "$cluster" --set storage.nodes=4
 check "tier 16 is refused" refused render shop "$cluster" --set promotionTiers.shop-1=16

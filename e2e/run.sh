@@ -494,7 +494,7 @@ releases() { # of the operator's chart: what the API server and Helm say to a se
     }
   }
   describe() { kubectl label --overwrite crd "$definition" app.kubernetes.io/managed-by=Helm && kubectl annotate --overwrite crd "$definition" "$@"; }
-  expect "a second operator in one namespace is refused" refused_with "the release borealis has its operator in the namespace $system" second "$system"
+  expect "a second operator in one namespace is refused" refused_with "the release borealis already runs an operator in the namespace $system" second "$system"
   expect "one in another namespace shares the resource definition" second "$namespace" --set watchNamespace="$namespace"
   describe borealis.dev/fingerprint=another >/dev/null
   expect "another version's resource definition is not shared" refused_with "belongs to the release borealis in the namespace $system" second "$namespace"

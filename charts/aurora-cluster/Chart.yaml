@@ -1,6 +1,6 @@
 apiVersion: v2
 name: aurora-cluster
-description: One AuroraCluster, an Aurora-shaped MySQL cluster. Needs the chart borealis-operator.
+description: A MySQL-compatible cluster that behaves like Amazon Aurora. Requires the borealis-operator chart.
 type: application
 version: 0.1.0
 appVersion: 0.1.0

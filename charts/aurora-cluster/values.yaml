@@ -1,71 +1,92 @@
-# Name of the cluster; the release's name where empty.
+# Name of the AuroraCluster. Defaults to the name of the Helm release.
 name: ""
-# SingleMaster: one writer and replicas. MultiMaster: every instance reads and writes. Cannot change.
+# Cluster mode: SingleMaster (one writer and read replicas) or MultiMaster (every instance accepts writes).
+# The mode cannot be changed after the cluster is created.
 mode: SingleMaster
-# 1 to 16.
+# Number of database instances, from 1 to 16.
 instances: 3
-# Of the pods; a change upgrades the cluster. The operator's own at the beginning, and kept from then on, where empty.
+# Container image of the cluster's pods. Changing the image starts a rolling upgrade. If this value is empty, a new
+# cluster uses the operator's image and keeps that image when the operator is upgraded.
 image: ""
-# Such as {window: "sun:03:00-sun:04:00", autoUpgrade: true}: the operator upgrades the cluster by itself.
+# Weekly window, in UTC, in which the operator upgrades the cluster automatically.
+# Example: {window: "sun:03:00-sun:04:00", autoUpgrade: true}
 maintenance: {}
-# Nothing runs, and the volumes stay.
+# Stop all pods of the cluster and keep its volumes. Set this value to false to start the cluster again.
 hibernated: false
-# The cluster cannot be deleted, nor this release uninstalled, until it is false. Needs Kubernetes 1.30.
+# Reject attempts to delete the cluster or to uninstall this release. Requires Kubernetes 1.30 or later.
 deletionProtection: false
-# How far back in time the cluster can go, and others can begin from it: up to 72h, such as 24h.
+# Retention period for backtrack and point-in-time recovery, such as 90m or 24h. The maximum is 72h.
 backtrackWindow: ""
-# Such as {snapshots: {schedule: "0 3 * * *", keep: 7}}, and {store: {s3: {bucket: backups, secretName: keys}}, retention: 7d}: a
-# copy of the history, from which the cluster comes back when all its disks are lost. {volumeSnapshots: {className: …}}: the volumes'
-# storage keeps snapshots, too.
+# Scheduled snapshots, continuous backup to an S3 bucket, and VolumeSnapshots.
+# Example: {snapshots: {schedule: "0 3 * * *", keep: 7}, store: {s3: {bucket: backups, secretName: keys}}, retention: 7d}
 backup: {}
-# Such as {pointInTime: {cluster: shop}}: begins with the rows of another cluster; {store: {time: …}}: with what a store has;
-# {volumeSnapshot: NAME}. Cannot change.
+# Source of a new cluster's initial data: pointInTime or snapshot (another cluster), store (an S3 backup) or
+# volumeSnapshot. The source cannot be changed after the cluster is created.
+# Example: {pointInTime: {cluster: shop}}
 bootstrap: {}
-# By instance name, 0 (first) to 15; 1 for those not named. Single-master mode only.
+# Failover priority of each instance, from 0 (promoted first) to 15. Instances that are not listed have tier 1.
+# Promotion tiers apply only to single-master mode. Example: {shop-2: 0}
 promotionTiers: {}
+# Storage nodes and their persistent volumes.
 storage:
-  # 6 or 3. Cannot change.
+  # Number of storage nodes: 6 (a write needs 4) or 3 (a write needs 2).
+  # The number cannot be changed after the cluster is created.
   nodes: 6
-  # Of each storage node. It can grow, where the storage class lets volumes grow.
+  # Size of each storage node's volume. You can increase the size if the StorageClass allows volume expansion.
   size: 10Gi
-  # The Kubernetes cluster's default where empty. Cannot change.
+  # StorageClass of the volumes. Defaults to the default StorageClass of the Kubernetes cluster.
+  # The class cannot be changed after the cluster is created.
   storageClassName: ""
-  # Of the volume with the history that backtrackWindow or backup asks for; twice the size where empty.
+  # Size of the archive volume, which holds the change log and the snapshots if backtrackWindow or backup is set.
+  # Defaults to twice storage.size.
   archiveSize: ""
-# Created at first start. Cannot change.
+# Name of the database that is created when the cluster first starts. The name cannot be changed afterwards.
 database: app
+# Credentials of the database administrator.
 credentials:
-  # A Secret with the keys username and password; made with a random password where there is none.
-  # The cluster's name and "-admin" where empty.
+  # Name of a Secret with the keys username and password. If the Secret does not exist, the operator creates it with a
+  # random password. Defaults to the cluster name followed by "-admin".
   secretName: ""
-# Server variables.
+# MySQL server variables to set on every instance. Example: {max_connections: "500"}
 parameters: {}
-# Such as {preset: Aurora}: endpoints, replicas, failovers and limits of connections are as on Aurora.
+# Simulation of Aurora's DNS delay, replica lag, failover time and connection limit. Example: {preset: Aurora}
 realism: {}
+# Encryption of traffic inside the cluster.
 tls:
-  # Between the pods: Required, Preferred or Disabled. Where empty a new cluster has Required, and one that is there stays as it is.
+  # Mutual TLS between the cluster's pods: Required, Preferred or Disabled. If this value is empty, a new cluster uses
+  # Required and an existing cluster keeps its setting.
   betweenNodes: ""
+# Settings of the Services that expose the cluster's endpoints.
 service:
-  # Of the endpoints: ClusterIP, NodePort or LoadBalancer.
+  # Type of the endpoint Services: ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
+  # Annotations to add to the endpoint Services.
   annotations: {}
-# Such as {reports: {instances: [shop-2]}}: endpoints that lead to some of the instances.
+# Custom endpoints, each of which routes to a subset of the instances. Example: {reports: {instances: [shop-2]}}
 endpoints: {}
-# resources, nodeSelector, tolerations, affinity, topologySpreadConstraints, priorityClassName, imagePullSecrets,
-# serviceAccountName, labels and annotations of the pods.
+# Settings of the instance pods: resources, nodeSelector, tolerations, affinity, topologySpreadConstraints,
+# priorityClassName, imagePullSecrets, serviceAccountName, labels and annotations.
 instanceTemplate: {}
+# Settings of the storage node pods and the archive pod: resources, nodeSelector, tolerations, affinity,
+# topologySpreadConstraints, priorityClassName, imagePullSecrets, serviceAccountName, labels and annotations.
 storageTemplate: {}
+# NetworkPolicy that restricts incoming connections to the cluster's pods.
 networkPolicy:
-  # Storage nodes are reached by the cluster's own pods only; instances by those, by the operator and by whom is listed.
+  # Create the NetworkPolicy. The policy admits only Borealis's own pods and the peers in networkPolicy.clients and
+  # networkPolicy.monitors.
   enabled: false
-  # Peers (as in a NetworkPolicy) that may connect with MySQL's protocol; pods of the namespace where empty.
+  # NetworkPolicy peers that may connect to the MySQL port (3306). Defaults to all pods in the cluster's namespace.
   clients: []
-  # Peers that may use the HTTP interface: the operator must be among them, and Prometheus.
+  # NetworkPolicy peers that may connect to the HTTP port (8080), which serves status and metrics. The list must include
+  # the operator. Add Prometheus to the list if you enable serviceMonitor.
   monitors:
     - namespaceSelector: {}
       podSelector: {matchLabels: {app.kubernetes.io/name: borealis-operator}}
+# Prometheus monitoring of the cluster's pods.
 serviceMonitor:
-  # Needs the Prometheus operator.
+  # Create a ServiceMonitor for the cluster's pods. Requires the Prometheus Operator.
   enabled: false
+  # Labels to add to the ServiceMonitor, so that your Prometheus selects it.
   labels: {}
+  # Interval at which Prometheus scrapes the cluster's pods.
   interval: 30s

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: borealis-operator
-description: Operator for AuroraCluster resources, Aurora-shaped MySQL clusters on any Kubernetes.
+description: Kubernetes operator for MySQL-compatible clusters that behave like Amazon Aurora.
 type: application
 version: 0.1.0
 appVersion: 0.1.0
@@ -18,4 +18,4 @@ annotations:
       version: v1alpha1
       name: auroraclusters.borealis.dev
       displayName: Aurora cluster
-      description: An Aurora-shaped MySQL cluster, single-master or multi-master.
+      description: A MySQL-compatible cluster that behaves like Amazon Aurora, in single-master or multi-master mode.

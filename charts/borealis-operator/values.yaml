@@ -1,51 +1,77 @@
-# Replicas of the operator; one works, the others stand by.
+# Number of operator pods. The elected leader reconciles the clusters. Every operator pod updates the cluster endpoint
+# after a failover, so a failover does not have to wait for a leader election.
 replicas: 2
+# Container image of the operator. New clusters use the same image by default.
 image:
-  # Holds both binaries: the operator's and the nodes'.
+  # Repository of the image, which contains both borealis-operator and borealis-node.
   repository: ghcr.io/borealis-db/borealis
-  # The chart's appVersion where empty.
+  # Tag of the image. Defaults to the chart's appVersion.
   tag: ""
+  # Image pull policy of the operator's pods and the clusters' pods: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
+# Secrets for pulling the operator's image from a private registry. Example: [{name: registry-login}]
 imagePullSecrets: []
-# Namespace whose clusters are served; all namespaces where empty.
+# Namespace in which the operator manages clusters. If this value is empty, the operator manages all namespaces.
 watchNamespace: ""
-# Filter of the operator's log, such as debug or "info,borealis_operator=debug".
+# Log level or log filter of the operator, such as debug or "info,borealis_operator=debug".
 logFilter: ""
-# A page for each cluster that shows what happens in it, for whoever has the cluster's credentials.
+# Web console, which shows the live state of each cluster. Users log in with the cluster's administrator credentials.
 console:
+  # Serve the web console on port 8090 of the operator's pods.
   enabled: true
-  # It only shows: no faults, no SQL.
+  # Disable fault injection and SQL statements in the web console.
   readOnly: false
-# The API of Amazon RDS, for AWS's clients: the Service borealis-aws, port 4566. They sign with the key in the Secret
-# borealis-aws of their clusters' namespace.
+# Amazon RDS API, through which the AWS CLI, the AWS SDKs and Terraform can manage clusters.
 aws:
+  # Serve the RDS API at the Service borealis-aws, port 4566. Clients sign their requests with the access key in the
+  # Secret borealis-aws, which is created in the clusters' namespace.
   enabled: false
-  # Namespace of its clusters; watchNamespace where empty, or else default.
+  # Namespace of the clusters that the RDS API manages. Defaults to watchNamespace if that is set, otherwise to "default".
   namespace: ""
-  # What new clusters have beside what clients say: fields of an AuroraCluster's spec, such as storage: {nodes: 3}.
+  # AuroraCluster spec fields for clusters that are created through the RDS API. Example: {storage: {nodes: 3}}
   template: {}
+# Installation of the AuroraCluster CustomResourceDefinition (CRD).
 crds:
-  # Install and upgrade the custom resource definition. It stays when the chart is uninstalled.
+  # Install and upgrade the CRD with this chart. Uninstalling the chart does not delete the CRD.
   create: true
+# RBAC permissions of the operator.
 rbac:
+  # Create the roles and role bindings that the operator needs.
   create: true
+# ServiceAccount of the operator's pods.
 serviceAccount:
+  # Create the operator's ServiceAccount.
   create: true
-  # The release's name where empty.
+  # Name of the ServiceAccount. Defaults to the name of the operator's Deployment, or to "default" if
+  # serviceAccount.create is false.
   name: ""
+  # Annotations to add to the ServiceAccount.
   annotations: {}
+# Annotations to add to the operator's pods.
 podAnnotations: {}
+# Labels to add to the operator's pods.
 podLabels: {}
+# CPU and memory of each operator pod and of the RDS API pod.
 resources:
+  # CPU and memory that Kubernetes reserves for each operator pod.
   requests: {cpu: 10m, memory: 32Mi}
+  # Resource limits of each operator pod.
   limits: {memory: 256Mi}
+# Labels that a Kubernetes node must have to run the operator's pods.
 nodeSelector: {}
+# Taints that the operator's pods tolerate.
 tolerations: []
+# Affinity rules of the operator's pods.
 affinity: {}
+# PodDisruptionBudget of the operator.
 podDisruptionBudget:
+  # Allow only one operator pod to be evicted at a time. The budget is created only if replicas is 2 or more.
   enabled: true
+# Prometheus monitoring of the operator.
 serviceMonitor:
-  # Needs the Prometheus operator.
+  # Create a ServiceMonitor for the operator's pods. Requires the Prometheus Operator.
   enabled: false
+  # Labels to add to the ServiceMonitor, so that your Prometheus selects it.
   labels: {}
+  # Interval at which Prometheus scrapes the operator's pods.
   interval: 30s

@@ -8,23 +8,23 @@ metadata:
 spec:
   podSelector:
     matchLabels: {{- include "cluster.pods" . | nindent 6 }}
-  # What leaves is nobody's business here: the archive may have a store anywhere.
+  # Outgoing traffic is not restricted, because the archive may upload to an object store at any address.
   policyTypes: [Ingress]
   ingress:
-    # Instances and storage nodes among themselves; replicas pass writes on to the writer's MySQL port.
+    # Traffic between the cluster's own pods. Replicas forward writes to the writer's MySQL port.
     - from:
         - podSelector:
             matchLabels: {{- include "cluster.pods" . | nindent 14 }}
       ports:
         - {port: 7400, protocol: TCP}
         - {port: 3306, protocol: TCP}
-    # Storage nodes of a cluster that begins from a moment of this one, or of this cluster itself.
+    # Storage nodes download data from the archive during a backtrack of this cluster or the bootstrap of a clone.
     - from:
         - podSelector:
             matchLabels: {app.kubernetes.io/name: borealis, app.kubernetes.io/component: storage}
       ports:
         - {port: 7500, protocol: TCP}
-    # The console's SQL comes from the operator, that of AWS's Data API from beside it.
+    # The operator runs SQL for the console, and the borealis-aws pod runs SQL for the RDS Data API.
     - from:
         - namespaceSelector: {}
           podSelector: {matchLabels: {app.kubernetes.io/name: borealis-aws}}
@@ -56,7 +56,7 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "cluster.pods" . | nindent 6 }}
-    # The headless Services carry this label: each pod is found once.
+    # Only the headless Services have this label, so Prometheus scrapes each pod once.
     matchExpressions:
       - {key: app.kubernetes.io/component, operator: Exists}
   endpoints:

@@ -25,8 +25,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- /* Values that are newer than the first release have their defaults here too: `helm upgrade --reuse-values` renders
-with those of the installed release alone. */}}
+{{- /* Values that were added after the first release repeat their defaults here, because `helm upgrade --reuse-values`
+renders with only the values of the installed release. */}}
 {{- define "operator.console" -}}
 {{ mergeOverwrite (dict "enabled" true "readOnly" false) (.Values.console | default dict) | toYaml }}
 {{- end }}
@@ -47,9 +47,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
-{{- /* Not empty if this release is to install the resource definition, whose fingerprint is the second argument: there is
-none yet, or it is this release's. The definition outlives the release that has installed it, and serves every other one
-as it is, if it is the same. */}}
+{{- /* Returns a non-empty string if this Helm release should install the CRD: either the CRD does not exist yet, or this
+release owns it. The second argument is the CRD's fingerprint. The CRD outlives the release that installed it, and other
+releases share it if their fingerprint matches. */}}
 {{- define "operator.definition.ours" -}}
 {{- $release := (index . 0).Release }}
 {{- $found := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "auroraclusters.borealis.dev" }}
@@ -57,18 +57,18 @@ as it is, if it is the same. */}}
 {{- $name := get $notes "meta.helm.sh/release-name" }}{{ $namespace := get $notes "meta.helm.sh/release-namespace" }}
 {{- if or (not $found) (and (eq $name $release.Name) (eq $namespace $release.Namespace)) }}ours
 {{- else if ne (get $notes "borealis.dev/fingerprint") (index . 1) }}
-{{- $owner := ternary (printf "the release %s in the namespace %s" $name $namespace) "no release" (ne $name "") }}
-{{- printf "the resource definition auroraclusters.borealis.dev is another version's and belongs to %s. Upgrade that release first. If it is gone, hand the definition over and try again: kubectl label --overwrite crd auroraclusters.borealis.dev app.kubernetes.io/managed-by=Helm; kubectl annotate --overwrite crd auroraclusters.borealis.dev meta.helm.sh/release-name=%s meta.helm.sh/release-namespace=%s" $owner $release.Name $release.Namespace | fail }}
+{{- $owner := ternary (printf "the release %s in the namespace %s" $name $namespace) "no Helm release" (ne $name "") }}
+{{- printf "the installed CRD auroraclusters.borealis.dev comes from a different chart version and belongs to %s. Upgrade that Helm release first. If no such release exists, transfer the CRD to this release and try again: kubectl label --overwrite crd auroraclusters.borealis.dev app.kubernetes.io/managed-by=Helm; kubectl annotate --overwrite crd auroraclusters.borealis.dev meta.helm.sh/release-name=%s meta.helm.sh/release-namespace=%s" $owner $release.Name $release.Namespace | fail }}
 {{- end }}
 {{- end }}
 
-{{- /* Replicas of all operators in a namespace elect one among them: a second release's would never work. */}}
+{{- /* All operator pods in a namespace share one leader election, so the pods of a second release would stay idle. */}}
 {{- define "operator.alone" -}}
 {{- if .Release.IsInstall }}
 {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}
 {{- if and (eq (get $labels "app.kubernetes.io/name") "borealis-operator") (ne (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
-{{- printf "the release %s has its operator in the namespace %s: install this one into a namespace of its own" (get $labels "app.kubernetes.io/instance") $.Release.Namespace | fail }}
+{{- printf "the release %s already runs an operator in the namespace %s: install this release into a different namespace" (get $labels "app.kubernetes.io/instance") $.Release.Namespace | fail }}
 {{- end }}
 {{- end }}
 {{- end }}

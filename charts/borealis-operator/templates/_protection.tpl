@@ -1,5 +1,5 @@
-{{- /* Refuses to delete clusters whose specification says so. It comes with the resource definition, and stays with it.
-Its name is that of the release, so that a later one never finds it to be another's. */}}
+{{- /* Admission policy that rejects the deletion of clusters with spec.deletionProtection. Like the CRD, the policy is kept
+on uninstall. Its name includes the release name, so that it cannot conflict with the policy of a later release. */}}
 {{- define "operator.protection" -}}
 {{- if .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" }}
 {{- $name := printf "deletion-protection.%s.%s" .Release.Name .Release.Namespace }}
@@ -22,7 +22,7 @@ spec:
         operations: [DELETE]
   validations:
     - expression: "!has(oldObject.spec) || !has(oldObject.spec.deletionProtection) || !oldObject.spec.deletionProtection"
-      messageExpression: "oldObject.metadata.name + ' has deletionProtection: set it to false first'"
+      messageExpression: "oldObject.metadata.name + ' has deletionProtection enabled: set spec.deletionProtection to false before you delete the cluster'"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

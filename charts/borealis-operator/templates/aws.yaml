@@ -2,9 +2,9 @@
 {{- if $aws.enabled }}
 {{- $clusters := $aws.namespace | default .Values.watchNamespace | default "default" }}
 {{- if and .Values.watchNamespace (ne $clusters .Values.watchNamespace) }}
-{{- fail "aws.namespace must be watchNamespace: the operator serves no other" }}
+{{- fail (printf "aws.namespace (%s) must equal watchNamespace (%s), because the operator manages only that namespace" $clusters .Values.watchNamespace) }}
 {{- end }}
-# One pod: it carries out one action after the other.
+# The RDS API runs in a single pod, so that actions are executed one at a time.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -104,10 +104,10 @@ rules:
     verbs: [list, watch, delete]            # delete: to restart an instance
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [deletecollection]               # a cluster that is deleted takes its data along, as on Aurora
+    verbs: [deletecollection]               # DeleteDBCluster deletes the data too, as on Aurora
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create, patch]             # the administrators' passwords, the API's key, Secrets Manager
+    verbs: [get, create, patch]             # administrator passwords, the access key, Secrets Manager secrets
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, create, patch]             # tags, parameter groups, events

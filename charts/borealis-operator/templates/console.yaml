@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/component: console
 spec:
   selector: {{- include "operator.selector" . | nindent 4 }}
-  # Any replica serves it, but a page's database sessions are with one.
+  # Every operator pod serves the console, but a browser's SQL sessions live in one pod.
   sessionAffinity: ClientIP
   ports:
     - {name: console, port: 8090, targetPort: console}

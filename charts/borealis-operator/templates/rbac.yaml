@@ -13,7 +13,7 @@ metadata:
 {{- if .Values.rbac.create }}
 {{- $kind := ternary "Role" "ClusterRole" (ne .Values.watchNamespace "") }}
 ---
-# What the operator needs where clusters are.
+# Permissions that the operator needs in the namespaces of the clusters.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata:
@@ -25,7 +25,7 @@ metadata:
 rules:
   - apiGroups: [borealis.dev]
     resources: [auroraclusters]
-    verbs: [get, list, watch, patch]        # patch: to clear the annotation that asks for a failover
+    verbs: [get, list, watch, patch]        # patch: to remove handled annotations and to record spec.image
   - apiGroups: [borealis.dev]
     resources: [auroraclusters/status]
     verbs: [patch]
@@ -38,7 +38,7 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [get, list, watch, create, patch, delete]
-  # Some clusters ask for this of those who write EndpointSlices with addresses of pods.
+  # Some Kubernetes distributions require this permission to write pod addresses into EndpointSlices.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices/restricted]
     verbs: [create]
@@ -47,35 +47,35 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch]        # patch: the labels with role and zone
+    verbs: [get, list, watch, patch]        # patch: to set the role and zone labels
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]                         # to replace pods in an upgrade
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list, create, patch]            # create: one that begins with a VolumeSnapshot. patch: to grow and annotate them
+    verbs: [list, create, patch]            # create: to restore a VolumeSnapshot; patch: to expand and annotate
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshots]
     verbs: [get, list, create, delete]      # for spec.backup.volumeSnapshots
   {{- if not .Values.watchNamespace }}
-  # In which zone pods run; Kubernetes tells it by itself from 1.35 on.
+  # To find each pod's zone. Kubernetes 1.35 and later copy the zone label to the pod automatically.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get]
-  # Whether the policy is there that refuses to delete protected clusters.
+  # To check that the admission policy for deletion protection is installed.
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingadmissionpolicybindings]
     verbs: [list]
   {{- end }}
   {{- if and $console.enabled (not $console.readOnly) }}
-  # The console breaks clusters on request.
+  # The console deletes pods to inject faults.
   - apiGroups: [""]
     resources: [pods]
     verbs: [delete]
   {{- end }}
   - apiGroups: [""]
     resources: [secrets]
-    # watch: to hear of a new password; of other people's Secrets it reads none. patch: to renew the nodes' certificates.
+    # watch: to detect a password change; patch: to renew the node certificates. The operator reads no unrelated Secrets.
     verbs: [get, list, watch, create, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -98,7 +98,7 @@ subjects:
     name: {{ include "operator.serviceAccount" . }}
     namespace: {{ .Release.Namespace }}
 ---
-# The Lease by which the operator's replicas elect one.
+# Access to the Lease that the operator's pods use for leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
