@@ -1,4 +1,4 @@
-"""What runs on Borealis as it does on MySQL 8.0: `make compat` plays both and writes docs/compatibility.md.
+"""`make compat` runs the same tests on Borealis and MySQL 8.0, and writes docs/internals/compatibility-results.md.
 
 usage: python3 compat [--parts statements,random,cases,django,sqlalchemy,go-sql-driver,programs,answers,applications,tools,privileges,drivers] [--only REGEX] [--output FILE]
 
@@ -50,13 +50,13 @@ def play_answers(_tools: Tools, server: MySql | Borealis, log: Path) -> Outcome:
     return Outcome(len(wrong) - len(failed), failed)
 
 
-SUITES["answers"] = ("statements with MySQL's answers, in node/sql/answers", play_answers)
+SUITES["answers"] = ("statements with recorded MySQL results, in node/sql/answers", play_answers)
 SUITES["applications"] = (
-    "Hibernate, Flyway, Liquibase, Flowable, Keycloak, WordPress, Ghost and Directus, used by programs",
+    "Hibernate, Flyway, Liquibase, Flowable, Keycloak, WordPress, Ghost and Directus, run by test programs",
     applications,
 )
 SUITES["tools"] = (TITLE, use_tools)
-SUITES["cases"] = ("questions of clients, BI tools, migrations, dumps and monitors", cases)
+SUITES["cases"] = ("queries from clients, BI tools, migrations, dumps and monitors", cases)
 # The parts in the order of the page, and what they are called there.
 TITLES = {
     "statements": "MariaDB's own test suite",
@@ -69,6 +69,8 @@ TITLES = {
 LEAST = {"statements": 97.0, "cases": 98.0, "privileges": 99.5}
 # Kinds of difference that count.
 KINDS = ("not there yet", "unexplained")
+# How the page labels each kind of explained difference.
+CATEGORIES = {"not there yet": "Borealis limitation", "about the server": "MySQL-specific"}
 
 
 # A row of the page's table, and the lines below it.
@@ -143,20 +145,20 @@ def judge_statements(options: argparse.Namespace, tools: Tools) -> Verdict:
         f"| {100 * share(total):.1f} % ({median}) |"
     )
     beside = (
-        f"Beside these, {total['follow-up']:,} statements met something that differed already, and "
-        f"{total['about the server']:,} were about the server itself."
+        f"The totals exclude {total['follow-up']:,} statements that depend on an earlier difference, and "
+        f"{total['about the server']:,} statements whose results are specific to the server."
     )
     notes = [
         "",
-        "## MariaDB's own test suite: statements that are answered otherwise",
+        "## MariaDB's own test suite: differences from MySQL",
         "",
         beside,
         "",
-        "| statements | why | |",
+        "| Statements | Difference | Category |",
         "|---:|---|---|",
     ]
-    notes += [f"| {count:,} | {why} | {kind} |" for (kind, why), count in reasons.most_common() if kind in KINDS[:1]]
-    notes += [f"| {total['unexplained']:,} | not looked at yet | |"]
+    notes += [f"| {count:,} | {why} | {CATEGORIES[kind]} |" for (kind, why), count in reasons.most_common() if kind in KINDS[:1]]
+    notes += [f"| {total['unexplained']:,} | Not yet investigated. | |"]
     return line, notes
 
 
@@ -190,12 +192,12 @@ def judge_random(options: argparse.Namespace) -> Verdict:
     )
     notes = [
         "",
-        "## Random statements: those that are answered otherwise",
+        "## Random statements: differences from MySQL",
         "",
-        "| statements | why | |",
+        "| Statements | Difference | Category |",
         "|---:|---|---|",
     ]
-    notes += [f"| {count:,} | {why} | {kind} |" for (kind, why), count in known.most_common()]
+    notes += [f"| {count:,} | {why} | {CATEGORIES[kind]} |" for (kind, why), count in known.most_common()]
     notes += [f"| {len(same):,} | `{same[0]['sql'].replace('|', '&#124;')}` | |" for same in unknown]
     return line, notes
 
@@ -217,7 +219,7 @@ def judge_suite(part: str, tools: Tools) -> Verdict:
     alike = min(mysql.passed - len(only), borealis.passed)
     # Of an answer the page has the question: what MySQL says to it is in the log.
     named = dict.fromkeys(name.partition(" → ")[0].replace("`", "") for name in only)
-    notes = ["", f"## {title}", "", "Pass on MySQL and not on Borealis:", "", *(f"- `{name}`" for name in named)]
+    notes = ["", f"## {title}", "", "Tests that fail only on Borealis:", "", *(f"- `{name}`" for name in named)]
     found = f"{alike:,} of {mysql.passed:,} tests that pass on MySQL"
     return f"| {title} | {found} | {100 * alike / mysql.passed:.1f} % |", notes if only else []
 
@@ -234,7 +236,7 @@ def judge_privileges() -> Verdict:
         "",
         f"## {title}",
         "",
-        "Borealis allows nothing that MySQL refuses. It refuses these to more accounts:",
+        "Borealis allows nothing that MySQL refuses. For these statements, Borealis requires more privileges:",
         "",
     ]
     notes += [f"- `{sql}`" for sql in different]
@@ -274,7 +276,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--again", action="store_true")
     parser.add_argument("--check", action="store_true")
-    parser.add_argument("--output", type=Path, default=ROOT / "docs/compatibility.md")
+    parser.add_argument("--output", type=Path, default=ROOT / "docs/internals/compatibility-results.md")
     options = parser.parse_args()
     # Whoever ends it by a signal leaves no server behind.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))

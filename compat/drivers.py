@@ -23,18 +23,18 @@ PATIENCE = 60
 SETTLED = 12
 TITLE = "AWS's advanced drivers for JDBC, Python and Node.js, with failover, host monitoring and read/write splitting"
 TABLE = [
-    "What happens to a program that writes row after row when the writer fails:",
+    "A test program inserts rows continuously while the writer is killed, stopped or paused:",
     "",
-    "| driver | the writer is | exceptions | next write after | acknowledged rows lost |",
+    "| Driver | Fault | Exceptions | Time until the next write | Acknowledged rows lost |",
     "|---|---|---:|---:|---:|",
 ]
 RESET = (
-    "`read ECONNRESET` is what a client of MySQL 8.0 gets too when the server's process is killed; the driver for Node.js does "
-    "not take it for a network error, and looks for the new writer at the next statement."
+    "A client gets `read ECONNRESET` when the server process is killed, as it does with MySQL 8.0. The Node.js driver does "
+    "not treat this error as a network failure, so it looks for the new writer only at the next statement."
 )
 FROZEN = (
-    "The driver for JDBC goes on watching the host that it connected to first. A later writer that is paused is noticed by "
-    "`socketTimeout`, here 5 s, and Java waits as long again to close the connection."
+    "The JDBC driver keeps monitoring the first host that it connected to. It detects a later paused writer only through "
+    "`socketTimeout` (5 s in this test), and Java then waits another 5 s to close the connection."
 )
 
 

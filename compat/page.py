@@ -1,4 +1,4 @@
-"""docs/compatibility.md: a row of its table for each part, and for most a section below.
+"""Writes docs/internals/compatibility-results.md: a table row for each part, and a section for most parts.
 
 The page itself keeps them: a run of some parts puts in what these have found, and leaves the others as they are.
 """
@@ -7,11 +7,12 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-HEAD = """# Compatibility
+HEAD = """# Compatibility test results
 
-What other projects' own tests say of Borealis, beside a MySQL on the same machine. Made by `make compat`.
+`make compat` generates this page by running the same tests against Borealis and MySQL on one host. To check whether a
+feature works, see [MySQL compatibility](../reference/mysql-compatibility.md). Percentages are rounded.
 
-| suite | as on MySQL | | beside |
+| Test suite | Same result as MySQL | Share | Reference server and date |
 |---|---|---:|---|
 """
 

@@ -2,7 +2,7 @@
 
 Says how long writes stopped, by fault, and fails where the median was longer than it may be. FAILOVERS has a line for each
 failover (fault, milliseconds, whether the operator's leader was on the machine), LOST one for each fault (fault, rows).
-With a DIRECTORY, writes failover.json, failover.md and failover.svg there, and the worst counts too.
+With a DIRECTORY, writes failover-results.json, .md and .svg there, and the worst counts too.
 """
 
 import json
@@ -16,12 +16,12 @@ from pathlib import Path
 
 # What each fault is, and how long writes may stop: at the median, and at worst.
 FAULTS = {
-    "delete": ("`kubectl delete pod`: the writer hands over", 1000, 2000),
+    "delete": ("`kubectl delete pod`, which causes a switchover", 1000, 2000),
     "force": ("`kubectl delete pod --force`", 1000, 2000),
     "kill": ("SIGKILL in the container", 1000, 2000),
     "pause": ("SIGSTOP in the container", 3000, 4000),
-    "cut": ("the writer's machine loses its network", 3000, 4000),
-    "node": ("the writer's machine loses its power", 3000, 4000),
+    "cut": ("the writer's Kubernetes node is disconnected", 3000, 4000),
+    "node": ("the writer's Kubernetes node loses power", 3000, 4000),
 }
 
 
@@ -63,26 +63,28 @@ def machine() -> str:
     model = next((line.split(": ")[1].strip() for line in lines if line.startswith("model name")), "")
     command = ["git", "rev-parse", "--short", "HEAD"]
     version = subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
-    return f"{os.cpu_count()} cores ({model}), which run everything, Linux {os.uname().release}. Commit {version}"
+    return f"{os.cpu_count()} cores ({model}) shared by all processes, Linux {os.uname().release}. Commit {version}"
 
 
 def page(table: Sequence[str], minutes: int) -> str:
-    return f"""# Failovers on Kubernetes
+    return f"""# Failover test results on Kubernetes
 
-Made by `make failovers` in {minutes} minutes: a three-zone Kubernetes on one machine, one writer, two replicas, six storage \
-nodes, two replicas of the operator. A client outside writes a row every few milliseconds through the cluster endpoint, and \
-gives a silent server up after a second. The time is the longest one without an acknowledged write, from the fault until the \
-cluster is whole again.
+`make failovers` generated this page in {minutes} minutes. The test uses a three-zone Kubernetes cluster on one host, with \
+one writer, two read replicas, six storage nodes and two operator pods.
 
-{machine()}. Load average of the last quarter of an hour: {os.getloadavg()[2]:.1f}.
+A client outside Kubernetes writes a row every few milliseconds through the cluster endpoint. The client reconnects if the \
+server does not respond within one second. Each measurement is the longest time without an acknowledged write between the \
+fault and the full recovery of the cluster.
 
-| | what happens | failovers | median | p99 | worst | the operator's leader was there as well: median / worst | rows lost |
+Host: {machine()}. 15-minute load average: {os.getloadavg()[2]:.1f}.
+
+| Fault | Description | Failovers | Median | p99 | Worst | Operator leader also lost (count: median / worst) | Rows lost |
 |---|---|---:|---:|---:|---:|---|---:|
 {chr(10).join(table)}
 
-![](failover.svg)
+![Scatter plot of the duration of each failover, by fault](failover-results.svg)
 
-Each dot is a failover; red: with the operator's leader on the lost machine.
+Each dot is one failover. A red dot means that the operator's leader ran on the lost Kubernetes node.
 """
 
 
@@ -116,9 +118,9 @@ def main(failovers: str, counted: str, seconds: str, directory: str | None = Non
             slow.append(f"{fault}: {median_max} ms at the median and {worst_max} ms at worst are allowed")
     if directory:
         place = Path(directory)
-        (place / "failover.json").write_text('{"faults": [\n  ' + ",\n  ".join(map(json.dumps, found)) + "\n]}\n")
-        (place / "failover.svg").write_text(picture(times))
-        (place / "failover.md").write_text(page(table, int(seconds) // 60))
+        (place / "failover-results.json").write_text('{"faults": [\n  ' + ",\n  ".join(map(json.dumps, found)) + "\n]}\n")
+        (place / "failover-results.svg").write_text(picture(times))
+        (place / "failover-results.md").write_text(page(table, int(seconds) // 60))
     print(*slow, sep="\n")
     return bool(slow)
 
