@@ -197,7 +197,7 @@ e2e-versions: kubernetes-tools ## Run a smoke test on older Kubernetes versions 
 	@e2e/run.sh versions
 
 failovers: kubernetes-tools ## Measure N=100 failovers for each kind of fault on three zones; needs root
-	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs e2e/run.sh failovers
+	@FAILOVERS=$(or $(N),100) FAILOVER_DOCS=docs/internals e2e/run.sh failovers
 
 # Kubernetes versions before 1.37 reject the CRD of the previous release.
 upgrades: kubernetes-tools ## Upgrade from the previous release N=20 times under load; needs root

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Cost of snapshots and clones a cluster under load: one writer over three storage nodes, four clients that write without
+# What snapshots and clones cost a cluster under load: one writer over three storage nodes, four clients that write without
 # a pause. One command, one page (bench/snapshots.md, or --output):
 #
 #   bench/snapshots.sh [--gigabytes 2] [--rounds 5] [--output bench/snapshots.md]

@@ -157,7 +157,11 @@ def judge_statements(options: argparse.Namespace, tools: Tools) -> Verdict:
         "| Statements | Difference | Category |",
         "|---:|---|---|",
     ]
-    notes += [f"| {count:,} | {why} | {CATEGORIES[kind]} |" for (kind, why), count in reasons.most_common() if kind in KINDS[:1]]
+    notes += [
+        f"| {count:,} | {why} | {CATEGORIES[kind]} |"
+        for (kind, why), count in reasons.most_common()
+        if kind in KINDS[:1]
+    ]
     notes += [f"| {total['unexplained']:,} | Not yet investigated. | |"]
     return line, notes
 

@@ -118,7 +118,9 @@ def main(failovers: str, counted: str, seconds: str, directory: str | None = Non
             slow.append(f"{fault}: {median_max} ms at the median and {worst_max} ms at worst are allowed")
     if directory:
         place = Path(directory)
-        (place / "failover-results.json").write_text('{"faults": [\n  ' + ",\n  ".join(map(json.dumps, found)) + "\n]}\n")
+        (place / "failover-results.json").write_text(
+            '{"faults": [\n  ' + ",\n  ".join(map(json.dumps, found)) + "\n]}\n"
+        )
         (place / "failover-results.svg").write_text(picture(times))
         (place / "failover-results.md").write_text(page(table, int(seconds) // 60))
     print(*slow, sep="\n")

@@ -9,7 +9,7 @@ from botocore import xform_name
 from botocore.exceptions import ClientError
 from shop import ENGINE, RDS
 
-ACTIONS = re.findall(r"^\| `(\w+)` \|", (Path(__file__).parents[2] / "docs/aws.md").read_text(), re.M)
+ACTIONS = re.findall(r"^\| `(\w+)` \|", (Path(__file__).parents[2] / "docs/reference/rds-api.md").read_text(), re.M)
 ARN = "arn:aws:rds:eu-west-1:000000000000:cluster:nothing"
 # What a field that has to be there says, unless that is "nothing", which is the name of nothing.
 FIELDS = {

@@ -1,4 +1,4 @@
-//! The table of supported API actions, which `docs/aws.md` reproduces.
+//! The table of supported API actions, which `docs/reference/rds-api.md` reproduces.
 
 use serde_json::Value;
 
@@ -94,7 +94,7 @@ pub(crate) const SECRETS: &[ApiAction<Value>] = actions! {
     RestoreSecret("SecretId") secrets::restore, "";
 };
 
-/// Renders the supported actions as the Markdown table in `docs/aws.md`.
+/// Renders the supported actions as the Markdown table in `docs/reference/rds-api.md`.
 pub fn actions_markdown_table() -> String {
     let mut text = String::from("| action | remark |\n|---|---|\n");
     let mut row = |service: &str, name: &str, remark: &str| {

@@ -479,10 +479,10 @@ fn metadata_survives_a_restart() {
 
 #[test]
 fn manual_contains_the_table_of_actions() {
-    let page = include_str!("../../../docs/aws.md");
+    let page = include_str!("../../../docs/reference/rds-api.md");
     assert!(
         page.contains(&crate::actions_markdown_table()),
-        "docs/aws.md is to have this table:\n{}",
+        "docs/reference/rds-api.md must contain this table:\n{}",
         crate::actions_markdown_table()
     );
 }

@@ -11,7 +11,7 @@ use mysql::{Conn, Value};
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, query_value, run, sleep};
 use crate::mariadb::MariaDb;
 
-const PAGE: &str = include_str!("../../../docs/isolation.md");
+const PAGE: &str = include_str!("../../../docs/reference/isolation.md");
 const WAITS: &str = "waits";
 /// The table cell for a session that is still blocked and cannot run a statement.
 const BUSY: &str = "–";

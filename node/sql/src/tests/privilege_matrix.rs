@@ -15,7 +15,7 @@ const PARTS: usize = 2;
 /// Maximum number of accounts that run a statement for each of its successful results.
 const SAMPLE: usize = 8;
 
-/// Statements that Borealis refuses to some accounts that MySQL allows. `docs/privileges.md` explains them.
+/// Statements that Borealis refuses to some accounts that MySQL allows. `docs/reference/privileges.md` explains them.
 const STRICTER: &[&str] = &[
     "CREATE VIEW own.new AS SELECT a FROM d.t",
     "CREATE VIEW own.new AS SELECT * FROM d.v",
