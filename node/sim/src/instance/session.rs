@@ -4,13 +4,15 @@
 //! A statement is restarted from the beginning after every wait. Its progress so far (locks, snapshot and
 //! rows read) is kept in the transaction.
 
+mod rows;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use consistency_checker::ClientOutcome;
 use consistency_checker::lists::{Isolation, ListAction, Operation, Transaction};
-use node_core::cache::{CacheGap, CacheLookup, FetchId, InstallError, ReadView, ScanEnd};
+use node_core::cache::{ReadView, ScanEnd};
 use node_core::coordinator::Proposal;
 use node_core::ids::{Key, KeyMap, TxnId, VersionVector};
 use node_core::instance::{CommitError, SessionRequest};
@@ -19,14 +21,14 @@ use node_core::locks::{AcquireResult, LockMode, LockOwner};
 use node_core::purge;
 use node_core::quorum::ClusterMode;
 use node_core::txn::{BulkPayload, changes_bytes};
-use node_core::wire::{BlockRequest, RowBlock, RowVersion};
+use node_core::wire::RowVersion;
 
+use super::SimInstance;
 use super::schema::{SchemaOp, SchemaProgress};
 use super::workload::{
     CHILDREN, TxnScript, WorkloadOp, appended, child_key, elements, invalid_key, list_key, list_number,
     padding_key, table_end, table_start,
 };
-use super::{PendingFetch, SimInstance};
 use crate::context::SimContext;
 use crate::net::{MS, Micros, SimEvent};
 
@@ -662,86 +664,6 @@ impl SimInstance {
         }
         self.process_notifications(txn)?;
         if late { Err(TxnFailure::LockTimeout) } else { Ok(true) }
-    }
-
-    // ---- rows ----
-
-    pub(super) fn read_row(
-        &mut self,
-        session: usize,
-        key: &Key,
-        view: ReadView<'_>,
-        context: &mut SimContext,
-    ) -> StepResult<Option<RowVersion>> {
-        loop {
-            let gap = match self.engine.cache.get(key, view) {
-                CacheLookup::Hit(version) => return Ok(version.cloned()),
-                CacheLookup::Miss(gap) => gap,
-            };
-            self.fetch(session, gap, POINT_BYTES, context)?;
-        }
-    }
-
-    /// Fetches a missing key range from storage, or joins a fetch in progress. `Ok` means that the cache
-    /// should be consulted again.
-    fn fetch(
-        &mut self,
-        session: usize,
-        mut gap: CacheGap,
-        bytes_max: u32,
-        context: &mut SimContext,
-    ) -> StepResult {
-        let border = table_end();
-        if gap.start < border && gap.end.as_ref().is_none_or(|end| *end > border) {
-            gap.end = Some(border);
-        }
-        if let Some(fetch) = self.fetches.iter_mut().find(|fetch| fetch.start == gap.start) {
-            fetch.waiting.push(session);
-            return Err(StatementInterrupt::Wait(SessionWait::Fetch));
-        }
-        let Some((id, at_least)) = self.engine.cache.begin_fetch(gap.clone(), false) else { return Ok(()) };
-        self.fetches.push(PendingFetch { id, start: gap.start.clone(), waiting: vec![session] });
-        let from = self.engine.low_water_mark();
-        let CacheGap { start, end } = gap;
-        let request =
-            BlockRequest { id: 0, start, end, reverse: false, bytes_max, from, newest: false, at_least };
-        context.oracle.counts.fetches += 1;
-        self.queue_request(SessionRequest::BlockRead(request, id), context);
-        Err(StatementInterrupt::Wait(SessionWait::Fetch))
-    }
-
-    /// Handles the end of a block read. `block` is `None` if the read failed.
-    pub(super) fn on_fetch_complete(
-        &mut self,
-        id: FetchId,
-        block: Option<RowBlock>,
-        context: &mut SimContext,
-    ) {
-        let at = self.fetches.iter().position(|fetch| fetch.id == id).expect("each fetch completes once");
-        let waiting = self.fetches.swap_remove(at).waiting;
-        let Some(block) = block else {
-            self.engine.cache.abandon_fetch(id);
-            for number in waiting {
-                self.with_session(number, |instance, session| {
-                    if session.state == SessionWait::Fetch {
-                        instance.end_transaction(session, Err(TxnFailure::ReadFailed), context);
-                    }
-                });
-            }
-            return;
-        };
-        match self.engine.install(id, block) {
-            Ok(()) | Err(InstallError::Invalidated) => {}
-            Err(error) => panic!("instance {}: {error}", self.index),
-        }
-        // Let the sessions read before anything is evicted, so that no fetch is wasted.
-        for number in waiting {
-            if self.sessions[number].state == SessionWait::Fetch {
-                self.sessions[number].state = SessionWait::Running;
-                self.resume_session(number, context);
-            }
-        }
-        self.engine.cache.evict(self.engine.cache_bytes);
     }
 
     // ---- commit ----
