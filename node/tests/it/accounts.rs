@@ -6,6 +6,7 @@ use mysql::prelude::Queryable;
 use mysql::{Compression, Conn};
 
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, poll, port_of, run};
+use crate::prerequisites::are_installed;
 
 /// Runs a statement with the `mysql` client over TLS, verifying the server's certificate and host name
 /// against the cluster's CA.
@@ -43,6 +44,9 @@ fn query_over_tls(
 
 #[test]
 fn accounts_and_tls_verification_work_on_every_instance() {
+    if !are_installed(&["mysql"]) {
+        return;
+    }
     let cluster = PlaygroundFixture::up(&TestManifest::single_master(), &[]);
     let mut admin = cluster.connect("cluster");
     run(&mut admin, "CREATE TABLE t (id INT PRIMARY KEY)");

@@ -10,6 +10,7 @@ use mysql::{Conn, Value};
 
 use crate::harness::{DEFAULT_TIMEOUT, PlaygroundFixture, TestManifest, error_code, query_value, run, sleep};
 use crate::mariadb::MariaDb;
+use crate::prerequisites::are_installed;
 
 const PAGE: &str = include_str!("../../../docs/reference/isolation.md");
 const WAITS: &str = "waits";
@@ -246,7 +247,10 @@ fn single_instance_matches_the_isolation_page() {
 
 #[test]
 fn mariadb_matches_the_isolation_page() {
-    let Some(mariadb) = MariaDb::start() else { return println!("skipped: mariadbd is not installed") };
+    if !are_installed(&["mariadb-install-db"]) {
+        return;
+    }
+    let mariadb = MariaDb::start();
     let connect = |_| mariadb.connect();
     ScenarioTarget { connect: &connect, watchers: vec![connect('A')], is_borealis: false }
         .assert_matches_page(page_sections().0);

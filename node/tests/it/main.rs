@@ -20,6 +20,7 @@ mod mariadb;
 mod multi_master;
 mod partitions;
 mod playground;
+mod prerequisites;
 mod protocol;
 mod readmission;
 mod realism;

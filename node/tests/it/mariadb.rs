@@ -16,37 +16,32 @@ pub(crate) struct MariaDb {
 }
 
 impl MariaDb {
-    /// Starts a server. Returns `None` if MariaDB is not installed.
-    pub(crate) fn start() -> Option<MariaDb> {
+    /// Starts a server in a temporary directory.
+    pub(crate) fn start() -> MariaDb {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let data = dir.path().join("data");
         std::fs::create_dir(&data).expect("a directory");
         let mut common_args = vec![format!("--datadir={}", data.display())];
-        // MariaDB refuses to run as root.
+        // MariaDB runs as root only if it is told to.
         if rustix::process::geteuid().is_root() {
-            common_args.push("--user=mysql".to_owned());
-            for path in [dir.path(), &data] {
-                let changed = Command::new("chown").arg("mysql").arg(path).status().ok()?;
-                if !changed.success() {
-                    return None;
-                }
-            }
+            common_args.push("--user=root".to_owned());
         }
         let mut install = Command::new("mariadb-install-db");
         install.args(["--no-defaults", "--auth-root-authentication-method=normal"]).args(&common_args);
-        if !install.stdout(Stdio::null()).stderr(Stdio::null()).status().ok()?.success() {
-            return None;
-        }
+        let installed = install.output().expect("mariadb-install-db starts");
+        assert!(installed.status.success(), "{installed:?}");
         let socket = socket(dir.path());
         let mut server = Command::new("mariadbd");
+        // Debian installs the server outside the PATH of ordinary users.
+        server.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
         server
             .arg("--no-defaults")
             .args(&common_args)
             .args(["--skip-networking", "--innodb-flush-log-at-trx-commit=0"]);
         server.arg(format!("--socket={socket}")).stdout(Stdio::null()).stderr(Stdio::null());
-        let server = MariaDb { process: server.spawn().ok()?, dir };
+        let server = MariaDb { process: server.spawn().expect("mariadbd starts"), dir };
         server.connect_to("mysql").query_drop("CREATE DATABASE app").expect("a new server has none");
-        Some(server)
+        server
     }
 
     pub(crate) fn connect(&self) -> Conn {

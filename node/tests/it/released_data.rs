@@ -10,6 +10,7 @@ use mysql::prelude::Queryable;
 use crate::harness::{
     BACKTRACK_WINDOW, DEFAULT_TIMEOUT, PlaygroundFixture, members, poll, port_of, query_value, run,
 };
+use crate::prerequisites::are_installed;
 
 const RELEASES: [&str; 3] = ["f42e9e9", "07946d1", "4134f1c"];
 /// Builds for which a snapshot file exists.
@@ -64,6 +65,9 @@ fn assert_expected_results(cluster: &PlaygroundFixture, release: &str, instance:
 
 #[test]
 fn volumes_of_every_release_give_correct_results_on_every_instance() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     for release in RELEASES {
         let cluster = start_from_release(release);
         let writer = cluster.writer();
@@ -81,6 +85,9 @@ fn volumes_of_every_release_give_correct_results_on_every_instance() {
 
 #[test]
 fn released_view_stored_as_source_text_reports_its_tables() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     let cluster = start_from_release("07946d1");
     let used =
         "SELECT TABLE_NAME FROM information_schema.VIEW_TABLE_USAGE WHERE VIEW_NAME = 'of_two' ORDER BY 1";
@@ -90,6 +97,9 @@ fn released_view_stored_as_source_text_reports_its_tables() {
 
 #[test]
 fn snapshot_of_earlier_build_gives_the_same_results() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     for build in SNAPSHOTS {
         let snapshot = file(&format!("{build}.snapshot.xz"));
         let cluster = PlaygroundFixture::from_snapshot(&text_of("stored.yaml"), &snapshot);
@@ -100,6 +110,9 @@ fn snapshot_of_earlier_build_gives_the_same_results() {
 
 #[test]
 fn clone_of_released_volume_gives_the_same_results() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     let release = RELEASES[0];
     let clone = start_from_release(release).clone_with(&[]);
     assert_expected_results(&clone, release, &clone.writer());
@@ -107,6 +120,9 @@ fn clone_of_released_volume_gives_the_same_results() {
 
 #[test]
 fn released_volume_backtracks_to_earliest_restorable_time() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     for release in RELEASES.into_iter().filter(|release| !WITH_HISTORY.contains(release)) {
         let cluster = PlaygroundFixture::from_data_archive(
             &(text_of("stored.yaml") + BACKTRACK_WINDOW),
@@ -124,6 +140,9 @@ fn released_volume_backtracks_to_earliest_restorable_time() {
 
 #[test]
 fn a_released_snapshot_and_a_released_archive_are_restored() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     for release in WITH_HISTORY {
         // This manifest has no backtrack window, which would prune the old history at once.
         let cluster = start_from_release(release);
@@ -140,6 +159,9 @@ fn a_released_snapshot_and_a_released_archive_are_restored() {
 
 #[test]
 fn export_of_released_volume_gives_the_same_results() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     for release in [RELEASES[0], WITH_HISTORY[0]] {
         let cluster = start_from_release(release);
         let exported = cluster.data().with_file_name("exported");
@@ -152,6 +174,9 @@ fn export_of_released_volume_gives_the_same_results() {
 
 #[test]
 fn writer_crash_during_volume_upgrade_leaves_data_correct() {
+    if !are_installed(&["mysql", "xz"]) {
+        return;
+    }
     let release = RELEASES[0];
     let cluster = start_from_release(release);
     for _ in 0..3 {

@@ -7,6 +7,7 @@ use mysql::Conn;
 use mysql::prelude::Queryable;
 
 use crate::harness::{PlaygroundFixture, TestManifest, members, name_of, poll};
+use crate::prerequisites::are_installed;
 
 const TABLES: u32 = 4;
 const THREADS: u32 = 8;
@@ -96,6 +97,9 @@ fn assert_equal_everywhere(cluster: &PlaygroundFixture, first: &str) -> Checksum
 }
 
 fn read_write(manifest: &TestManifest) {
+    if !are_installed(&["sysbench"]) {
+        return;
+    }
     let cluster = PlaygroundFixture::up(manifest, &[]);
     let endpoints = cluster.write_endpoints();
     let sysbench = Sysbench::new(&cluster, &endpoints, 10_000);
@@ -125,6 +129,9 @@ fn oltp_read_write_on_three_writers() {
 
 /// Runs sysbench on 40 MB of rows with an 8 MiB cache.
 fn small_caches(manifest: &TestManifest) {
+    if !are_installed(&["sysbench"]) {
+        return;
+    }
     const ROWS: u32 = 50_000;
     let cluster = PlaygroundFixture::up(manifest, &["--cache-bytes", &CACHE_BYTES.to_string()]);
     let endpoints = cluster.write_endpoints();

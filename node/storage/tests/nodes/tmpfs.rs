@@ -19,7 +19,12 @@ impl Tmpfs {
             let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
             if output.status.success() { Ok(()) } else { Err(stderr) }
         });
-        mounted.inspect_err(|reason| println!("skipped: no tmpfs here: {reason}")).ok()?;
+        if let Err(reason) = mounted {
+            assert!(std::env::var_os("CI").is_none(), "CI must run every test, but mount failed: {reason}");
+            // Written directly, because the test harness hides what a passing test prints.
+            let _ = writeln!(std::io::stderr(), "skipped: mounting a tmpfs needs root: {reason}");
+            return None;
+        }
         Some(Tmpfs { path: path.to_owned() })
     }
     pub(crate) fn fill(&self) {
