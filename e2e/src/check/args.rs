@@ -29,7 +29,8 @@ pub(crate) enum CheckTarget {
     Kubernetes(KubernetesArgs),
     /// Check point-in-time recovery: restore and backtrack a busy cluster to random times, and verify the
     /// data.
-    Moments(RecoveryArgs),
+    #[command(alias = "moments")]
+    Restore(RecoveryArgs),
     /// Check a list-append history that an earlier run has saved.
     History {
         /// Path of the history file.
@@ -60,8 +61,8 @@ pub(crate) struct RunArgs {
     #[arg(long, default_value_t = 4)]
     pub(crate) pace_ms: u64,
     /// How long to wait for the cluster to recover after the last fault, in seconds.
-    #[arg(long, default_value_t = 90)]
-    pub(crate) patience: u64,
+    #[arg(long, alias = "patience", default_value_t = 90)]
+    pub(crate) recovery_timeout: u64,
     /// File to save the list-append history to. By default, it is saved to a temporary file only if there is
     /// an anomaly.
     #[arg(long, value_name = "FILE")]

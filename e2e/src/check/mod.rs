@@ -87,7 +87,7 @@ pub fn main(arguments: &CheckArgs) -> ExitCode {
     let clean = match &arguments.target {
         CheckTarget::Playground(args) => playground(args),
         CheckTarget::Kubernetes(args) => kubernetes(args),
-        CheckTarget::Moments(args) => point_in_time(args),
+        CheckTarget::Restore(args) => point_in_time(args),
         CheckTarget::History { file } => history(file),
     };
     match clean {

@@ -82,7 +82,7 @@ pub(super) fn run(
         (work, faults)
     });
     let fault_counts = fault_counts.into_inner().expect("the mutex is not poisoned");
-    let recovery = cluster.recover(Duration::from_secs(args.patience));
+    let recovery = cluster.recover(Duration::from_secs(args.recovery_timeout));
     faults.map_err(CheckError::Cluster)?;
     if let Err(ClusterError::NotRecovered { .. }) = &recovery {
         context.record_violation(recovery.as_ref().expect_err("it is an error").to_string());

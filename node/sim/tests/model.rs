@@ -4,7 +4,7 @@
 //! - `MODEL=standard` or `MODEL=full` selects the tier. By default, only the quick cases run.
 //! - `ONLY=words` runs the cases whose name contains these words, regardless of tier, and prints their
 //!   traces.
-//! - `PATIENCE=seconds` sets the timeout after which a case fails.
+//! - `CASE_TIMEOUT=seconds` sets the timeout after which a case fails.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
@@ -34,11 +34,11 @@ fn selected_cases() -> Vec<ModelCase> {
 /// Returns the time limit for one case.
 fn case_timeout() -> Duration {
     const DEFAULT_SECONDS: u64 = 600;
-    let text = std::env::var("PATIENCE").unwrap_or_default();
+    let text = std::env::var("CASE_TIMEOUT").unwrap_or_default();
     let seconds = if text.is_empty() {
         DEFAULT_SECONDS
     } else {
-        text.parse().expect("`PATIENCE` must be a number of seconds")
+        text.parse().expect("`CASE_TIMEOUT` must be a number of seconds")
     };
     Duration::from_secs(seconds)
 }

@@ -158,7 +158,7 @@ async fn serve_connection(restore_server: &Arc<RestoreServer>, accepted: Incomin
                     restore_server.touch(time_ms).await;
                     tracing::info!(
                         ?remote,
-                        moment = time_ms,
+                        "moment" = time_ms,
                         whole = matches!(sent, Ok(Ok(()))),
                         "restore point sent"
                     );
