@@ -16,7 +16,7 @@ stage := .ci/stage
 # Tests always select the whole workspace. Another selection of packages changes the features of the dependencies, and
 # Cargo then rebuilds most of them.
 tests := cargo test --workspace --quiet
-unit_tests := --lib --bins --test engine --test nodes
+unit_tests := --lib --bins --test engine --test nodes --test generated --test released_api
 simulation_tests := --test scenarios --test injected_bugs --test checkpoints --test archive
 
 ##@ Run
@@ -72,14 +72,14 @@ test: ## Run the Rust tests: unit, simulation and integration
 	@$(stage) simulation-tests 600 $(tests) $(simulation_tests)
 	@$(stage) integration-tests 1500 $(tests) --test it
 
-lint: ## Check formatting, lints, types, terminology, links and generated files
+lint: ## Check formatting, lints, types, terminology, links, generated files and released interfaces
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 # `make playground` and `cargo install` build this package alone, without the features that other packages enable.
 	cargo check --quiet -p node --bins
-	@$(MAKE) scripts check-gen
+	@$(MAKE) scripts check-gen check-interfaces
 
-check: lint ## Run lint and the Rust tests that start no cluster; use it before each commit
+check: lint ## Run lint and the unit and simulation tests; use it before each commit
 	$(tests) $(unit_tests) $(simulation_tests)
 	@if cargo deny --version >/dev/null 2>&1; then cargo deny check; else echo "cargo-deny is not installed: licences and advisories are not checked"; fi
 
@@ -93,14 +93,19 @@ fix: ## Format the code and apply the linters' safe fixes
 	cargo clippy --workspace --all-targets --quiet --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
-gen: workspace ## Regenerate the CRD and its copy in the chart
+gen: workspace ## Regenerate the CRD, its copy in the chart, and the reference pages
 	@$(TARGET)/debug/crdgen > crds/yaml/auroraclusters.yaml.new
 	@mv crds/yaml/auroraclusters.yaml.new crds/yaml/auroraclusters.yaml
 	@charts/gen.sh
+	@python3 e2e/interfaces/reference.py
 
 check-gen: workspace ## Fail if a generated file is out of date
 	@$(TARGET)/debug/crdgen | diff -u crds/yaml/auroraclusters.yaml - \
 	  || { echo "crds/yaml is out of date: run make gen" >&2; exit 1; }
+	@python3 e2e/interfaces/reference.py --check
+
+check-interfaces: workspace ## Fail if a released flag, CRD field, metric or JSON key is gone
+	@python3 e2e/interfaces/released.py
 
 volume: workspace ## Save a volume of this build, with queries and results, for the tests of later releases
 	@node/tests/released/make.sh $(NODE)
@@ -175,7 +180,7 @@ faults: workspace ## Inject random faults under load and check consistency: MODE
 
 restore-test: workspace ## Clone and backtrack a busy cluster to N random points in time (100; 10 on Kubernetes); MODE and SEED as for faults
 	@if [ "$(MODE)" = kubernetes ]; then MOMENTS=$(N) MOMENT_SEED=$(SEED) e2e/run.sh moments; else \
-	  $(TARGET)/debug/e2e-check moments --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
+	  $(TARGET)/debug/e2e-check restore --mode $(MODE) --count $(or $(N),100) $(if $(SEED),--seed $(SEED)); fi
 
 # The released name of restore-test.
 moments: restore-test

@@ -1,0 +1,104 @@
+"""Checks that the binaries still offer every interface that is listed in released.txt.
+
+usage: released.py            check the debug build
+       released.py --record   add the interfaces of the debug build to released.txt; do this for each release
+
+Hidden commands and flags are not recorded automatically. Add them to released.txt by hand.
+"""
+
+import json
+import re
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import binaries
+
+RELEASED = Path(__file__).with_name("released.txt")
+UNKNOWN_FLAG = "--no-such-flag"
+
+
+def command_lines(directory: Path) -> Iterator[str]:
+    for program in binaries.PROGRAMS:
+        for command, text in binaries.help_pages([program], directory):
+            name = " ".join(command)
+            yield f"cli {name}"
+            for short, long in re.findall(r"^ {2,6}(?:(-\w), )?(--[\w-]+)", text, re.MULTILINE):
+                yield from (f"cli {name} {flag}" for flag in (short, long) if flag and long != "--help")
+            yield from (f"env {program} {variable}" for variable in re.findall(r"\[env:\s+(\w+)", text))
+
+
+def crd(directory: Path) -> Iterator[str]:
+    version = binaries.crd_version(directory)
+    yield from (f"column {column['name']} {column['jsonPath']}" for column in version["additionalPrinterColumns"])
+    for path, field in binaries.schema_fields(version["schema"]["openAPIV3Schema"]):
+        yield f"crd {path} {field.get('type', 'any')}"
+        yield from (f"crd {path} value {value}" for value in field.get("enum", []) if value is not None)
+        if "default" in field and not isinstance(field["default"], dict):
+            yield f"crd {path} default {json.dumps(field['default'])}"
+
+
+def json_keys(value: Any, path: str = "") -> Iterator[str]:
+    if isinstance(value, dict):
+        for key, child in value.items():
+            yield f"{path}.{key}"
+            yield from json_keys(child, f"{path}.{key}")
+    elif isinstance(value, list):
+        for child in value:
+            yield from json_keys(child, f"{path}[]")
+
+
+def responses(status: dict[str, Any]) -> Iterator[str]:
+    documents = {"playground-status": status}
+    for role, port in binaries.node_ports(status).items():
+        yield from (f"metric {role} {metric.name} {metric.kind}" for metric in binaries.node_metrics(role, port))
+        documents[f"{role}-status"] = json.loads(binaries.get(port, "/v1/status"))
+    console_port = urlsplit(status["console"]).port or 80
+    credentials = "{user}:{password}".format(**status["credentials"])
+    documents["console-cluster"] = json.loads(binaries.get(console_port, "/v1/cluster", credentials))
+    for name, document in documents.items():
+        # The console embeds the nodes' status documents, which are listed on their own.
+        yield from (f"json {name} {key}" for key in json_keys(document) if "[].status." not in key)
+
+
+def running_cluster(directory: Path, released: set[str]) -> set[str]:
+    """Returns the metrics and JSON keys. A new cluster fills in some keys late, so this waits for the released ones."""
+    metrics = binaries.parse_metrics(binaries.operator_metrics(directory))
+    offered = {f"metric operator {metric.name} {metric.kind}" for metric in metrics}
+    expected = {line for line in released if line.startswith("json ")}
+    with binaries.playground(directory) as status:
+        deadline = time.monotonic() + binaries.TIMEOUT_SECONDS
+        while True:
+            offered.update(responses(status))
+            if expected <= offered or time.monotonic() > deadline:
+                return offered
+            time.sleep(0.2)
+
+
+def is_hidden_command_line(line: str, directory: Path) -> bool:
+    """Returns whether a command or flag that the help does not show is accepted. The command is never executed."""
+    kind, *command = line.split()
+    # `container` passes unknown flags on, so it would start a cluster.
+    if kind != "cli" or "container" in command:
+        return False
+    error = binaries.run([*command, UNKNOWN_FLAG], directory).stderr.partition("\n")[0]
+    return f"'{UNKNOWN_FLAG}'" in error or "a value is required" in error
+
+
+def main(directory: Path) -> None:
+    released = set(RELEASED.read_text().splitlines())
+    offered = {*command_lines(directory), *crd(directory), *running_cluster(directory, released)}
+    if sys.argv[1:] == ["--record"]:
+        RELEASED.write_text("".join(f"{line}\n" for line in sorted(released | offered)))
+        return
+    missing = [line for line in sorted(released - offered) if not is_hidden_command_line(line, directory)]
+    if missing:
+        sys.exit("These released interfaces are gone:\n" + "\n".join(missing))
+    print(f"all {len(released)} released interfaces are present")
+
+
+if __name__ == "__main__":
+    main(binaries.BUILT)
