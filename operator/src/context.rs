@@ -63,9 +63,15 @@ pub(crate) struct ReconcileState {
 }
 
 /// Cached results of API reads that need not be repeated in every reconciliation.
+///
+/// Invariant: an entry records only what the API server returned, never the expected effect of a planned
+/// step, because a reconciliation can stop before it executes that step.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReconcileCache {
+    /// The credentials Secret, if it existed when last checked.
     pub(crate) secret: Option<CachedSecret>,
+    /// When a change of the credentials Secret was last observed.
+    pub(crate) secret_changed_at: Option<Instant>,
     /// When the node certificates were last found to be valid.
     pub(crate) certificates_checked_at: Option<Instant>,
     /// The volume sizes, if they matched the spec when last checked.
@@ -76,15 +82,12 @@ pub(crate) struct ReconcileCache {
     pub(crate) claims_listed_at: Option<Instant>,
 }
 
-/// The result of the last check of the credentials Secret.
+/// A credentials Secret that the API server has returned.
 #[derive(Clone, Debug)]
 pub(crate) struct CachedSecret {
     pub(crate) name: String,
     pub(crate) checked_at: Instant,
-    /// The Secret's version; `None` until the Secret exists.
-    pub(crate) version: Option<ObjectVersion>,
-    /// When a new version of the Secret was first observed.
-    pub(crate) changed_at: Option<Instant>,
+    pub(crate) version: ObjectVersion,
 }
 
 impl Context {

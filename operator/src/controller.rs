@@ -31,15 +31,14 @@ use tracing::{error, instrument};
 
 use crate::children::{ClusterRef, GuardedCluster, WATCH_TIMEOUT_SECONDS};
 use crate::context::Context;
-use plan::PlanStep;
 use plan::bootstrap::BootstrapState;
 use volume_snapshots::SourceVolumeSnapshot;
 
 /// Interval at which a cluster is reconciled even if nothing has changed.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
-/// Requeue delay while some node has not been contacted yet, or while objects of a deleted cluster with the
-/// same name still exist.
-const UNSETTLED_REQUEUE_DELAY: Duration = Duration::from_millis(200);
+/// Requeue delay after a reconciliation that could not finish: some node has not been contacted yet, objects of
+/// a deleted cluster with the same name still exist, or the resource changed while the plan was applied.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Requeue delay while a failover, backtrack, bootstrap or rolling update is in progress.
 const FAST_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Requeue delay while volumes are being expanded or snapshotted, or a name conflict persists.
@@ -121,12 +120,12 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     let mut observed =
         observe::observe(&context, &at, cluster, &desired).await.map_err(ReconcileError::Observe)?; // IO
     if !observed.settled {
-        return Ok(Action::requeue(UNSETTLED_REQUEUE_DELAY));
+        return Ok(Action::requeue(RETRY_DELAY));
     }
     desired.image = Some(plan::image::choose_image(&desired, &observed, &context.settings.image)); // pure
     desired.between_nodes = Some(plan::node_tls::choose_mode(&desired, &observed, &context.settings.image)); // pure
     if !node_tls::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)? {
-        return Ok(Action::requeue(UNSETTLED_REQUEUE_DELAY));
+        return Ok(Action::requeue(RETRY_DELAY));
     }
     source_cluster::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)?; // IO
     volume_snapshots::observe_source(&context, &at, &desired, &mut observed)
@@ -163,11 +162,6 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     let conflicts = ownership::restrict_to_owned(&context, &at, &desired, &observed, &mut plan)
         .await
         .map_err(ReconcileError::Observe)?; // IO
-    let creates_secret = |step: &PlanStep| matches!(step, PlanStep::Create(object) if object.child.name == desired.secret_name);
-    if observed.new_credentials.is_some() && !plan.steps.iter().any(creates_secret) {
-        // The Secret is not created in this reconciliation, so the next one must check for it again.
-        observed.cache.secret = None;
-    }
     let outcome = apply::apply(&context, &at, plan, &observed).await.map_err(ReconcileError::Apply)?; // IO
     let outcome = apply::ReconcileOutcome { conflicts, ..outcome };
     let status = status::next_status(&desired, &observed, &outcome, &context.settings.image); // pure
@@ -198,6 +192,9 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
     );
     if let Some(refused) = outcome.deferred_error {
         return Err(ReconcileError::Apply(refused));
+    }
+    if outcome.stopped_early {
+        return Ok(Action::requeue(RETRY_DELAY));
     }
     Ok(Action::requeue(match (in_progress, expanding || snapshots_pending || conflicts) {
         (true, _) => FAST_POLL_INTERVAL,
@@ -273,3 +270,6 @@ fn cluster_ref(cluster: &GuardedCluster) -> Option<ClusterRef> {
     let metadata = cluster.meta();
     Some(ClusterRef { namespace: metadata.namespace.clone()?, name: metadata.name.clone()? })
 }
+
+#[cfg(test)]
+mod tests;

@@ -62,6 +62,8 @@ pub(crate) struct ReconcileOutcome {
     pub(crate) conflicts: Vec<ChildRef>,
     /// Whether a request was sent to a node and its effect has not been observed yet.
     pub(crate) awaiting_nodes: bool,
+    /// Whether the remaining steps were skipped because a patch of the resource did not succeed.
+    pub(crate) stopped_early: bool,
     /// The first error from a step that no other step depends on, such as labeling or evicting a pod. The
     /// remaining steps were still executed.
     pub(crate) deferred_error: Option<ApplyError>,
@@ -133,6 +135,7 @@ pub(crate) async fn apply(
                 let removal = json!({ "metadata": { "annotations": { annotation: null } } });
                 if !patch_cluster(context, at, &mut version, removal).await? {
                     outcome.cancel_unacknowledged(annotation);
+                    outcome.stopped_early = true;
                     break;
                 }
             }
@@ -141,6 +144,7 @@ pub(crate) async fn apply(
                 if !matches!(recorded, Ok(true)) {
                     outcome.deferred_error = outcome.deferred_error.or(recorded.err());
                     outcome.cancel_unacknowledged(annotation);
+                    outcome.stopped_early = true;
                     break;
                 }
             }
@@ -173,7 +177,10 @@ pub(crate) async fn apply(
             PlanStep::PatchSpec(spec) => {
                 match patch_cluster(context, at, &mut version, json!({ "spec": spec })).await {
                     Ok(true) => {}
-                    Ok(false) => break,
+                    Ok(false) => {
+                        outcome.stopped_early = true;
+                        break;
+                    }
                     Err(refused) => outcome.deferred_error = outcome.deferred_error.or(Some(refused)),
                 }
             }

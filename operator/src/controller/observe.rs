@@ -290,16 +290,18 @@ pub(crate) async fn observe(
     let state = context.reconcile_state(at, &uid);
     let children = context.children.for_cluster(at);
     let before = state.cache.secret.filter(|secret| secret.name == desired.secret_name);
-    let (secret, cached_secret) = check_secret(context, at, desired, &uid, before, &children).await?;
+    let secret = check_secret(context, at, desired, &uid, before.as_ref(), &children).await?;
     let new_credentials = match secret {
         SecretState::Absent => {
             let password = random_token(24).map_err(ObserveError::Random)?;
             Some(GeneratedCredentials::new(desired, &at.namespace, password)?)
         }
-        SecretState::Present | SecretState::OwnedByDeletedCluster => None,
+        SecretState::Present(_) | SecretState::OwnedByDeletedCluster => None,
     };
+    let secret_changed_at =
+        secret.differs_from(before.as_ref()).then(Instant::now).or(state.cache.secret_changed_at);
     let is_former = |child: &ObservedChild| child.owner.as_ref().is_some_and(|owner| *owner != uid);
-    let former = secret == SecretState::OwnedByDeletedCluster || children.values().any(is_former);
+    let former = matches!(secret, SecretState::OwnedByDeletedCluster) || children.values().any(is_former);
     let frames =
         async |component| load_base_templates(context, at, cluster, desired, component, &children).await;
     let storage = frames(Component::Storage).await?;
@@ -366,9 +368,7 @@ pub(crate) async fn observe(
         specified_between_nodes: desired.between_nodes,
         between_nodes: BetweenNodes::default(),
         secret_name: desired.secret_name.clone(),
-        secret_changed: cached_secret
-            .changed_at
-            .is_some_and(|changed| changed.elapsed() < SECRET_REFRESH_PERIOD),
+        secret_changed: secret_changed_at.is_some_and(|changed| changed.elapsed() < SECRET_REFRESH_PERIOD),
         volumes,
         claims: None,
         protection: if desired.deletion_protection {
@@ -377,7 +377,8 @@ pub(crate) async fn observe(
             None
         },
         cache: ReconcileCache {
-            secret: Some(cached_secret),
+            secret: secret.cache_entry().cloned(),
+            secret_changed_at,
             certificates_checked_at: state.cache.certificates_checked_at,
             volumes: settled,
             volume_snapshots: state.cache.volume_snapshots,
@@ -471,48 +472,58 @@ async fn load_base_templates(
     Ok(BaseTemplates::adopt(&set.data["spec"]["template"], desired, component, unchanged))
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum SecretState {
     Absent,
     /// The operator or the user has created the Secret.
-    Present,
+    Present(CachedSecret),
     /// The Secret belongs to a deleted cluster with the same name and is about to be garbage-collected.
     OwnedByDeletedCluster,
 }
 
-/// Checks whether the credentials Secret exists, unless it was checked recently. Only Secrets that the
-/// operator created are watched.
+impl SecretState {
+    fn cache_entry(&self) -> Option<&CachedSecret> {
+        match self {
+            SecretState::Present(secret) => Some(secret),
+            SecretState::Absent | SecretState::OwnedByDeletedCluster => None,
+        }
+    }
+
+    /// Returns whether the Secret has been modified or deleted since it was cached.
+    fn differs_from(&self, cached: Option<&CachedSecret>) -> bool {
+        cached.is_some_and(|cached| self.cache_entry().is_none_or(|now| now.version != cached.version))
+    }
+}
+
+/// Checks whether the credentials Secret exists, unless it was found recently. Only Secrets that the operator
+/// created are watched.
 async fn check_secret(
     context: &Context,
     at: &ClusterRef,
     desired: &ValidatedCluster,
     uid: &str,
-    before: Option<CachedSecret>,
+    cached: Option<&CachedSecret>,
     children: &BTreeMap<ChildRef, ObservedChild>,
-) -> Result<(SecretState, CachedSecret), ObserveError> {
+) -> Result<SecretState, ObserveError> {
     let name = desired.secret_name.clone();
-    let (state, checked_at, version) = match &before {
-        Some(cache) if cache.checked_at.elapsed() < SECRET_CACHE_TTL => {
-            let watched = children.get(&ChildRef { kind: ChildKind::Secret, name: name.clone() });
-            let version = watched.map(|secret| secret.version.clone()).or_else(|| cache.version.clone());
-            (SecretState::Present, cache.checked_at, version)
+    if let Some(cached) = cached.filter(|cached| cached.checked_at.elapsed() < SECRET_CACHE_TTL) {
+        let watched = children.get(&ChildRef { kind: ChildKind::Secret, name });
+        let version = watched.map_or(&cached.version, |secret| &secret.version).clone();
+        return Ok(SecretState::Present(CachedSecret { version, ..cached.clone() }));
+    }
+    let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
+    let found = secrets.get_metadata_opt(&name).await;
+    let found =
+        found.map_err(|source| ObserveError::Secret { name: name.clone(), source: Box::new(source) })?;
+    Ok(match found {
+        None => SecretState::Absent,
+        Some(secret) if owner_uid(&secret, &at.name).is_some_and(|owner| owner != uid) => {
+            SecretState::OwnedByDeletedCluster
         }
-        _ => {
-            let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
-            let found = secrets.get_metadata_opt(&name).await;
-            let found = found
-                .map_err(|source| ObserveError::Secret { name: name.clone(), source: Box::new(source) })?;
-            let state = match found.as_ref().map(|secret| owner_uid(secret, &at.name)) {
-                None => SecretState::Absent,
-                Some(Some(owner)) if owner != uid => SecretState::OwnedByDeletedCluster,
-                Some(_) => SecretState::Present,
-            };
-            (state, Instant::now(), found.as_ref().map(ObjectVersion::from_object))
+        Some(secret) => {
+            let version = ObjectVersion::from_object(&secret);
+            SecretState::Present(CachedSecret { name, checked_at: Instant::now(), version })
         }
-    };
-    let other = before.as_ref().is_some_and(|before| before.version.is_some() && before.version != version);
-    let changed = if other { Some(Instant::now()) } else { before.and_then(|before| before.changed_at) };
-    Ok((state, CachedSecret { name, checked_at, version, changed_at: changed }))
+    })
 }
 
 /// Returns a random string of `length` characters, each with 6 bits of entropy.
