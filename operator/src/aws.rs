@@ -72,13 +72,17 @@ impl From<kube::Error> for AwsError {
     }
 }
 
+/// The validation errors of the `--template` option.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", join_spec_errors(.0))]
+struct InvalidTemplate(Vec<SpecError>);
+
 /// Parses the `--template` option and validates it like a manifest.
-fn parse_template(spec: &str) -> Result<Box<AuroraClusterSpec>, String> {
+fn parse_template(spec: &str) -> Result<Box<AuroraClusterSpec>, InvalidTemplate> {
     let spec = spec.trim_end().replace('\n', "\n  ");
     let text = format!("apiVersion: {API_VERSION}\nkind: {KIND}\nmetadata: {{name: new}}\nspec:\n  {spec}\n");
-    let to_message = |errors: Vec<SpecError>| join_spec_errors(&errors);
-    let manifest = manifest::parse(&text).map_err(to_message)?;
-    validate(&manifest).map_err(to_message)?;
+    let manifest = manifest::parse(&text).map_err(InvalidTemplate)?;
+    validate(&manifest).map_err(InvalidTemplate)?;
     Ok(Box::new(manifest.spec))
 }
 
@@ -157,8 +161,11 @@ mod tests {
         assert!(
             parse_template("{storage: {disks: 3}}")
                 .expect_err("it is unknown")
+                .to_string()
                 .contains("spec.storage.disks")
         );
-        assert!(parse_template("{storage: {nodes: 4}}").expect_err("it is wrong").contains("3 or 6"));
+        assert!(
+            parse_template("{storage: {nodes: 4}}").expect_err("it is wrong").to_string().contains("3 or 6")
+        );
     }
 }

@@ -184,7 +184,9 @@ fn open_console(
         let (context, at, cluster) = (context.clone(), at.clone(), cluster.clone());
         move |action| -> ActionFuture {
             let (context, at, cluster) = (context.clone(), at.clone(), cluster.borrow().clone());
-            Box::pin(async move { run_action(&context, &at, &cluster, action).await })
+            Box::pin(async move {
+                run_action(&context, &at, &cluster, action).await.map_err(|error| error.to_string())
+            })
         }
     };
     let (router, background) = console::build_router(ConsoleConfig {
@@ -215,21 +217,39 @@ fn open_console(
     (router, task.abort_handle())
 }
 
+#[derive(Debug, thiserror::Error)]
+enum ActionError {
+    #[error("the cluster has no instance or storage node named {0}")]
+    UnknownNode(String),
+    #[error("{0}")]
+    InvalidRealism(String),
+    #[error("this action is not supported by the console on Kubernetes")]
+    Unsupported,
+    #[error(transparent)]
+    Kubernetes(Box<kube::Error>),
+}
+
+impl From<kube::Error> for ActionError {
+    fn from(error: kube::Error) -> ActionError {
+        ActionError::Kubernetes(Box::new(error))
+    }
+}
+
 /// Runs a console action through the Kubernetes API.
 async fn run_action(
     context: &Context,
     at: &ClusterRef,
     cluster: &ClusterView,
     action: ConsoleAction,
-) -> Result<String, String> {
+) -> Result<String, ActionError> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &at.namespace);
     let delete = async |name: String, params: DeleteParams| {
         if cluster.find_node(&name).is_none() {
-            return Err(format!("the cluster has no instance or storage node named {name}"));
+            return Err(ActionError::UnknownNode(name));
         }
         match pods.delete(&name, &params).await {
             Ok(_) => Ok(format!("deleted pod {name}; Kubernetes will recreate it")),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(ActionError::from(error)),
         }
     };
     match action {
@@ -238,24 +258,25 @@ async fn run_action(
         ConsoleAction::Start { name } => Ok(format!("Kubernetes restarts {name} automatically")),
         ConsoleAction::FailOver { to } => {
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
-            let resource = clusters.get(&at.name).await.map_err(|error| error.to_string())?;
+            let resource = clusters.get(&at.name).await?;
             let value = unused_request_value(&resource, ANNOTATION_FAILOVER_TO, &to.unwrap_or_default());
             let annotations = json!({ ANNOTATION_FAILOVER_TO: value });
             let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
             match clusters.patch_metadata(&at.name, &PatchParams::default(), &patch).await {
                 Ok(_) => Ok("requested a failover".to_owned()),
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(ActionError::from(error)),
             }
         }
         ConsoleAction::Realism { to } => {
-            let realism = RealismSpec::of_words(to.split_whitespace())?;
+            let realism =
+                RealismSpec::of_words(to.split_whitespace()).map_err(ActionError::InvalidRealism)?;
             let clusters: Api<AuroraCluster> = Api::namespaced(context.client.clone(), &at.namespace);
             match clusters
                 .patch(&at.name, &PatchParams::default(), &Patch::Merge(RealismSpec::patch(realism.as_ref())))
                 .await
             {
                 Ok(_) => Ok("updated spec.realism; the operator is applying it to the instances".to_owned()),
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(ActionError::from(error)),
             }
         }
         ConsoleAction::Pause { .. }
@@ -267,8 +288,6 @@ async fn run_action(
         | ConsoleAction::Restore { .. }
         | ConsoleAction::Backtrack { .. }
         | ConsoleAction::Clone { .. }
-        | ConsoleAction::SetBacktrackWindow { .. } => {
-            Err("this action is not supported by the console on Kubernetes".to_owned())
-        }
+        | ConsoleAction::SetBacktrackWindow { .. } => Err(ActionError::Unsupported),
     }
 }

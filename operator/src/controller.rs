@@ -1,5 +1,15 @@
 //! The `AuroraCluster` controller. A reconciliation is triggered by a change to the resource, to one of its
 //! child objects or pods, or to the status that a node reports.
+//!
+//! Each step of a reconciliation reads the results of the earlier steps and modifies none of them:
+//!
+//! ```text
+//! validate   ValidatedCluster   pure
+//! observe    ObservedCluster    reads from the caches and the API server
+//! resolve    DesiredCluster     pure
+//! plan       ReconcilePlan      pure
+//! apply      ReconcileOutcome   writes to the API server and sends requests to the nodes
+//! ```
 
 mod apply;
 pub(crate) mod build;
@@ -8,6 +18,7 @@ mod node_tls;
 pub(crate) mod observe;
 pub(crate) mod ownership;
 pub(crate) mod plan;
+mod resolve;
 mod source_cluster;
 pub(crate) mod status;
 pub(crate) mod volume_snapshots;
@@ -19,6 +30,7 @@ use std::time::Duration;
 use crds::cluster::{AuroraCluster, AuroraClusterSpec};
 use crds::conditions::{EventReason, Phase};
 use crds::rules::INSTANCES_MAX;
+use crds::status::AuroraClusterStatus;
 use crds::validate::{SpecError, ValidatedCluster, validate_spec};
 use futures::StreamExt;
 use kube::runtime::controller::{Action, Controller};
@@ -31,8 +43,11 @@ use tracing::{error, instrument};
 
 use crate::children::{ClusterRef, GuardedCluster, WATCH_TIMEOUT_SECONDS};
 use crate::context::Context;
+use apply::ReconcileOutcome;
+use observe::ObservedCluster;
+use plan::ReconcilePlan;
 use plan::bootstrap::BootstrapState;
-use volume_snapshots::SourceVolumeSnapshot;
+use resolve::DesiredCluster;
 
 /// Interval at which a cluster is reconciled even if nothing has changed.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
@@ -52,9 +67,9 @@ pub(crate) enum ReconcileError {
     #[error("failed to deserialize the resource")]
     Unreadable(#[source] Box<kube::core::error_boundary::InvalidObject>),
     #[error("failed to observe the cluster")]
-    Observe(#[source] observe::ObserveError),
+    Observe(#[from] observe::ObserveError),
     #[error("failed to apply the reconciliation plan")]
-    Apply(#[source] apply::ApplyError),
+    Apply(#[from] apply::ApplyError),
     #[error("failed to write the status")]
     Status(#[source] Box<kube::Error>),
 }
@@ -113,61 +128,45 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
         // Kubernetes garbage-collects the child objects through their owner references.
         return Ok(Action::await_change());
     }
-    let mut desired = match validate_spec(&at.name, &cluster.spec) {
-        Ok(desired) => desired,
+    let spec = match validate_spec(&at.name, &cluster.spec) {
+        Ok(spec) => spec,
         Err(errors) => return reconcile_invalid_spec(&context, &at, cluster, &errors).await,
     };
-    let mut observed =
-        observe::observe(&context, &at, cluster, &desired).await.map_err(ReconcileError::Observe)?; // IO
-    if !observed.settled {
+    let Some(observed) = observe::observe(&context, &at, cluster, &spec).await? else {
         return Ok(Action::requeue(RETRY_DELAY));
-    }
-    desired.image = Some(plan::image::choose_image(&desired, &observed, &context.settings.image)); // pure
-    desired.between_nodes = Some(plan::node_tls::choose_mode(&desired, &observed, &context.settings.image)); // pure
-    if !node_tls::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)? {
-        return Ok(Action::requeue(RETRY_DELAY));
-    }
-    source_cluster::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)?; // IO
-    volume_snapshots::observe_source(&context, &at, &desired, &mut observed)
-        .await
-        .map_err(ReconcileError::Observe)?; // IO
-    volume_snapshots::observe(&context, &at, &desired, &mut observed).await; // IO
-    claims::observe(&context, &at, &desired, &mut observed).await.map_err(ReconcileError::Observe)?; // IO
-    let bootstrap_state = plan::bootstrap::bootstrap_state(&desired, &observed); // pure
-    observed.pinned.restoring = bootstrap_state.is_restoring(&desired);
-    if let Some(SourceVolumeSnapshot::Restored(snapshot)) = &observed.source_volume_snapshot {
-        observed.pinned.snapshot = snapshot.clone();
-    }
-    if let BootstrapState::InitializeDisks(beginning) = &bootstrap_state {
-        observed.pinned.bootstrap = Some(beginning.clone());
-    }
-    observed.pinned.bootstrap =
-        plan::backtrack::disk_bootstrap(&desired, &observed).or(observed.pinned.bootstrap);
-    observed.pinned.storage_fence = plan::backtrack::storage_fence_label(&desired, &observed);
-    if let Some(request) = plan::backtrack::active_backtrack(&observed).cloned() {
-        observed.pinned.backtrack_stage = Some(request.stage);
-        // Treat the cluster as hibernated until the backtrack completes, so that no instance runs.
-        desired.hibernated = true;
-    }
-    let mut startup_spec = desired.clone();
-    startup_spec.parameters = plan::settings::accepted_parameters(&desired, &observed); // pure
-    let objects = build::desired_objects(&startup_spec, &observed.owner, &context.settings, &observed.pinned); // pure, cannot fail
-    let override_plan = plan::backtrack::resume(&desired, &observed)
-        .or_else(|| bootstrap_state.override_plan(&desired, &observed));
-    let mut plan = match override_plan {
-        _ if observed.paused => plan::endpoints(&desired, &observed),
-        Some(bootstrap_state) => bootstrap_state,
-        None => plan::plan(&desired, &observed, objects),
-    }; // pure, cannot fail
-    let conflicts = ownership::restrict_to_owned(&context, &at, &desired, &observed, &mut plan)
-        .await
-        .map_err(ReconcileError::Observe)?; // IO
-    let outcome = apply::apply(&context, &at, plan, &observed).await.map_err(ReconcileError::Apply)?; // IO
-    let outcome = apply::ReconcileOutcome { conflicts, ..outcome };
-    let status = status::next_status(&desired, &observed, &outcome, &context.settings.image); // pure
+    };
+    let desired = resolve::resolve(&spec, &observed, &context.settings.image);
+    let plan = plan::choose_plan(&desired, &observed, &context.settings);
+    let outcome = apply_to_owned(&context, &at, &desired.spec, &observed, plan).await?;
+    let status = status::next_status(&desired.spec, &observed, &outcome, &context.settings.image);
     status::write_status(&context, &at, cluster, &observed, &outcome, &status)
         .await
-        .map_err(|e| ReconcileError::Status(Box::new(e)))?; // IO
+        .map_err(|error| ReconcileError::Status(Box::new(error)))?;
+    let delay = requeue_after(&desired, &observed, &outcome, &status);
+    let succeeded = outcome.deferred_error.is_none();
+    context.save_state(&at, &observed.owner.uid, outcome.applied, observed.cache, succeeded);
+    outcome.deferred_error.map_or(Ok(Action::requeue(delay)), |error| Err(error.into()))
+}
+
+/// Applies the steps of a plan that affect no object of another owner.
+async fn apply_to_owned(
+    context: &Context,
+    at: &ClusterRef,
+    spec: &ValidatedCluster,
+    observed: &ObservedCluster,
+    mut plan: ReconcilePlan,
+) -> Result<ReconcileOutcome, ReconcileError> {
+    let conflicts = ownership::restrict_to_owned(context, at, spec, observed, &mut plan).await?;
+    Ok(ReconcileOutcome { conflicts, ..apply::apply(context, at, plan, spec, observed).await? })
+}
+
+/// Returns how long to wait before the next reconciliation if no event triggers one earlier.
+fn requeue_after(
+    desired: &DesiredCluster,
+    observed: &ObservedCluster,
+    outcome: &ReconcileOutcome,
+    status: &AuroraClusterStatus,
+) -> Duration {
     // Poll while an operation is in progress. No event signals that a replaced pod has caught up. Changes
     // deferred during a failover, and the endpoints after storage regains its quorum, must not wait for the
     // next event either.
@@ -176,31 +175,22 @@ async fn reconcile(cluster: Arc<GuardedCluster>, context: Arc<Context>) -> Resul
         || status.requested_backtrack.is_some()
         || status.updating.is_some()
         || outcome.awaiting_nodes
-        || matches!(bootstrap_state, BootstrapState::Wait(_) | BootstrapState::CreateClaim { .. })
+        || matches!(desired.bootstrap, BootstrapState::Wait(_) | BootstrapState::CreateClaim { .. })
         || transient_phases.contains(&status.phase);
-    let snapshots_pending = plan::snapshots::has_pending_volume_snapshot(&desired, &observed);
+    let snapshots_pending = plan::snapshots::has_pending_volume_snapshot(&desired.spec, observed);
     let expanding =
         observed.volumes.is_some() && observed.cache.volumes.is_none() && outcome.expansion_error.is_none();
     // Objects of other owners are not watched, so conflicts need polling.
-    let conflicts = !outcome.conflicts.is_empty();
-    context.save_state(
-        &at,
-        &observed.owner.uid,
-        outcome.applied,
-        observed.cache,
-        outcome.deferred_error.is_none(),
-    );
-    if let Some(refused) = outcome.deferred_error {
-        return Err(ReconcileError::Apply(refused));
-    }
+    let has_conflicts = !outcome.conflicts.is_empty();
     if outcome.stopped_early {
-        return Ok(Action::requeue(RETRY_DELAY));
+        RETRY_DELAY
+    } else if in_progress {
+        FAST_POLL_INTERVAL
+    } else if expanding || snapshots_pending || has_conflicts {
+        SLOW_POLL_INTERVAL
+    } else {
+        RESYNC_INTERVAL
     }
-    Ok(Action::requeue(match (in_progress, expanding || snapshots_pending || conflicts) {
-        (true, _) => FAST_POLL_INTERVAL,
-        (false, true) => SLOW_POLL_INTERVAL,
-        (false, false) => RESYNC_INTERVAL,
-    }))
 }
 
 /// Joins validation errors into one message.
@@ -230,14 +220,9 @@ async fn reconcile_invalid_spec(
     let Some(desired) = minimal_valid_spec(&at.name, &cluster.spec) else {
         return Ok(Action::await_change());
     };
-    let observed = observe::observe(context, at, cluster, &desired).await.map_err(ReconcileError::Observe)?;
-    if observed.settled {
-        let mut plan = plan::endpoints(&desired, &observed);
-        ownership::restrict_to_owned(context, at, &desired, &observed, &mut plan)
-            .await
-            .map_err(ReconcileError::Observe)?;
-        let outcome = apply::apply(context, at, plan, &observed).await;
-        let outcome = outcome.map_err(ReconcileError::Apply)?;
+    if let Some(observed) = observe::observe_running_state(context, at, cluster, &desired).await? {
+        let plan = plan::endpoints(&desired, &observed);
+        let outcome = apply_to_owned(context, at, &desired, &observed, plan).await?;
         context.save_state(at, &observed.owner.uid, outcome.applied, observed.cache, true);
     }
     Ok(Action::requeue(RESYNC_INTERVAL))

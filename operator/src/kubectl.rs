@@ -4,6 +4,7 @@
 //! permissions.
 
 mod client;
+mod error;
 mod faults;
 mod port_forward;
 mod realism;

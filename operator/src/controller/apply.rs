@@ -8,6 +8,7 @@ use crds::conditions::EventReason;
 use crds::names::{ANNOTATION_FAILOVER_TO, LABEL_ROLE};
 use crds::node_api::{MomentRequest, ResignRequest, Settings, SnapshotRequest};
 use crds::status::{BacktrackStage, RequestedBacktrack, RequestedFailover};
+use crds::validate::ValidatedCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -74,12 +75,34 @@ pub(crate) struct ReconcileOutcome {
 }
 
 impl ReconcileOutcome {
-    /// Drops a planned failover if its annotation could not be acknowledged, because the failover was not
-    /// started.
-    fn cancel_unacknowledged(&mut self, annotation: &str) {
+    /// Returns the step's value if it succeeded. Otherwise keeps the error, unless an earlier step failed too.
+    fn defer_error<T>(&mut self, result: Result<T, ApplyError>) -> Option<T> {
+        match result {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.deferred_error.get_or_insert(error);
+                None
+            }
+        }
+    }
+
+    /// Stops the plan because an annotation could not be acknowledged. A failover that the annotation
+    /// requested has not started, so it is dropped.
+    fn stop_unacknowledged(&mut self, annotation: &str) {
+        self.stopped_early = true;
         if annotation == ANNOTATION_FAILOVER_TO {
             self.requested_failover = None;
         }
+    }
+
+    fn record_refused_step_down(&mut self, error: &NodeRequestError) {
+        let message = format!("the writer did not step down: {error}");
+        self.events.push(ClusterEvent {
+            kind: EventType::Warning,
+            reason: EventReason::FailoverRefused,
+            message,
+        });
+        self.requested_failover = None;
     }
 
     /// Records the result of a snapshot request. `Ok(false)` means that it is still in progress.
@@ -101,133 +124,121 @@ pub(crate) async fn apply(
     context: &Context,
     at: &ClusterRef,
     plan: ReconcilePlan,
+    desired: &ValidatedCluster,
     observed: &ObservedCluster,
 ) -> Result<ReconcileOutcome, ApplyError> {
     let mut outcome = ReconcileOutcome {
         applied: observed.applied.clone(),
+        version: observed.version.clone(),
         requested_failover: plan.requested_failover,
         requested_backtrack: plan.requested_backtrack,
         rollout: plan.rollout,
         ..ReconcileOutcome::default()
     };
-    let mut version = observed.version.clone();
     for step in plan.steps {
-        match step {
-            PlanStep::SetRoleLabel { pod, role } => {
-                let refused = set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await.err();
-                outcome.deferred_error = outcome.deferred_error.or(refused);
-            }
-            PlanStep::SetZoneLabel { pod, zone } => {
-                let refused = set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await.err();
-                outcome.deferred_error = outcome.deferred_error.or(refused);
-            }
-            PlanStep::Apply(object) => apply_object(context, at, object, &mut outcome).await?,
-            PlanStep::ApplyBestEffort(object) => {
-                let refused = apply_object(context, at, object, &mut outcome).await.err();
-                outcome.deferred_error = outcome.deferred_error.or(refused);
-            }
-            PlanStep::Create(object) => create_if_absent(context, at, &object).await?,
-            PlanStep::Delete(child) => {
-                delete_if_owned(context, at, &child, DeleteParams::background()).await?;
-                outcome.applied.remove(&child);
-            }
-            PlanStep::RemoveAnnotation(annotation) => {
-                let removal = json!({ "metadata": { "annotations": { annotation: null } } });
-                if !patch_cluster(context, at, &mut version, removal).await? {
-                    outcome.cancel_unacknowledged(annotation);
-                    outcome.stopped_early = true;
-                    break;
-                }
-            }
-            PlanStep::RecordHandled { annotation, values } => {
-                let recorded = record_handled_values(context, at, &mut version, annotation, &values).await;
-                if !matches!(recorded, Ok(true)) {
-                    outcome.deferred_error = outcome.deferred_error.or(recorded.err());
-                    outcome.cancel_unacknowledged(annotation);
-                    outcome.stopped_early = true;
-                    break;
-                }
-            }
-            PlanStep::PrepareRestorePoint { archive, target_time } => {
-                prepare_restore_point(archive, target_time, observed, &mut outcome).await
-            }
-            PlanStep::CreateSnapshot { archive, name } => {
-                let request = SnapshotRequest { name, remove: false };
-                outcome.record_snapshot_result(
-                    send_snapshot_request(context, at, archive, &request, observed).await,
-                );
-            }
-            PlanStep::DeleteSnapshot { archive, name, volume_snapshot } => {
-                outcome.record_snapshot_result(
-                    delete_snapshot(context, at, (archive, name), volume_snapshot, observed).await,
-                );
-            }
-            PlanStep::CreateVolumeSnapshot(object) => outcome.record_snapshot_result(
-                create_if_absent(context, at, &object)
-                    .await
-                    .map(|()| true)
-                    .map_err(NodeRequestError::VolumeSnapshot),
-            ),
-            PlanStep::SendSettings { instance, settings } => {
-                outcome.awaiting_nodes = true;
-                if let Err(error) = send_settings(context, at, instance, &settings, observed).await {
-                    warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
-                }
-            }
-            PlanStep::PatchSpec(spec) => {
-                match patch_cluster(context, at, &mut version, json!({ "spec": spec })).await {
-                    Ok(true) => {}
-                    Ok(false) => {
-                        outcome.stopped_early = true;
-                        break;
-                    }
-                    Err(refused) => outcome.deferred_error = outcome.deferred_error.or(Some(refused)),
-                }
-            }
-            PlanStep::EvictPod { pod, uid } => match evict_pod(context, at, &pod, uid).await {
-                Ok(true) => {}
-                Ok(false) => outcome.rollout.iter_mut().for_each(|rollout| {
-                    rollout.message =
-                        format!("the PodDisruptionBudget does not currently allow evicting {pod}");
-                }),
-                Err(refused) => outcome.deferred_error = outcome.deferred_error.or(Some(refused)),
-            },
-            PlanStep::StepDown { writer, epoch, others, to } => {
-                let request = ResignRequest { to, epoch: Some(epoch) };
-                if let Err(error) =
-                    request_step_down(context, at, (writer, &others), &request, observed).await
-                {
-                    let text = format!("the writer did not step down: {error}");
-                    let event = ClusterEvent {
-                        kind: EventType::Warning,
-                        reason: EventReason::FailoverRefused,
-                        message: text,
-                    };
-                    outcome.events.push(event);
-                    outcome.requested_failover = None;
-                }
-            }
-            PlanStep::RefreshPod { pod } => {
-                outcome.awaiting_nodes = true;
-                let refreshed = refresh_pod(context, at, &pod, observed).await.err();
-                outcome.deferred_error = outcome.deferred_error.or(refreshed);
-            }
-            // All PVCs share one StorageClass, so if one expansion is rejected, all will be.
-            PlanStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
-            PlanStep::ExpandClaim { claim, to } => {
-                outcome.expansion_error = expand_claim(context, at, &claim, &to).await?
-            }
-            PlanStep::AnnotateClaim { claim, annotations } => {
-                let refused = annotate_claim(context, at, &claim, annotations).await.err();
-                outcome.deferred_error = outcome.deferred_error.or(refused);
-            }
-            PlanStep::DeleteOrphaning(child) => {
-                delete_if_owned(context, at, &child, DeleteParams::orphan()).await?
-            }
-            PlanStep::EmitEvent(event) => outcome.events.push(event),
+        apply_step(context, at, step, desired, observed, &mut outcome).await?;
+        if outcome.stopped_early {
+            break;
         }
     }
-    Ok(ReconcileOutcome { version, ..outcome })
+    Ok(outcome)
+}
+
+/// Executes one step and records its result in `outcome`.
+async fn apply_step(
+    context: &Context,
+    at: &ClusterRef,
+    step: PlanStep,
+    desired: &ValidatedCluster,
+    observed: &ObservedCluster,
+    outcome: &mut ReconcileOutcome,
+) -> Result<(), ApplyError> {
+    match step {
+        PlanStep::SetRoleLabel { pod, role } => {
+            outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ROLE, role)).await);
+        }
+        PlanStep::SetZoneLabel { pod, zone } => {
+            outcome.defer_error(set_pod_label(context, at, &pod, (LABEL_ZONE, Some(&zone))).await);
+        }
+        PlanStep::Apply(object) => apply_object(context, at, object, outcome).await?,
+        PlanStep::ApplyBestEffort(object) => {
+            let applied = apply_object(context, at, object, outcome).await;
+            outcome.defer_error(applied);
+        }
+        PlanStep::Create(object) => create_if_absent(context, at, &object).await?,
+        PlanStep::Delete(child) => {
+            delete_if_owned(context, at, &child, DeleteParams::background()).await?;
+            outcome.applied.remove(&child);
+        }
+        PlanStep::RemoveAnnotation(annotation) => {
+            let removal = json!({ "metadata": { "annotations": { annotation: null } } });
+            if !patch_cluster(context, at, &mut outcome.version, removal).await? {
+                outcome.stop_unacknowledged(annotation);
+            }
+        }
+        PlanStep::RecordHandled { annotation, values } => {
+            let recorded =
+                record_handled_values(context, at, &mut outcome.version, annotation, &values).await;
+            if outcome.defer_error(recorded) != Some(true) {
+                outcome.stop_unacknowledged(annotation);
+            }
+        }
+        PlanStep::PrepareRestorePoint { archive, target_time } => {
+            prepare_restore_point(archive, target_time, observed, outcome).await;
+        }
+        PlanStep::CreateSnapshot { archive, name } => {
+            let request = SnapshotRequest { name, remove: false };
+            let finished = send_snapshot_request(context, at, archive, &request, desired).await;
+            outcome.record_snapshot_result(finished);
+        }
+        PlanStep::DeleteSnapshot { archive, name, volume_snapshot } => {
+            let finished = delete_snapshot(context, at, (archive, name), volume_snapshot, desired).await;
+            outcome.record_snapshot_result(finished);
+        }
+        PlanStep::CreateVolumeSnapshot(object) => {
+            let created = create_if_absent(context, at, &object).await;
+            outcome.record_snapshot_result(created.map(|()| true).map_err(NodeRequestError::VolumeSnapshot));
+        }
+        PlanStep::SendSettings { instance, settings } => {
+            outcome.awaiting_nodes = true;
+            if let Err(error) = send_settings(context, at, instance, &settings, desired).await {
+                warn!(cluster = at.name, namespace = at.namespace, %instance, %error, "failed to send settings to an instance");
+            }
+        }
+        PlanStep::PatchSpec(spec) => {
+            let patched = patch_cluster(context, at, &mut outcome.version, json!({ "spec": spec })).await;
+            outcome.stopped_early = outcome.defer_error(patched) == Some(false);
+        }
+        PlanStep::EvictPod { pod, uid } => {
+            let evicted = outcome.defer_error(evict_pod(context, at, &pod, uid).await);
+            if let (Some(false), Some(rollout)) = (evicted, &mut outcome.rollout) {
+                rollout.message = format!("the PodDisruptionBudget does not currently allow evicting {pod}");
+            }
+        }
+        PlanStep::StepDown { writer, epoch, others, to } => {
+            let request = ResignRequest { to, epoch: Some(epoch) };
+            if let Err(error) = request_step_down(context, at, (writer, &others), &request, desired).await {
+                outcome.record_refused_step_down(&error);
+            }
+        }
+        PlanStep::RefreshPod { pod } => {
+            outcome.awaiting_nodes = true;
+            outcome.defer_error(refresh_pod(context, at, &pod, observed).await);
+        }
+        // All PVCs share one StorageClass, so if one expansion is rejected, all will be.
+        PlanStep::ExpandClaim { .. } if outcome.expansion_error.is_some() => {}
+        PlanStep::ExpandClaim { claim, to } => {
+            outcome.expansion_error = expand_claim(context, at, &claim, &to).await?;
+        }
+        PlanStep::AnnotateClaim { claim, annotations } => {
+            outcome.defer_error(annotate_claim(context, at, &claim, annotations).await);
+        }
+        PlanStep::DeleteOrphaning(child) => {
+            delete_if_owned(context, at, &child, DeleteParams::orphan()).await?
+        }
+        PlanStep::EmitEvent(event) => outcome.events.push(event),
+    }
+    Ok(())
 }
 
 fn apply_error(action: &'static str, target: &str) -> impl FnOnce(kube::Error) -> ApplyError {
@@ -460,10 +471,10 @@ async fn request_step_down(
     at: &ClusterRef,
     (writer, others): (IpAddr, &[IpAddr]),
     request: &ResignRequest,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<(), NodeRequestError> {
     let (authorization, trust) =
-        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+        (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
     // Errors are ignored. A replica that misses the request may promote itself, as in an unplanned failover.
     let requests = others
         .iter()
@@ -505,7 +516,7 @@ async fn delete_snapshot(
     at: &ClusterRef,
     (archive, name): (IpAddr, String),
     volume_snapshot: Option<String>,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<bool, NodeRequestError> {
     if let Some(volume_snapshot) = volume_snapshot {
         // Delete the VolumeSnapshot first. If that fails, the remaining snapshot makes the next
@@ -515,7 +526,7 @@ async fn delete_snapshot(
             .await
             .map_err(NodeRequestError::VolumeSnapshot)?;
     }
-    send_snapshot_request(context, at, archive, &SnapshotRequest { name, remove: true }, observed).await
+    send_snapshot_request(context, at, archive, &SnapshotRequest { name, remove: true }, desired).await
 }
 
 /// Sends a snapshot request to the archive. Returns false while it is in progress.
@@ -524,10 +535,10 @@ async fn send_snapshot_request(
     at: &ClusterRef,
     archive: IpAddr,
     request: &SnapshotRequest,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<bool, NodeRequestError> {
     let (authorization, trust) =
-        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+        (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
     let result = node_client::send_snapshot_request(archive, request, &authorization, trust.as_ref()).await;
     result.map_err(|error| match error {
         NodeClientError::Refused { body, .. } => {
@@ -542,10 +553,10 @@ async fn send_settings(
     at: &ClusterRef,
     instance: IpAddr,
     settings: &Settings,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<(), NodeRequestError> {
     let (authorization, trust) =
-        (admin_authorization(context, at, observed).await?, load_trust(context, at, observed).await?);
+        (admin_authorization(context, at, desired).await?, load_trust(context, at, desired).await?);
     node_client::send_settings(instance, settings, &authorization, trust.as_ref())
         .await
         .map_err(NodeRequestError::Node)
@@ -554,18 +565,18 @@ async fn send_settings(
 async fn load_trust(
     context: &Context,
     at: &ClusterRef,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<Option<TlsTrust>, NodeRequestError> {
-    super::node_tls::load_tls_trust(context, at, observed).await.map_err(NodeRequestError::Certificates)
+    super::node_tls::load_tls_trust(context, at, desired).await.map_err(NodeRequestError::Certificates)
 }
 
 /// Returns the `Authorization` header, with the administrator's credentials, that nodes require for commands.
 async fn admin_authorization(
     context: &Context,
     at: &ClusterRef,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<String, NodeRequestError> {
-    let name = &observed.secret_name;
+    let name = &desired.secret_name;
     let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
     let secret = secrets.get(name).await;
     let secret =

@@ -61,10 +61,10 @@ impl DesiredObject {
     }
 }
 
-/// Inputs for building objects that come from the cluster's current state rather than from its spec. The base
-/// templates are empty for a StatefulSet that does not exist yet.
+/// The state of a cluster's existing StatefulSets. The base templates are empty for a StatefulSet that does
+/// not exist yet.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct PinnedState {
+pub(crate) struct ExistingWorkloads {
     pub(crate) storage: BaseTemplates,
     pub(crate) instances: BaseTemplates,
     /// Size in the storage StatefulSet's volume claim template, which is immutable.
@@ -74,6 +74,14 @@ pub(crate) struct PinnedState {
     pub(crate) recreating_storage_set: bool,
     /// Size in the archive StatefulSet's volume claim template.
     pub(crate) archive_size: Option<String>,
+    /// Whether all instance pods are gone, so that the storage nodes may stop.
+    pub(crate) no_instance_pods: bool,
+}
+
+/// Inputs for building objects that come from the cluster's current state rather than from its spec.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct PinnedState {
+    pub(crate) workloads: ExistingWorkloads,
     /// The stage of the current backtrack, once the cluster has stopped serving for it.
     pub(crate) backtrack_stage: Option<BacktrackStage>,
     /// The restore point that the storage nodes' disks still have to be initialized from.
@@ -84,8 +92,6 @@ pub(crate) struct PinnedState {
     pub(crate) restoring: bool,
     /// Name of the snapshot to restore from a VolumeSnapshot, which may contain several.
     pub(crate) snapshot: Option<String>,
-    /// Whether all instance pods are gone, so that the storage nodes may stop.
-    pub(crate) no_instance_pods: bool,
 }
 
 /// Which components of a cluster should have pods.
@@ -103,7 +109,7 @@ impl ActiveComponents {
         }
         match pinned.backtrack_stage {
             None | Some(BacktrackStage::Preparing) => {
-                let hibernated = desired.hibernated && pinned.no_instance_pods;
+                let hibernated = desired.hibernated && pinned.workloads.no_instance_pods;
                 all(!desired.hibernated, !hibernated, !hibernated)
             }
             Some(BacktrackStage::Replacing) => all(false, false, true),
@@ -114,7 +120,14 @@ impl ActiveComponents {
     }
 }
 
-impl PinnedState {
+#[cfg(test)]
+impl From<ExistingWorkloads> for PinnedState {
+    fn from(workloads: ExistingWorkloads) -> PinnedState {
+        PinnedState { workloads, ..PinnedState::default() }
+    }
+}
+
+impl ExistingWorkloads {
     /// Returns whether no StatefulSet has been created for this cluster yet.
     pub(crate) fn is_new_cluster(&self) -> bool {
         self.storage.current_image().is_none() && self.instances.current_image().is_none()

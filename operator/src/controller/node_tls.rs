@@ -35,12 +35,7 @@ pub(super) async fn observe(
     desired: &ValidatedCluster,
     observed: &mut ObservedCluster,
 ) -> Result<bool, ObserveError> {
-    observed.between_nodes = desired.between_nodes.unwrap_or_default();
-    if observed.between_nodes == BetweenNodes::Disabled
-        || observed
-            .cache
-            .certificates_checked_at
-            .is_some_and(|when| when.elapsed() < CERTIFICATE_CHECK_INTERVAL)
+    if observed.cache.certificates_checked_at.is_some_and(|when| when.elapsed() < CERTIFICATE_CHECK_INTERVAL)
     {
         return Ok(true);
     }
@@ -89,9 +84,10 @@ pub(super) async fn observe(
 pub(super) async fn load_tls_trust(
     context: &Context,
     at: &ClusterRef,
-    observed: &ObservedCluster,
+    desired: &ValidatedCluster,
 ) -> Result<Option<TlsTrust>, ObserveError> {
-    if observed.between_nodes == BetweenNodes::Disabled {
+    let mode = desired.between_nodes.unwrap_or_default();
+    if mode == BetweenNodes::Disabled {
         return Ok(None);
     }
     let name = certificates_secret_name(&at.name);
@@ -99,7 +95,7 @@ pub(super) async fn load_tls_trust(
     let secret = secrets.get(&name).await;
     let secret = secret.map_err(|source| ObserveError::Secret { name, source: Box::new(source) })?;
     let trust_bundle = secret.data.unwrap_or_default().remove(TRUST_BUNDLE_KEY).unwrap_or_default();
-    let required = observed.between_nodes == BetweenNodes::Required;
+    let required = mode == BetweenNodes::Required;
     Ok(Some(TlsTrust {
         authorities: trust_bundle.0,
         server_name: peer_name(&at.name, Component::Instance),

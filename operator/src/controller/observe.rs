@@ -1,8 +1,10 @@
 //! Collects the observed state of a cluster: its child objects, its pods, and the status that its nodes
 //! report. Most of it comes from caches; the API server is queried only for what the watches do not cover.
 
+mod credentials;
+mod workloads;
+
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use crds::certificates::CertificateError;
 use crds::cluster::{AuroraCluster, Mode};
@@ -14,27 +16,22 @@ use crds::node_api::{ArchiveStatus, InstanceState, InstanceStatus, NodeStatus, R
 use crds::status::AuroraClusterStatus;
 use crds::tls::BetweenNodes;
 use crds::validate::ValidatedCluster;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, DynamicObject};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 
-use super::build::archive::ANNOTATION_SIZE;
-use super::build::base_templates::ANNOTATION_BASE_TEMPLATES;
 use super::build::node_tls::PeerCertificates;
-use super::build::workload::stateful_set_name;
-use super::build::{BaseTemplates, GeneratedCredentials, OwnerCluster, PinnedState};
-use super::claims::ObservedClaim;
-use super::volume_snapshots::{ObservedVolumeSnapshots, SourceVolumeSnapshot};
+use super::build::{ExistingWorkloads, GeneratedCredentials, OwnerCluster};
+use super::claims::{self, ObservedClaim};
+use super::resolve::uses_node_tls;
+use super::volume_snapshots::{self, ObservedVolumeSnapshots, SourceVolumeSnapshot};
 use super::volumes::{self, ObservedVolumes};
-use crate::children::{
-    ChildKind, ChildRef, ClusterRef, ObjectVersion, ObservedChild, ObservedPod, owner_uid,
-};
-use crate::context::{AppliedObjects, CachedSecret, Context, ReconcileCache};
+use super::{node_tls, source_cluster};
+use crate::children::{ChildRef, ClusterRef, ObservedChild, ObservedPod};
+use crate::context::{AppliedObjects, Context, ReconcileCache};
 use crate::deletion_protection::ProtectionPolicyState;
 use crate::node_status::ObservedNode;
 use crate::requests::{ManifestAnnotations, pending_request};
+use credentials::SecretState;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ObserveError {
@@ -112,8 +109,7 @@ pub(crate) struct ObservedCluster {
     pub(crate) applied: AppliedObjects,
     /// The image in the spec, before the operator fills in a default.
     pub(crate) image: Option<String>,
-    /// The base templates and other pinned values of the existing StatefulSets.
-    pub(crate) pinned: PinnedState,
+    pub(crate) workloads: ExistingWorkloads,
     /// The pods that lack a zone label, each with the zone of its Kubernetes node.
     pub(crate) missing_zone_labels: Vec<(String, String)>,
     /// A random password and certificates, if the credentials Secret does not exist.
@@ -122,9 +118,6 @@ pub(crate) struct ObservedCluster {
     pub(crate) new_peer_certificates: Option<(PeerCertificates, ExistingTlsSecrets)>,
     /// The value of `spec.tls.betweenNodes`.
     pub(crate) specified_between_nodes: Option<BetweenNodes>,
-    /// The TLS mode between nodes that new pods get.
-    pub(crate) between_nodes: BetweenNodes,
-    pub(crate) secret_name: String,
     /// Whether the credentials Secret changed within the last few seconds.
     pub(crate) secret_changed: bool,
     /// The storage volumes, unless they are known to match the spec.
@@ -135,9 +128,6 @@ pub(crate) struct ObservedCluster {
     pub(crate) protection: Option<ProtectionPolicyState>,
     /// The cache to carry over to the next reconciliation.
     pub(crate) cache: ReconcileCache,
-    /// Whether this observation is complete enough to act on: no objects of a deleted cluster with the same
-    /// name remain, and, in the first reconciliation, every node has been contacted.
-    pub(crate) settled: bool,
 }
 
 /// Which of the two node TLS Secrets already exist.
@@ -252,7 +242,7 @@ impl ObservedCluster {
 
     /// Returns whether the cluster should be hibernated and its instance pods are gone.
     pub(crate) fn is_hibernated(&self, desired: &ValidatedCluster) -> bool {
-        desired.hibernated && self.pinned.no_instance_pods
+        desired.hibernated && self.workloads.no_instance_pods
     }
 
     /// Returns whether any instance is reachable. If none is, the operator itself may be partitioned.
@@ -269,75 +259,66 @@ pub(crate) fn newest_writer<'a>(
     writers.filter_map(|writer| Some((writer, writer.live_status()?.epoch))).max_by_key(|(_, epoch)| *epoch)
 }
 
-/// How long the result of checking an unwatched Secret is cached.
-const SECRET_CACHE_TTL: Duration = Duration::from_secs(60);
-/// How long pods keep being refreshed after their Secret changes, because a kubelet may see the pod update
-/// before the Secret update.
-const SECRET_REFRESH_PERIOD: Duration = Duration::from_secs(4);
-
-/// Collects the observed state of a cluster.
+/// Collects the observed state of a cluster. Returns `None` if it is too early to act: objects of a deleted
+/// cluster with the same name still exist, or, in the first reconciliation, a node has not been contacted.
 ///
 /// # Errors
 ///
 /// Fails if a request to the API server fails, or if credentials cannot be generated.
-pub(crate) async fn observe(
+pub(super) async fn observe(
+    context: &Context,
+    at: &ClusterRef,
+    cluster: &AuroraCluster,
+    spec: &ValidatedCluster,
+) -> Result<Option<ObservedCluster>, ObserveError> {
+    let Some(mut observed) = observe_running_state(context, at, cluster, spec).await? else {
+        return Ok(None);
+    };
+    if uses_node_tls(spec, &observed, &context.settings.image)
+        && !node_tls::observe(context, at, spec, &mut observed).await?
+    {
+        return Ok(None);
+    }
+    source_cluster::observe(context, at, spec, &mut observed).await?;
+    volume_snapshots::observe_source(context, at, spec, &mut observed).await?;
+    volume_snapshots::observe(context, at, spec, &mut observed).await;
+    claims::observe(context, at, spec, &mut observed).await?;
+    Ok(Some(observed))
+}
+
+/// Like [`observe`], but omits the node certificates, the bootstrap source, the VolumeSnapshots and the PVCs'
+/// metadata. The result is enough to update the endpoints.
+pub(super) async fn observe_running_state(
     context: &Context,
     at: &ClusterRef,
     cluster: &AuroraCluster,
     desired: &ValidatedCluster,
-) -> Result<ObservedCluster, ObserveError> {
+) -> Result<Option<ObservedCluster>, ObserveError> {
     let uid = cluster.meta().uid.clone().ok_or(ObserveError::NoUid)?;
     let state = context.reconcile_state(at, &uid);
     let children = context.children.for_cluster(at);
-    let before = state.cache.secret.filter(|secret| secret.name == desired.secret_name);
-    let secret = check_secret(context, at, desired, &uid, before.as_ref(), &children).await?;
-    let new_credentials = match secret {
-        SecretState::Absent => {
-            let password = random_token(24).map_err(ObserveError::Random)?;
-            Some(GeneratedCredentials::new(desired, &at.namespace, password)?)
-        }
-        SecretState::Present(_) | SecretState::OwnedByDeletedCluster => None,
-    };
-    let secret_changed_at =
-        secret.differs_from(before.as_ref()).then(Instant::now).or(state.cache.secret_changed_at);
-    let is_former = |child: &ObservedChild| child.owner.as_ref().is_some_and(|owner| *owner != uid);
-    let former = matches!(secret, SecretState::OwnedByDeletedCluster) || children.values().any(is_former);
-    let frames =
-        async |component| load_base_templates(context, at, cluster, desired, component, &children).await;
-    let storage = frames(Component::Storage).await?;
+    let credentials = credentials::observe(context, at, desired, &uid, &state.cache, &children).await?;
     let volumes = volumes::observe_volumes(context, at, desired, state.cache.volumes.as_ref()).await;
     let volumes = volumes.map_err(|source| ObserveError::Volumes(Box::new(source)))?;
-    let settled = match &volumes {
+    let verified_sizes = match &volumes {
         Some(volumes) => volumes.verified_sizes(desired),
-        None => state.cache.volumes.filter(|settled| settled.matches_spec(desired)),
+        None => state.cache.volumes.filter(|sizes| sizes.matches_spec(desired)),
     };
-    let template = volumes
-        .as_ref()
-        .map(|volumes| &volumes.template_size)
-        .or(settled.as_ref().map(|one| &one.template_size));
-    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.storage() };
-    let renewed = volumes.as_ref().is_some_and(|volumes| volumes.needs_new_template(desired));
     let pods: BTreeMap<String, ObservedPod> =
         context.pods.for_cluster(at).into_iter().map(|(child, pod)| (child.name, pod)).collect();
     let zones = missing_zone_labels(context, &pods).await;
     let (instances, storage_nodes) = observe_nodes(context, desired, &pods);
-    let pinned = PinnedState {
-        no_instance_pods: instances.iter().all(|instance| instance.pod.is_none()),
-        recreating_storage_set: storage.current_image().is_some()
-            && (renewed || !children.contains_key(&set)),
-        volume_size: template.cloned(),
-        archive_size: archive_size(desired, &children),
-        storage,
-        instances: frames(Component::Instance).await?,
-        backtrack_stage: None,
-        bootstrap: None,
-        storage_fence: None,
-        restoring: false,
-        snapshot: None,
-    };
-    let reconciled_before = state.reconciliations > 0;
+    let sizes = (volumes.as_ref(), verified_sizes.as_ref());
+    let workloads = workloads::observe(context, at, cluster, desired, &children, &instances, sizes).await?;
+    let has_former_owner = |child: &ObservedChild| child.owner.as_ref().is_some_and(|owner| *owner != uid);
     let was_contacted = |pod: &ObservedPod| pod.address.is_none() || context.nodes.get(&pod.uid).contacted;
-    Ok(ObservedCluster {
+    if matches!(credentials.secret, SecretState::OwnedByDeletedCluster)
+        || children.values().any(has_former_owner)
+        || (state.reconciliations == 0 && !pods.values().filter(|pod| pod.alive).all(was_contacted))
+    {
+        return Ok(None);
+    }
+    Ok(Some(ObservedCluster {
         owner: OwnerCluster { namespace: at.namespace.clone(), name: at.name.clone(), uid: uid.clone() },
         now: Timestamp::now(),
         created: cluster.creation_timestamp().map(|created| created.0),
@@ -361,14 +342,12 @@ pub(crate) async fn observe(
         children,
         applied: state.applied,
         image: desired.image.clone(),
-        pinned,
+        workloads,
         missing_zone_labels: zones,
-        new_credentials,
+        secret_changed: credentials.changed_recently(),
+        new_credentials: credentials.generated,
         new_peer_certificates: None,
         specified_between_nodes: desired.between_nodes,
-        between_nodes: BetweenNodes::default(),
-        secret_name: desired.secret_name.clone(),
-        secret_changed: secret_changed_at.is_some_and(|changed| changed.elapsed() < SECRET_REFRESH_PERIOD),
         volumes,
         claims: None,
         protection: if desired.deletion_protection {
@@ -377,20 +356,14 @@ pub(crate) async fn observe(
             None
         },
         cache: ReconcileCache {
-            secret: secret.cache_entry().cloned(),
-            secret_changed_at,
+            secret: credentials.secret.cache_entry().cloned(),
+            secret_changed_at: credentials.changed_at,
             certificates_checked_at: state.cache.certificates_checked_at,
-            volumes: settled,
+            volumes: verified_sizes,
             volume_snapshots: state.cache.volume_snapshots,
             claims_listed_at: state.cache.claims_listed_at,
         },
-        settled: !former && (reconciled_before || pods.values().filter(|pod| pod.alive).all(was_contacted)),
-    })
-}
-
-fn archive_size(desired: &ValidatedCluster, children: &BTreeMap<ChildRef, ObservedChild>) -> Option<String> {
-    let set = ChildRef { kind: ChildKind::StatefulSet, name: desired.name.archive_set() };
-    children.get(&set)?.annotations.get(ANNOTATION_SIZE).cloned()
+    }))
 }
 
 fn observe_nodes(
@@ -431,99 +404,6 @@ async fn missing_zone_labels(
         }
     }
     zones
-}
-
-/// Returns a StatefulSet's base templates from its annotation. A StatefulSet from an older operator has none,
-/// so it is read once and adopted.
-async fn load_base_templates(
-    context: &Context,
-    at: &ClusterRef,
-    cluster: &AuroraCluster,
-    desired: &ValidatedCluster,
-    component: Component,
-    children: &BTreeMap<ChildRef, ObservedChild>,
-) -> Result<BaseTemplates, ObserveError> {
-    let name = stateful_set_name(desired, component);
-    let parse_annotation = |annotations: &BTreeMap<String, String>| {
-        annotations.get(ANNOTATION_BASE_TEMPLATES).and_then(|text| serde_json::from_str(text).ok())
-    };
-    let child = ChildRef { kind: ChildKind::StatefulSet, name: name.clone() };
-    let Some(child) = children.get(&child) else {
-        // While the storage StatefulSet is being recreated, its Service holds the annotation.
-        let service_ref = ChildRef { kind: ChildKind::Service, name };
-        return Ok(children
-            .get(&service_ref)
-            .and_then(|service| parse_annotation(&service.annotations))
-            .unwrap_or_default());
-    };
-    if let Some(templates) = parse_annotation(&child.annotations) {
-        return Ok(templates);
-    }
-    let resource = ApiResource::erase::<StatefulSet>(&());
-    let sets: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &at.namespace, &resource);
-    let set = sets.get_opt(&name).await;
-    let set = set.map_err(|source| ObserveError::StatefulSet { name, source: Box::new(source) })?;
-    let Some(set) = set else { return Ok(BaseTemplates::default()) };
-    if let Some(templates) = set.metadata.annotations.as_ref().and_then(parse_annotation) {
-        return Ok(templates);
-    }
-    let observed_generation = cluster.status.as_ref().map(|status| status.observed_generation);
-    let unchanged = observed_generation.is_some() && observed_generation == cluster.metadata.generation;
-    Ok(BaseTemplates::adopt(&set.data["spec"]["template"], desired, component, unchanged))
-}
-
-enum SecretState {
-    Absent,
-    /// The operator or the user has created the Secret.
-    Present(CachedSecret),
-    /// The Secret belongs to a deleted cluster with the same name and is about to be garbage-collected.
-    OwnedByDeletedCluster,
-}
-
-impl SecretState {
-    fn cache_entry(&self) -> Option<&CachedSecret> {
-        match self {
-            SecretState::Present(secret) => Some(secret),
-            SecretState::Absent | SecretState::OwnedByDeletedCluster => None,
-        }
-    }
-
-    /// Returns whether the Secret has been modified or deleted since it was cached.
-    fn differs_from(&self, cached: Option<&CachedSecret>) -> bool {
-        cached.is_some_and(|cached| self.cache_entry().is_none_or(|now| now.version != cached.version))
-    }
-}
-
-/// Checks whether the credentials Secret exists, unless it was found recently. Only Secrets that the operator
-/// created are watched.
-async fn check_secret(
-    context: &Context,
-    at: &ClusterRef,
-    desired: &ValidatedCluster,
-    uid: &str,
-    cached: Option<&CachedSecret>,
-    children: &BTreeMap<ChildRef, ObservedChild>,
-) -> Result<SecretState, ObserveError> {
-    let name = desired.secret_name.clone();
-    if let Some(cached) = cached.filter(|cached| cached.checked_at.elapsed() < SECRET_CACHE_TTL) {
-        let watched = children.get(&ChildRef { kind: ChildKind::Secret, name });
-        let version = watched.map_or(&cached.version, |secret| &secret.version).clone();
-        return Ok(SecretState::Present(CachedSecret { version, ..cached.clone() }));
-    }
-    let secrets: Api<Secret> = Api::namespaced(context.client.clone(), &at.namespace);
-    let found = secrets.get_metadata_opt(&name).await;
-    let found =
-        found.map_err(|source| ObserveError::Secret { name: name.clone(), source: Box::new(source) })?;
-    Ok(match found {
-        None => SecretState::Absent,
-        Some(secret) if owner_uid(&secret, &at.name).is_some_and(|owner| owner != uid) => {
-            SecretState::OwnedByDeletedCluster
-        }
-        Some(secret) => {
-            let version = ObjectVersion::from_object(&secret);
-            SecretState::Present(CachedSecret { name, checked_at: Instant::now(), version })
-        }
-    })
 }
 
 /// Returns a random string of `length` characters, each with 6 bits of entropy.

@@ -81,7 +81,7 @@ fn drop_conflicts(
     let is_new_set = |child: &ChildRef| {
         child.kind == ChildKind::StatefulSet
             && !observed.children.contains_key(child)
-            && (observed.pinned.is_new_cluster() || child.name != desired.name.storage())
+            && (observed.workloads.is_new_cluster() || child.name != desired.name.storage())
     };
     for set in plan.steps.iter().flat_map(step_targets).filter(is_new_set) {
         let claims = observed.claims.iter().flatten();
@@ -92,7 +92,7 @@ fn drop_conflicts(
             blocked.push(set.clone());
         }
     }
-    if observed.pinned.is_new_cluster() && !foreign.is_empty() {
+    if observed.workloads.is_new_cluster() && !foreign.is_empty() {
         // Create nothing: a partial cluster is useless and would leave PVCs behind.
         plan.steps.clear();
     }
@@ -118,7 +118,7 @@ mod tests {
     use crate::children::ObservedChild;
     use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::{owner, settings};
-    use crate::controller::build::{self, PinnedState};
+    use crate::controller::build::{self, ExistingWorkloads};
     use crate::controller::claims::ObservedClaim;
     use crate::controller::plan::plan;
     use crate::controller::plan::tests::{default_spec, observed_cluster};
@@ -128,7 +128,12 @@ mod tests {
         plan(
             &default_spec(),
             observed,
-            build::desired_objects(&default_spec(), &owner(), &settings(), &observed.pinned),
+            build::desired_objects(
+                &default_spec(),
+                &owner(),
+                &settings(),
+                &observed.workloads.clone().into(),
+            ),
         )
     }
 
@@ -157,7 +162,8 @@ mod tests {
 
     #[test]
     fn new_cluster_with_name_conflict_creates_nothing_and_reports_it() {
-        let mut observed = ObservedCluster { pinned: PinnedState::default(), ..observed_cluster("---") };
+        let mut observed =
+            ObservedCluster { workloads: ExistingWorkloads::default(), ..observed_cluster("---") };
         let mut plan = full_plan(&observed);
         assert!(unverified_targets(&default_spec(), &observed, &plan).contains(&service("shop-storage")));
         let conflicts = drop_conflicts(&default_spec(), &observed, &mut plan, vec![service("shop-storage")]);
@@ -198,7 +204,7 @@ mod tests {
             let claim =
                 ObservedClaim { name: "data-shop-storage-0".to_owned(), labels, ..ObservedClaim::default() };
             let observed = ObservedCluster {
-                pinned: PinnedState::default(),
+                workloads: ExistingWorkloads::default(),
                 claims: Some(vec![claim.clone()]),
                 ..observed_cluster("---")
             };

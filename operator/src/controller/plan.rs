@@ -32,8 +32,10 @@ use serde_json::Value;
 
 use super::build::{self, DesiredObject};
 use super::observe::ObservedCluster;
+use super::resolve::DesiredCluster;
 use super::status::ClusterEvent;
 use crate::children::{ChildKind, ChildRef};
+use crate::context::OperatorSettings;
 use rollout::RolloutProgress;
 
 /// One step of a reconciliation plan.
@@ -96,6 +98,30 @@ pub(crate) struct ReconcilePlan {
     pub(crate) requested_backtrack: Option<RequestedBacktrack>,
     /// The progress of the rolling update, if one is in progress.
     pub(crate) rollout: Option<RolloutProgress>,
+}
+
+/// Computes the plan for a reconciliation. A paused cluster, a resumed backtrack and a bootstrap that cannot
+/// create pods yet each get a reduced plan.
+pub(super) fn choose_plan(
+    desired: &DesiredCluster,
+    observed: &ObservedCluster,
+    operator: &OperatorSettings,
+) -> ReconcilePlan {
+    let spec = &desired.spec;
+    if observed.paused {
+        return endpoints(spec, observed);
+    }
+    let reduced =
+        backtrack::resume(spec, observed).or_else(|| desired.bootstrap.override_plan(spec, observed));
+    reduced.unwrap_or_else(|| {
+        let mut startup_spec = spec.clone();
+        startup_spec.parameters = settings::accepted_parameters(spec, observed);
+        plan(
+            spec,
+            observed,
+            build::desired_objects(&startup_spec, &observed.owner, operator, &desired.pinned),
+        )
+    })
 }
 
 /// Computes the complete plan for a cluster.

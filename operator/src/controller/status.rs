@@ -33,7 +33,7 @@ use tracing::warn;
 use super::apply::ReconcileOutcome;
 use super::build::disruption_budget::write_quorum;
 use super::observe::{ObservedCluster, ObservedInstance, ObservedStorageNode};
-use super::plan::backtrack::incomplete_backtrack;
+use super::plan::backtrack::{active_backtrack, incomplete_backtrack};
 use super::plan::rollout::RolloutProgress;
 use super::plan::settings::rejected_parameters;
 use super::plan::snapshots::created_snapshot;
@@ -108,7 +108,7 @@ pub(crate) fn next_status(
     conditions.extend(ineffective.map(|draft| draft.into_condition(old, observed.generation, observed.now)));
     let (earliest_restorable_time, latest_restorable_time) = backtrack::restorable_times(desired, observed);
     // A backtrack reuses earlier epochs, so forget the writer and its epoch.
-    let keeps_writer = desired.mode == Mode::SingleMaster && observed.pinned.backtrack_stage.is_none();
+    let keeps_writer = desired.mode == Mode::SingleMaster && active_backtrack(observed).is_none();
     AuroraClusterStatus {
         observed_generation: observed.generation,
         phase: hibernation::phase(desired, observed).unwrap_or_else(|| health.phase(was_ready)).to_string(),

@@ -8,33 +8,7 @@ use crds::names::ClusterName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum PluginError {
-    #[error("failed to run {program}: check that it is installed and on your PATH")]
-    Spawn {
-        program: String,
-        #[source]
-        source: io::Error,
-    },
-    #[error("{stderr}")]
-    KubectlFailed { stderr: String },
-    #[error("failed to parse the output of kubectl")]
-    InvalidOutput(#[source] serde_json::Error),
-    #[error("no AuroraCluster found in this namespace; use --namespace to select another")]
-    NoCluster,
-    #[error("this namespace has several clusters; use --cluster to select one of: {0}")]
-    AmbiguousCluster(String),
-    #[error("cluster {cluster} has no instance {instance}; its instances are: {available}")]
-    NoInstance { instance: String, cluster: String, available: String },
-    #[error("{0}")]
-    Message(String),
-    #[error("failed to write {path}")]
-    Write {
-        path: String,
-        #[source]
-        source: io::Error,
-    },
-}
+use super::error::PluginError;
 
 /// Prints a line to stdout, ignoring errors such as a closed pipe.
 pub(crate) fn print_line(line: &str) {
@@ -114,9 +88,7 @@ impl Kubectl {
         }
         match (clusters.len(), pod) {
             (1, _) => Ok(clusters.remove(0)),
-            (0, Some(pod)) => Err(PluginError::Message(format!(
-                "no cluster in this namespace has an instance or storage node named {pod}"
-            ))),
+            (0, Some(pod)) => Err(PluginError::UnknownPod { pod: pod.to_owned() }),
             (0, None) => Err(PluginError::NoCluster),
             _ => Err(PluginError::AmbiguousCluster(
                 clusters.iter().map(cluster_name).collect::<Vec<_>>().join(", "),
@@ -136,9 +108,7 @@ impl Kubectl {
         std::thread::spawn(move || lines.for_each(drop));
         let forward = PortForward { child, port: port.unwrap_or_default() };
         if port.is_none() {
-            return Err(PluginError::Message(format!(
-                "kubectl port-forward to {to} failed; see the error above"
-            )));
+            return Err(PluginError::PortForward { to: to.to_owned() });
         }
         Ok(forward)
     }

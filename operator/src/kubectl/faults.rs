@@ -10,7 +10,8 @@ use crds::cluster::AuroraCluster;
 use crds::names::LABEL_INSTANCE;
 use serde_json::json;
 
-use super::client::{Kubectl, PluginError, cluster_name, is_pod_of_cluster, print_line, spawn_error};
+use super::client::{Kubectl, cluster_name, is_pod_of_cluster, print_line, spawn_error};
+use super::error::PluginError;
 use super::port_forward::find_writer;
 use super::status::sleep;
 
@@ -70,10 +71,10 @@ pub(super) fn inject_fault(
     };
     let cluster = kubectl.resolve_cluster(name, target)?;
     if let Some(unknown) = target.filter(|target| !is_pod_of_cluster(cluster_name(&cluster), target)) {
-        return Err(PluginError::Message(format!(
-            "{unknown} is not an instance or storage node of cluster {}",
-            cluster_name(&cluster)
-        )));
+        return Err(PluginError::PodNotInCluster {
+            unknown: unknown.to_owned(),
+            cluster: cluster_name(&cluster).to_owned(),
+        });
     }
     let victim = || target.map_or_else(|| find_writer(&cluster), |target| Ok(target.to_owned()));
     match fault {
@@ -82,10 +83,10 @@ pub(super) fn inject_fault(
         FaultCommand::Zone { zone } => {
             let victims = pods_in_zone(&cluster, zone);
             if victims.is_empty() {
-                return Err(PluginError::Message(format!(
-                    "cluster {} has no pods in zone {zone}",
-                    cluster_name(&cluster)
-                )));
+                return Err(PluginError::EmptyZone {
+                    cluster: cluster_name(&cluster).to_owned(),
+                    zone: zone.clone(),
+                });
             }
             delete_pods(kubectl, &victims, true)?;
         }
@@ -97,7 +98,7 @@ pub(super) fn inject_fault(
         }
         FaultCommand::LoseDisk { node } => {
             if !node.contains("-storage-") {
-                return Err(PluginError::Message(format!("{node} has no disk; name a storage node instead")));
+                return Err(PluginError::NoDisk { node: node.clone() });
             }
             kubectl.run(&["delete", "pvc", &format!("data-{node}"), "--wait=false"])?;
             delete_pods(kubectl, std::slice::from_ref(node), true)?;
@@ -144,9 +145,7 @@ fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Resul
     let written = apply.stdin.take().map(|mut input| input.write_all(body.to_string().as_bytes()));
     let applied = apply.wait().map_err(spawn_error("kubectl"))?;
     if !applied.success() || !matches!(written, Some(Ok(()))) {
-        return Err(PluginError::Message(
-            "failed to create the NetworkPolicy; see the error above".to_owned(),
-        ));
+        return Err(PluginError::CreateNetworkPolicy);
     }
     let started_at = Instant::now();
     while started_at.elapsed() < PARTITION_TIMEOUT {
@@ -159,9 +158,7 @@ fn partition_pod(kubectl: &Kubectl, cluster: &AuroraCluster, pod: &str) -> Resul
         sleep(Duration::from_millis(500));
     }
     kubectl.run(&["delete", "networkpolicy", &policy])?;
-    Err(PluginError::Message(format!(
-        "{pod} is still reachable: this Kubernetes cluster's network plugin does not enforce NetworkPolicies"
-    )))
+    Err(PluginError::PartitionNotEnforced { pod: pod.to_owned() })
 }
 
 fn is_reachable(cluster: &AuroraCluster, pod: &str) -> bool {

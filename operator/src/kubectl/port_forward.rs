@@ -7,9 +7,8 @@ use crds::cluster::AuroraCluster;
 use crds::node_api::MYSQL_PORT;
 use serde_json::Value;
 
-use super::client::{
-    Kubectl, PluginError, cluster_name, list_items, print_line, read_credentials, spawn_error,
-};
+use super::client::{Kubectl, cluster_name, list_items, print_line, read_credentials, spawn_error};
+use super::error::PluginError;
 
 /// Port of the operator's console Service.
 const CONSOLE_PORT: u16 = 8090;
@@ -39,9 +38,7 @@ pub(super) fn find_writer(cluster: &AuroraCluster) -> Result<String, PluginError
     let status = cluster.status.clone().unwrap_or_default();
     let writes = status.instances.into_iter().find(|one| one.role == "writer" && one.ready);
     let writes = writes.map(|one| one.name);
-    writes.ok_or_else(|| {
-        PluginError::Message(format!("cluster {} has no instance that accepts writes", cluster_name(cluster)))
-    })
+    writes.ok_or_else(|| PluginError::NoWriter { cluster: cluster_name(cluster).to_owned() })
 }
 
 pub(super) fn console(
@@ -56,11 +53,7 @@ pub(super) fn console(
     let label = "app.kubernetes.io/name=borealis-operator,app.kubernetes.io/component=console";
     let services: Value = system.get_json(&["get", "services", "-l", label])?;
     let service = list_items(&services).find_map(|service| service["metadata"]["name"].as_str());
-    let service = service.ok_or_else(|| {
-        PluginError::Message(format!(
-            "no console Service found in namespace {operator}: pass the operator's namespace with --operator, or install its Helm chart with console.enabled=true"
-        ))
-    })?;
+    let service = service.ok_or_else(|| PluginError::NoConsole { operator: operator.to_owned() })?;
     let forward = system.port_forward(&format!("service/{service}"), port, CONSOLE_PORT)?;
     let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
     let key = ConsoleLogin { user, password, database }.access_key();

@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use crds::realism::RealismSpec;
 
-use super::client::{Kubectl, PluginError, cluster_name, print_line};
+use super::client::{Kubectl, cluster_name, print_line};
+use super::error::PluginError;
 
 /// Updates the realism settings if there are arguments, and prints the resulting settings.
 pub(super) fn realism(
@@ -16,7 +17,8 @@ pub(super) fn realism(
     let name = cluster_name(&cluster);
     let mut settings = cluster.spec.realism.clone();
     if !args.is_empty() {
-        settings = RealismSpec::of_words(args.iter().map(String::as_str)).map_err(PluginError::Message)?;
+        settings =
+            RealismSpec::of_words(args.iter().map(String::as_str)).map_err(PluginError::InvalidRealism)?;
         let patch = RealismSpec::patch(settings.as_ref()).to_string();
         kubectl.run(&["patch", "auroraclusters.borealis.dev", name, "--type=merge", "--patch", &patch])?;
     }

@@ -8,7 +8,8 @@ use crds::cluster::AuroraCluster;
 use crds::node_api::{NodeStatus, SeatPosition, StorageStatus};
 use crds::status::StorageNodeSummary;
 
-use super::client::{Kubectl, PluginError, cluster_name, print_line};
+use super::client::{Kubectl, cluster_name, print_line};
+use super::error::PluginError;
 use super::status::sleep;
 
 /// How long to wait for the other storage nodes to catch up with the most advanced one.
@@ -23,7 +24,7 @@ pub(super) fn replace_storage_node(
     node: &str,
 ) -> Result<ExitCode, PluginError> {
     let cluster = kubectl.resolve_cluster(name, Some(node))?;
-    let votes = check_quorum_without(&cluster, node).map_err(PluginError::Message)?;
+    let votes = check_quorum_without(&cluster, node)?;
     wait_for_peers_to_catch_up(kubectl, &cluster, node)?;
     let claim = format!("data-{node}");
     let old = object_uid(kubectl, "pvc", &claim)?;
@@ -38,11 +39,14 @@ pub(super) fn replace_storage_node(
 }
 
 /// Checks that the other storage nodes form a quorum. Returns whether `node` itself is voting.
-fn check_quorum_without(cluster: &AuroraCluster, node: &str) -> Result<bool, String> {
+fn check_quorum_without(cluster: &AuroraCluster, node: &str) -> Result<bool, PluginError> {
     let status = cluster.status.clone().unwrap_or_default();
     let nodes = &status.storage.nodes;
     let Some(this) = nodes.iter().find(|one| one.name == node) else {
-        return Err(format!("{node} is not a storage node of cluster {}", cluster_name(cluster)));
+        return Err(PluginError::NoStorageNode {
+            node: node.to_owned(),
+            cluster: cluster_name(cluster).to_owned(),
+        });
     };
     let names = |chosen: &[&StorageNodeSummary]| {
         chosen.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ")
@@ -51,17 +55,11 @@ fn check_quorum_without(cluster: &AuroraCluster, node: &str) -> Result<bool, Str
     let (voting, unhealthy): (Vec<_>, Vec<_>) = others.partition(|one| one.voting);
     let needed = nodes.len() / 2 + 1;
     if voting.len() < needed {
-        let missing = names(&unhealthy);
-        return Err(format!(
-            "only {} other storage nodes are healthy, but {needed} are needed to rebuild {node}: restore {missing} first",
-            voting.len()
-        ));
+        let (node, healthy, unhealthy) = (node.to_owned(), voting.len(), names(&unhealthy));
+        return Err(PluginError::NoQuorum { node, healthy, needed, unhealthy });
     }
     if this.voting && !unhealthy.is_empty() {
-        return Err(format!(
-            "refusing to replace healthy node {node} while {} is unhealthy: check that you named the right node",
-            names(&unhealthy)
-        ));
+        return Err(PluginError::HealthyNode { node: node.to_owned(), unhealthy: names(&unhealthy) });
     }
     Ok(this.voting)
 }
@@ -80,7 +78,7 @@ fn wait_for_peers_to_catch_up(
         match serde_json::from_str(&output).map_err(PluginError::InvalidOutput)? {
             NodeStatus::Storage(status) => Ok(status),
             NodeStatus::Instance(_) | NodeStatus::Archive(_) => {
-                Err(PluginError::Message(format!("pod {name} did not report the status of a storage node")))
+                Err(PluginError::NoStorageStatus { name: name.to_owned() })
             }
         }
     };
@@ -93,9 +91,7 @@ fn wait_for_peers_to_catch_up(
     for other in voting().filter(|one| one.name != node) {
         while !has_caught_up(&fetch_status(&other.name)?, &newest) {
             if started_at.elapsed() > CATCH_UP_TIMEOUT {
-                let text =
-                    format!("{} has not caught up with the other storage nodes: try again later", other.name);
-                return Err(PluginError::Message(text));
+                return Err(PluginError::CatchUpTimeout { node: other.name.clone() });
             }
             sleep(POLL_INTERVAL);
         }
@@ -155,9 +151,7 @@ fn wait_for_replacement(
                 ));
                 moved = true;
             } else if started_at.elapsed() > RESCHEDULE_TIMEOUT {
-                return Err(PluginError::Message(format!(
-                    "{node} is not running on a new volume yet: run `kubectl describe pod {node}` to see why"
-                )));
+                return Err(PluginError::ReplacementTimeout { node: node.to_owned() });
             }
         } else if let Some(one) = find_voting_node(&kubectl.resolve_cluster(Some(cluster), None)?, node) {
             print_line(&format!("{} is healthy again after {} s", one.name, started_at.elapsed().as_secs()));
@@ -191,7 +185,8 @@ mod tests {
 
     #[test]
     fn replacement_requires_quorum_of_other_nodes() {
-        let output = |votes, node| check_quorum_without(&cluster(votes), node);
+        let output =
+            |votes, node| check_quorum_without(&cluster(votes), node).map_err(|error| error.to_string());
         assert_eq!(output("+++-++", "shop-storage-3"), Ok(false));
         assert_eq!(output("++++++", "shop-storage-3"), Ok(true));
         assert_eq!(output("+-+-++", "shop-storage-3"), Ok(false));

@@ -8,7 +8,8 @@ use std::process::{Command, ExitCode};
 use crds::names::LABEL_INSTANCE;
 use serde_json::Value;
 
-use super::client::{Kubectl, PluginError, cluster_name, list_items, print_line, spawn_error};
+use super::client::{Kubectl, cluster_name, list_items, print_line, spawn_error};
+use super::error::PluginError;
 use crate::children::cluster_selector;
 
 pub(super) fn report(
@@ -61,7 +62,7 @@ pub(super) fn report(
     // A failed cleanup only leaves files in the temporary directory.
     let _ = fs::remove_dir_all(&directory);
     if !packed.success() {
-        return Err(PluginError::Message(format!("failed to write {output}; see the error above")));
+        return Err(PluginError::WriteReport { output: output.to_string() });
     }
     print_line(&format!(
         "Wrote {output} with objects, events, logs, node status and metrics. No Secrets were read, but review the file before you share it."

@@ -14,7 +14,8 @@ use crds::status::AuroraClusterStatus;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::client::{Kubectl, PluginError, cluster_name, print_line, spawn_error};
+use super::client::{Kubectl, cluster_name, print_line, spawn_error};
+use super::error::PluginError;
 use super::status::{list_events, sleep};
 use crate::requests::unused_request_value;
 
@@ -52,7 +53,7 @@ pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitC
             .into_iter()
             .find(|event| !earlier_events.contains(event))
         {
-            return Err(PluginError::Message(refused.1));
+            return Err(PluginError::Refused(refused.1));
         } else if has_started && !is_pending && (is_ready(&status) || is_serving_degraded(&status)) {
             print_line(&format!(
                 "Backtrack of {name} completed in {:.0} s",
@@ -67,8 +68,7 @@ pub(super) fn backtrack(kubectl: &Kubectl, name: &str, to: &str) -> Result<ExitC
             return Ok(ExitCode::SUCCESS);
         }
         if !has_started && started_at.elapsed() > OPERATOR_TIMEOUT {
-            let text = "the operator has not started the backtrack: check that it is running and that its version supports backtracks";
-            return Err(PluginError::Message(text.to_owned()));
+            return Err(PluginError::BacktrackTimeout);
         }
         sleep(POLL_INTERVAL);
     }
@@ -110,7 +110,7 @@ pub(super) fn clone_cluster(
     let _ = create.stdin.take().expect("stdin is piped").write_all(manifest.to_string().as_bytes());
     let created = create.wait().map_err(spawn_error("kubectl"))?;
     if !created.success() {
-        return Err(PluginError::Message(format!("failed to create cluster {name}; see the error above")));
+        return Err(PluginError::CreateCluster { name: name.to_owned() });
     }
     let mut last = String::new();
     loop {

@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use crds::cluster::AuroraCluster;
 use crds::names::{ANNOTATION_DELETE_SNAPSHOT, ANNOTATION_SNAPSHOT};
-use crds::status::{AuroraClusterStatus, SnapshotSummary};
+use crds::status::{AuroraClusterStatus, Condition, SnapshotSummary};
 
-use super::client::{Kubectl, PluginError, print_line};
+use super::client::{Kubectl, print_line};
+use super::error::PluginError;
 use super::status::{format_table, sleep};
 use crate::requests::unused_request_value;
 
@@ -50,13 +51,8 @@ fn wait_for_status<T>(
             since = Instant::now();
         }
         if since.elapsed() > OPERATOR_TIMEOUT {
-            let no_response = || {
-                "the operator has not responded: check that it is running and that its version supports snapshots"
-                    .to_owned()
-            };
-            return Err(PluginError::Message(
-                condition.map_or_else(no_response, |condition| condition.message),
-            ));
+            let refused = |condition: Condition| PluginError::Refused(condition.message);
+            return Err(condition.map_or(PluginError::SnapshotTimeout, refused));
         }
         sleep(POLL_INTERVAL);
     }
@@ -65,9 +61,7 @@ fn wait_for_status<T>(
 pub(super) fn create(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
     let existing = get_cluster(kubectl, cluster)?;
     if existing.status.as_ref().is_some_and(|status| find_snapshot(status, name).is_some()) {
-        return Err(PluginError::Message(format!(
-            "cluster {cluster} already has a snapshot named {name}: choose another name"
-        )));
+        return Err(PluginError::SnapshotExists { cluster: cluster.to_owned(), name: name.to_owned() });
     }
     let requested = existing.metadata.annotations.as_ref().and_then(|all| all.get(ANNOTATION_SNAPSHOT));
     if requested.is_some_and(|requested| requested == name) {
@@ -101,7 +95,7 @@ pub(super) fn list(kubectl: &Kubectl, cluster: &str) -> Result<ExitCode, PluginE
 
 pub(super) fn delete(kubectl: &Kubectl, cluster: &str, name: &str) -> Result<ExitCode, PluginError> {
     if find_snapshot(&status(kubectl, cluster)?, name).is_none() {
-        return Err(PluginError::Message(format!("cluster {cluster} has no snapshot named {name}")));
+        return Err(PluginError::NoSnapshot { cluster: cluster.to_owned(), name: name.to_owned() });
     }
     let value = unused_request_value(&get_cluster(kubectl, cluster)?, ANNOTATION_DELETE_SNAPSHOT, name);
     annotate(kubectl, cluster, &format!("{ANNOTATION_DELETE_SNAPSHOT}={value}"))?;

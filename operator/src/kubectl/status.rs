@@ -10,7 +10,8 @@ use crds::names::ANNOTATION_FAILOVER_TO;
 use crds::realism::{RealismSpec, slowest_failover};
 use serde_json::Value;
 
-use super::client::{Kubectl, PluginError, cluster_name, list_items, print_line};
+use super::client::{Kubectl, cluster_name, list_items, print_line};
+use super::error::PluginError;
 use crate::requests::unused_request_value;
 
 /// How long to wait for a new writer. It exceeds the operator's own failover timeout.
@@ -120,9 +121,7 @@ pub(super) fn fail_over(
     let cluster = kubectl.resolve_cluster(name, to)?;
     let name = cluster_name(&cluster);
     if cluster.spec.mode == Mode::MultiMaster {
-        return Err(PluginError::Message(format!(
-            "cannot fail over {name}: in a multi-master cluster every instance is already a writer"
-        )));
+        return Err(PluginError::MultiMasterFailover { name: name.to_owned() });
     }
     let before = cluster.status.clone().unwrap_or_default();
     let existing: Vec<&str> = before.instances.iter().map(|one| one.name.as_str()).collect();
@@ -155,14 +154,11 @@ pub(super) fn fail_over(
             .into_iter()
             .find(|event| !earlier_events.contains(event))
         {
-            return Err(PluginError::Message(refused.1));
+            return Err(PluginError::Refused(refused.1));
         }
         sleep(POLL_INTERVAL);
     }
-    Err(PluginError::Message(format!(
-        "no instance was promoted within {} s: check that the operator is running, and see the events in `kubectl describe auroracluster {name}`",
-        timeout.as_secs()
-    )))
+    Err(PluginError::FailoverTimeout { seconds: timeout.as_secs(), name: name.to_owned() })
 }
 
 /// Returns the identity and message of each of the cluster's events that has one of these reasons.

@@ -8,7 +8,8 @@ use crds::conditions::{ConditionType, Reason};
 use crds::status::{AuroraClusterStatus, Condition};
 use serde_json::json;
 
-use super::client::{Kubectl, PluginError, cluster_name, print_line};
+use super::client::{Kubectl, cluster_name, print_line};
+use super::error::PluginError;
 use super::status::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -53,10 +54,7 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
                     last_message = condition.message.clone();
                 }
                 if condition.reason == Reason::Stalled.to_string() {
-                    return Err(PluginError::Message(format!(
-                        "{}. The upgrade is stalled and the other pods are unchanged; upgrade to a working image to continue, or to the previous image to roll back",
-                        condition.message
-                    )));
+                    return Err(PluginError::UpgradeStalled { cause: condition.message.clone() });
                 }
             }
             Some(condition) => {
@@ -64,8 +62,7 @@ fn watch_rollout(kubectl: &Kubectl, name: &str) -> Result<ExitCode, PluginError>
                 return Ok(ExitCode::SUCCESS);
             }
             None if started_at.elapsed() > OPERATOR_TIMEOUT => {
-                let text = "the operator has not started the upgrade: check that it is running and that its version supports upgrades";
-                return Err(PluginError::Message(text.to_owned()));
+                return Err(PluginError::UpgradeTimeout);
             }
             None => {}
         }

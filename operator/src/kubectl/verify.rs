@@ -8,7 +8,8 @@ use crds::backup::BackupPart;
 use crds::names::{ARCHIVE, ClusterName};
 use serde_json::Value;
 
-use super::client::{Kubectl, PluginError, cluster_name, spawn_error};
+use super::client::{Kubectl, cluster_name, spawn_error};
+use super::error::PluginError;
 
 /// The archive's options that `borealis-node verify` also accepts.
 const SHARED_OPTIONS: [&str; 7] = [
@@ -44,11 +45,7 @@ pub(super) fn verify(
 ) -> Result<ExitCode, PluginError> {
     let cluster = kubectl.resolve_cluster(args.name.as_deref().or(cluster), None)?;
     let name = cluster_name(&cluster);
-    let no_archive = || {
-        PluginError::Message(format!(
-            "{name} has no archive pod and therefore no backups: set spec.backtrackWindow or spec.backup"
-        ))
-    };
+    let no_archive = || PluginError::NoArchive { name: name.to_string() };
     let pod = format!("{}-0", ClusterName::new(name).ok_or_else(no_archive)?.archive_set());
     let found = kubectl.run(&["get", "pod", &pod, "--ignore-not-found", "-o", "json"])?;
     let command =
@@ -58,9 +55,7 @@ pub(super) fn verify(
     match exit_status.code() {
         Some(0) => Ok(ExitCode::SUCCESS),
         // Exit code 2 means that the binary did not recognize the command line.
-        Some(2) => Err(PluginError::Message(format!(
-            "the image of {pod} may be too old for `verify`: run `kubectl aurora upgrade --cluster {name}`"
-        ))),
+        Some(2) => Err(PluginError::ImageTooOld { pod: pod.to_string(), name: name.to_string() }),
         _ => Ok(ExitCode::FAILURE),
     }
 }

@@ -56,7 +56,7 @@ fn stateful_set(
     pinned: &PinnedState,
     window: Duration,
 ) -> DesiredObject {
-    let size = pinned.archive_size.as_ref().unwrap_or(&desired.archive_size);
+    let size = pinned.workloads.archive_size.as_ref().unwrap_or(&desired.archive_size);
     let mut metadata = owned_metadata(owner, &desired.name, &desired.name.archive_set(), &[]);
     metadata["annotations"] = json!({ ANNOTATION_SIZE: size });
     let claim = json!({ "metadata": { "name": "data" }, "spec": claim_spec(desired, size) });
@@ -192,7 +192,8 @@ mod tests {
             claim["spec"]["resources"]["requests"]["storage"].as_str().map(str::to_owned)
         };
         assert_eq!(size(&PinnedState::default()).as_deref(), Some("20Gi"));
-        let pinned = PinnedState { archive_size: Some("7Gi".to_owned()), ..PinnedState::default() };
+        let pinned =
+            build::ExistingWorkloads { archive_size: Some("7Gi".to_owned()), ..Default::default() }.into();
         assert_eq!(size(&pinned).as_deref(), Some("7Gi"));
     }
 

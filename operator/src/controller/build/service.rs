@@ -25,8 +25,8 @@ pub(super) fn headless_storage(
     selector.extend(pinned.storage_fence.clone().map(|value| (LABEL_BACKTRACK.to_owned(), value)));
     let component = (Component::Storage.label(), selector);
     let mut service = headless_service(desired, owner, component, &desired.name.storage(), ports);
-    if pinned.recreating_storage_set {
-        service.body["metadata"]["annotations"] = pinned.storage.annotation();
+    if pinned.workloads.recreating_storage_set {
+        service.body["metadata"]["annotations"] = pinned.workloads.storage.annotation();
     }
     service
 }

@@ -23,13 +23,14 @@ pub(super) fn storage_stateful_set(
         "metadata": { "name": "data" },
         "spec": {
             "accessModes": ["ReadWriteOnce"],
-            "resources": { "requests": { "storage": pinned.volume_size.as_ref().unwrap_or(&desired.storage_size) } },
+            "resources": { "requests": { "storage": pinned.workloads.volume_size.as_ref().unwrap_or(&desired.storage_size) } },
         },
     });
     if let Some(class) = &desired.storage_class {
         claim["spec"]["storageClassName"] = json!(class);
     }
-    let mut set = stateful_set(desired, owner, settings, Component::Storage, pinned.storage.clone());
+    let mut set =
+        stateful_set(desired, owner, settings, Component::Storage, pinned.workloads.storage.clone());
     bootstrap::add_bootstrap_container(&mut set.body["spec"]["template"], pinned.bootstrap.as_ref());
     let is_active = ActiveComponents::compute(desired, pinned).storage;
     set.body["spec"]["replicas"] = json!(if is_active { desired.storage_nodes } else { 0 });
@@ -46,7 +47,8 @@ pub(super) fn instance_stateful_set(
     settings: &OperatorSettings,
     pinned: &PinnedState,
 ) -> DesiredObject {
-    let mut set = stateful_set(desired, owner, settings, Component::Instance, pinned.instances.clone());
+    let mut set =
+        stateful_set(desired, owner, settings, Component::Instance, pinned.workloads.instances.clone());
     let is_active = ActiveComponents::compute(desired, pinned).instances;
     set.body["spec"]["replicas"] = json!(if is_active { desired.instances } else { 0 });
     set.body["spec"]["serviceName"] = json!(desired.name.instances());

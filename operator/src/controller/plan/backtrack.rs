@@ -39,6 +39,21 @@ const TERMINATION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// How long a quorum of storage nodes waits for the remaining nodes.
 const BOOTSTRAP_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
+/// Why a requested backtrack cannot start.
+#[derive(Debug, thiserror::Error)]
+enum BacktrackError {
+    #[error("backtrack is not enabled: spec.backtrackWindow is not set")]
+    NotEnabled,
+    #[error("cannot backtrack a hibernated cluster")]
+    Hibernated,
+    #[error("the manifest requests a backtrack to {0} while the cluster is still starting")]
+    StillStarting(String),
+    #[error("cannot look up snapshot {0}: the archive is not responding")]
+    ArchiveUnreachable(String),
+    #[error("backtrack target {0:?} is neither a snapshot name nor a UTC time such as 2026-12-24T08:30:00Z")]
+    InvalidTarget(String),
+}
+
 /// Returns the next steps and the next state of the backtrack.
 pub(super) fn steps(
     desired: &ValidatedCluster,
@@ -60,7 +75,7 @@ pub(super) fn steps(
     }
 }
 
-pub(crate) fn rejection_event(cause: String) -> PlanStep {
+pub(crate) fn rejection_event(cause: impl std::fmt::Display) -> PlanStep {
     let text = format!("{cause}; no data was changed");
     PlanStep::EmitEvent(ClusterEvent {
         kind: EventType::Warning,
@@ -73,18 +88,18 @@ fn start_backtrack(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     to: &str,
-) -> Result<RequestedBacktrack, String> {
-    desired.window().ok_or("backtrack is not enabled: spec.backtrackWindow is not set")?;
+) -> Result<RequestedBacktrack, BacktrackError> {
+    desired.window().ok_or(BacktrackError::NotEnabled)?;
     if desired.hibernated {
-        return Err("cannot backtrack a hibernated cluster".to_owned());
+        return Err(BacktrackError::Hibernated);
     }
     // A resource that is recreated from its manifest has lost its record of handled requests, but still has
     // its volumes.
-    let starts = observed.pinned.is_new_cluster()
+    let starts = observed.workloads.is_new_cluster()
         || observed.status.phase.is_empty()
         || observed.status.phase == Phase::Creating.to_string();
     if starts && observed.manifest.present.contains_key(ANNOTATION_BACKTRACK_TO) {
-        return Err(format!("the manifest requests a backtrack to {to} while the cluster is still starting"));
+        return Err(BacktrackError::StillStarting(to.to_owned()));
     }
     let snapshot =
         archived_snapshots(observed).unwrap_or_default().iter().find(|snapshot| snapshot.name == to);
@@ -96,13 +111,9 @@ fn start_backtrack(
         && archived_snapshots(observed).is_none()
         && observed.status.snapshots.iter().any(|one| one.name == to)
     {
-        return Err(format!("cannot look up snapshot {to}: the archive is not responding"));
+        return Err(BacktrackError::ArchiveUnreachable(to.to_owned()));
     }
-    let target_time = target_time.ok_or_else(|| {
-        format!(
-            "backtrack target {to:?} is neither a snapshot name nor a UTC time such as 2026-12-24T08:30:00Z"
-        )
-    })?;
+    let target_time = target_time.ok_or_else(|| BacktrackError::InvalidTarget(to.to_owned()))?;
     Ok(RequestedBacktrack {
         to: to.to_owned(),
         moment: target_time,
@@ -146,7 +157,7 @@ fn advance_backtrack(
             }
             (vec![], same())
         }
-        BacktrackStage::Stopping if observed.pinned.no_instance_pods => {
+        BacktrackStage::Stopping if observed.workloads.no_instance_pods => {
             (vec![], enter(BacktrackStage::Recording))
         }
         // An instance that may still be running must not connect to the new volume.
@@ -296,7 +307,7 @@ fn replace_late_pods(observed: &ObservedCluster) -> Vec<PlanStep> {
 /// Resumes the backtrack that a deleted resource of the same name recorded on its PVCs, before any pod is
 /// created.
 pub(crate) fn resume(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<ReconcilePlan> {
-    if !observed.pinned.is_new_cluster() || observed.status.requested_backtrack.is_some() {
+    if !observed.workloads.is_new_cluster() || observed.status.requested_backtrack.is_some() {
         return None;
     }
     let mut claims = observed.claims.iter().flatten().filter(|claim| claim.is_usable_by(&desired.name));

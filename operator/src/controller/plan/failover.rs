@@ -19,6 +19,23 @@ use crate::controller::status::ClusterEvent;
 /// Timeout for a requested failover, in addition to any delay that `spec.realism` simulates.
 const FAILOVER_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
+/// Why a requested failover cannot start.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum FailoverError {
+    #[error("cannot fail over in MultiMaster mode: every instance is already a writer")]
+    MultiMaster,
+    #[error("cannot fail over: the cluster currently has no writer")]
+    NoWriter,
+    #[error("cannot fail over to {0}: it is already the writer")]
+    AlreadyWriter(String),
+    #[error("cannot fail over: a replica to promote does not exist or is not ready")]
+    NoReadyReplica,
+    #[error("cannot fail over: {0} does not exist or is not ready")]
+    TargetNotReady(String),
+    #[error("cannot fail over: the writer's pod has no IP address")]
+    NoWriterAddress,
+}
+
 /// Returns the steps for the failover annotation, and the next state of the request.
 pub(super) fn steps(
     desired: &ValidatedCluster,
@@ -43,41 +60,38 @@ fn start_failover(
             let event = ClusterEvent {
                 kind: EventType::Warning,
                 reason: EventReason::FailoverRefused,
-                message: cause,
+                message: cause.to_string(),
             };
             (vec![handled, PlanStep::EmitEvent(event)], None)
         }
     }
 }
 
-/// Plans a switchover to the instance `to`, or to the best candidate if `to` is empty. The error explains why
-/// that is impossible.
+/// Plans a switchover to the instance `to`, or to the best candidate if `to` is empty.
 pub(super) fn plan_switchover(
     desired: &ValidatedCluster,
     observed: &ObservedCluster,
     to: &str,
-) -> Result<(Vec<PlanStep>, RequestedFailover), String> {
+) -> Result<(Vec<PlanStep>, RequestedFailover), FailoverError> {
     if desired.mode == Mode::MultiMaster {
-        return Err("cannot fail over in MultiMaster mode: every instance is already a writer".to_owned());
+        return Err(FailoverError::MultiMaster);
     }
-    let (writer, epoch) =
-        observed.writer(desired).ok_or("cannot fail over: the cluster currently has no writer")?;
+    let (writer, epoch) = observed.writer(desired).ok_or(FailoverError::NoWriter)?;
     if writer.name == to {
-        return Err(format!("cannot fail over to {to}: it is already the writer"));
+        return Err(FailoverError::AlreadyWriter(to.to_owned()));
     }
     let ready = |i: &&crate::controller::observe::ObservedInstance| {
         i.live_status().is_some_and(|status| status.ready)
     };
     let mut others = observed.instances.iter().filter(|i| i.name != writer.name).filter(ready);
     if !others.any(|other| to.is_empty() || other.name == to) {
-        let candidate = if to.is_empty() { "a replica to promote" } else { to };
-        return Err(format!("cannot fail over: {candidate} does not exist or is not ready"));
+        return Err(if to.is_empty() {
+            FailoverError::NoReadyReplica
+        } else {
+            FailoverError::TargetNotReady(to.to_owned())
+        });
     }
-    let address = writer
-        .pod
-        .as_ref()
-        .and_then(|pod| pod.address)
-        .ok_or("cannot fail over: the writer's pod has no IP address")?;
+    let address = writer.pod.as_ref().and_then(|pod| pod.address).ok_or(FailoverError::NoWriterAddress)?;
     let target = (!to.is_empty()).then(|| to.to_owned());
     let text = match &target {
         Some(target) => format!("requested a failover from {} to {target}", writer.name),

@@ -21,7 +21,8 @@ pub(crate) fn choose_image(
         desired.auto_upgrade.is_some_and(|window| window.contains(observed.now.as_second()));
     let named = desired.image.as_deref();
     // Keep the image of existing pods, whichever operator version created them.
-    let existing = observed.pinned.instances.current_image().or(observed.pinned.storage.current_image());
+    let existing =
+        observed.workloads.instances.current_image().or(observed.workloads.storage.current_image());
     named.or(existing).filter(|_| !in_maintenance_window).unwrap_or(operator_image).to_owned()
 }
 
@@ -46,7 +47,7 @@ pub(super) fn steps(desired: &ValidatedCluster, observed: &ObservedCluster) -> V
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::build::PinnedState;
+    use crate::controller::build::ExistingWorkloads;
     use crate::controller::build::tests::shop;
     use crate::controller::plan::tests::{IMAGE, default_spec, observed_cluster};
 
@@ -56,7 +57,7 @@ mod tests {
     fn new_cluster_gets_operator_image_and_existing_one_keeps_its_own() {
         let mut observed = observed_cluster("Wrr");
         assert_eq!(choose_image(&shop(|_| {}), &observed, OPERATOR_IMAGE), IMAGE);
-        observed.pinned = PinnedState::default();
+        observed.workloads = ExistingWorkloads::default();
         assert_eq!(choose_image(&shop(|_| {}), &observed, OPERATOR_IMAGE), OPERATOR_IMAGE);
         assert_eq!(choose_image(&default_spec(), &observed, OPERATOR_IMAGE), IMAGE);
     }

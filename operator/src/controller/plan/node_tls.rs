@@ -18,7 +18,7 @@ pub(crate) fn choose_mode(
 ) -> BetweenNodes {
     // An image other than the operator's may not support TLS between nodes.
     let is_new_with_operator_image =
-        observed.pinned.is_new_cluster() && desired.image.as_deref() == Some(operator_image);
+        observed.workloads.is_new_cluster() && desired.image.as_deref() == Some(operator_image);
     let target = target_mode(observed).unwrap_or(if is_new_with_operator_image {
         BetweenNodes::Required
     } else {
@@ -61,7 +61,7 @@ fn reported_modes(observed: &ObservedCluster) -> impl Iterator<Item = BetweenNod
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::build::PinnedState;
+    use crate::controller::build::ExistingWorkloads;
     use crate::controller::plan::tests::{IMAGE, default_spec, observed_cluster};
 
     fn set_reported_mode(observed: &mut ObservedCluster, which: usize, mode: BetweenNodes) {
@@ -132,7 +132,7 @@ mod tests {
         observed.storage.iter_mut().for_each(|node| node.pod = None);
         assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Disabled, spec_patch("Disabled")), "it sleeps");
         // The state before the first object is created.
-        observed.pinned = PinnedState { no_instance_pods: true, ..PinnedState::default() };
+        observed.workloads = ExistingWorkloads { no_instance_pods: true, ..ExistingWorkloads::default() };
         assert_eq!(decide(&observed, IMAGE), (BetweenNodes::Required, spec_patch("Required")));
         assert_eq!(decide(&observed, "another"), (BetweenNodes::Disabled, spec_patch("Disabled")));
         observed.specified_between_nodes = Some(BetweenNodes::Disabled);

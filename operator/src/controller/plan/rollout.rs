@@ -82,7 +82,7 @@ pub(super) fn steps(
         }
         RolloutAction::Switchover { to } => match failover::plan_switchover(desired, observed, to) {
             Ok((steps, request)) => (steps, Some(request), rollout(format!("failing over to {to}"), false)),
-            Err(cause) => (vec![], failover, rollout(cause, false)),
+            Err(cause) => (vec![], failover, rollout(cause.to_string(), false)),
         },
         RolloutAction::Wait(reason) => (vec![], failover, rollout(reason, false)),
         RolloutAction::Stall(cause) => (vec![], failover, rollout(cause, true)),
@@ -95,7 +95,7 @@ fn next_action<'a>(
     members: &'a [RolloutPod<'a>],
     failover_pending: bool,
 ) -> RolloutAction<'a> {
-    if observed.pinned.recreating_storage_set {
+    if observed.workloads.recreating_storage_set {
         // A pod deleted now would not be recreated until its StatefulSet is.
         return RolloutAction::Wait("waiting for the storage StatefulSet to be recreated".to_owned());
     }
@@ -175,7 +175,7 @@ fn storage_pods<'a>(
     observed.storage.iter().rev().map(move |node: &ObservedStorageNode| RolloutPod {
         name: &node.name,
         pod: node.pod.as_ref(),
-        up_to_date: is_up_to_date(node.pod.as_ref(), &observed.pinned.storage, &target_revision)
+        up_to_date: is_up_to_date(node.pod.as_ref(), &observed.workloads.storage, &target_revision)
             && !volumes::needs_pod_restart(observed, node),
         is_healthy: node.pod.as_ref().is_some_and(|pod| pod.ready && !pod.deleting)
             && node.is_voting()
@@ -194,7 +194,7 @@ fn instance_pods<'a>(
     existing.map(move |instance| RolloutPod {
         name: &instance.name,
         pod: instance.pod.as_ref(),
-        up_to_date: is_up_to_date(instance.pod.as_ref(), &observed.pinned.instances, &target_revision)
+        up_to_date: is_up_to_date(instance.pod.as_ref(), &observed.workloads.instances, &target_revision)
             && settings::needs_no_restart(desired, observed, instance),
         is_healthy: instance.is_ready(),
         is_writer: writer == Some(instance.ordinal),

@@ -18,16 +18,23 @@ pub(crate) fn archived_snapshots(observed: &ObservedCluster) -> Option<&[Snapsho
     observed.archive.as_ref()?.live_status()?.snapshots.as_deref()
 }
 
-/// Returns the snapshot name in the annotation, or an error message if the name is invalid.
-pub(crate) fn requested_snapshot(observed: &ObservedCluster) -> Option<Result<&str, String>> {
+/// Why a snapshot cannot have the requested name.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SnapshotNameError {
+    #[error(
+        "invalid snapshot name {0:?}: use up to 63 letters, digits, dots, hyphens and underscores, starting with a letter or digit"
+    )]
+    Invalid(String),
+    #[error("the name {0} is reserved for scheduled snapshots: choose another name")]
+    Reserved(String),
+}
+
+/// Returns the snapshot name in the annotation, or an error if the name is invalid.
+pub(crate) fn requested_snapshot(observed: &ObservedCluster) -> Option<Result<&str, SnapshotNameError>> {
     let name = observed.snapshot.as_deref().filter(|name| !name.is_empty())?;
     Some(match (is_name(name), scheduled_at(name)) {
-        (false, _) => Err(format!(
-            "invalid snapshot name {name:?}: use up to 63 letters, digits, dots, hyphens and underscores, starting with a letter or digit"
-        )),
-        (true, Some(_)) => {
-            Err(format!("the name {name} is reserved for scheduled snapshots: choose another name"))
-        }
+        (false, _) => Err(SnapshotNameError::Invalid(name.to_owned())),
+        (true, Some(_)) => Err(SnapshotNameError::Reserved(name.to_owned())),
         (true, None) => Ok(name),
     })
 }

@@ -7,7 +7,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use super::*;
 use crate::children::{ObjectVersion, ObservedChild, ObservedPod};
 use crate::controller::build::tests::{owner, settings, shop};
-use crate::controller::build::{ANNOTATION_WRITER, BaseTemplates, GeneratedCredentials, PinnedState};
+use crate::controller::build::{
+    ANNOTATION_WRITER, BaseTemplates, ExistingWorkloads, GeneratedCredentials, PinnedState,
+};
 use crate::controller::observe::{ObservedInstance, ObservedStorageNode};
 use crate::node_status::ObservedNode;
 
@@ -18,14 +20,14 @@ pub(crate) fn default_spec() -> ValidatedCluster {
     shop(|spec| spec.image = Some(IMAGE.to_owned()))
 }
 
-/// Returns the pinned state for up-to-date pods that have no revision annotation.
-fn legacy_pinned_state() -> PinnedState {
+/// Returns the workloads of up-to-date pods that have no revision annotation.
+fn legacy_workloads() -> ExistingWorkloads {
     let template = serde_json::json!({ "spec": { "containers": [{ "image": IMAGE }] } });
     let base_templates = |component| BaseTemplates::adopt(&template, &default_spec(), component, true);
-    PinnedState {
+    ExistingWorkloads {
         storage: base_templates(Component::Storage),
         instances: base_templates(Component::Instance),
-        ..PinnedState::default()
+        ..ExistingWorkloads::default()
     }
 }
 
@@ -73,19 +75,16 @@ pub(crate) fn observed_cluster(roles: &str) -> ObservedCluster {
         children: Default::default(),
         applied: Default::default(),
         image: Some(IMAGE.to_owned()),
-        pinned: legacy_pinned_state(),
+        workloads: legacy_workloads(),
         missing_zone_labels: vec![],
         new_credentials: None,
         new_peer_certificates: None,
         specified_between_nodes: None,
-        between_nodes: Default::default(),
-        secret_name: "shop-admin".to_owned(),
         secret_changed: false,
         volumes: None,
         claims: None,
         protection: None,
         cache: Default::default(),
-        settled: true,
     }
 }
 

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
     use crate::children::ObservedChild;
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, PinnedState};
+    use crate::controller::build::{self, ExistingWorkloads};
     use crate::controller::plan::tests::{IMAGE, observed_cluster};
     use crate::controller::volumes::{ClaimSize, ObservedVolumes};
 
@@ -96,14 +96,14 @@ mod tests {
 
     #[test]
     fn base_templates_survive_stateful_set_recreation() {
-        let (desired, existing) = (larger(), observed_cluster("Wrr").pinned);
+        let (desired, existing) = (larger(), observed_cluster("Wrr").workloads);
         let service = |parked| {
-            let pinned = PinnedState {
+            let workloads = ExistingWorkloads {
                 recreating_storage_set: parked,
                 volume_size: Some("10Gi".to_owned()),
                 ..existing.clone()
             };
-            let mut objects = build::desired_objects(&desired, &owner(), &settings(), &pinned);
+            let mut objects = build::desired_objects(&desired, &owner(), &settings(), &workloads.into());
             objects.swap_remove(0).body["metadata"]["annotations"].clone()
         };
         assert_eq!((service(false), service(true)), (serde_json::Value::Null, existing.storage.annotation()));

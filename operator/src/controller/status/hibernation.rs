@@ -7,14 +7,14 @@ use kube::runtime::events::EventType;
 
 use super::{ClusterEvent, ClusterHealth, ConditionDraft};
 use crate::controller::observe::ObservedCluster;
-use crate::controller::plan::backtrack::progress_message;
+use crate::controller::plan::backtrack::{active_backtrack, progress_message};
 
 fn all_pods_stopped(observed: &ObservedCluster) -> bool {
-    observed.pinned.no_instance_pods && observed.storage.iter().all(|node| node.pod.is_none())
+    observed.workloads.no_instance_pods && observed.storage.iter().all(|node| node.pod.is_none())
 }
 
 pub(super) fn phase(desired: &ValidatedCluster, observed: &ObservedCluster) -> Option<Phase> {
-    if observed.pinned.backtrack_stage.is_some() {
+    if active_backtrack(observed).is_some() {
         return Some(Phase::Backtracking);
     }
     desired
@@ -25,8 +25,7 @@ pub(super) fn phase(desired: &ValidatedCluster, observed: &ObservedCluster) -> O
 /// Returns the conditions for a stopped cluster. They replace the usual ones, which would report failures.
 pub(super) fn conditions(health: &ClusterHealth, observed: &ObservedCluster) -> Vec<Condition> {
     let stopped = all_pods_stopped(observed);
-    let backtrack =
-        observed.status.requested_backtrack.as_ref().filter(|_| observed.pinned.backtrack_stage.is_some());
+    let backtrack = active_backtrack(observed);
     let (reason, message) = match backtrack {
         Some(request) => (Reason::Backtracking, progress_message(observed, request)),
         None if stopped => (
@@ -70,7 +69,7 @@ pub(super) fn override_events(
 mod tests {
     use crate::controller::apply::ReconcileOutcome;
     use crate::controller::build::tests::{owner, settings, shop};
-    use crate::controller::build::{self, PinnedState};
+    use crate::controller::build::{self, ExistingWorkloads};
     use crate::controller::plan::{plan, tests::observed_cluster};
     use crate::controller::status::{next_status, transition_events};
 
@@ -82,7 +81,7 @@ mod tests {
                 &desired,
                 &owner(),
                 &settings(),
-                &PinnedState { no_instance_pods: no_instance, ..PinnedState::default() },
+                &ExistingWorkloads { no_instance_pods: no_instance, ..ExistingWorkloads::default() }.into(),
             );
             let counts = objects.into_iter().map(|object| object.body["spec"]["replicas"].clone());
             counts.filter_map(|count| count.as_u64()).collect::<Vec<_>>()
@@ -94,7 +93,7 @@ mod tests {
         for (instances, storage) in [(true, true), (false, true), (false, false)] {
             observed.instances.iter_mut().filter(|_| !instances).for_each(|one| one.pod = None);
             observed.storage.iter_mut().filter(|_| !storage).for_each(|one| one.pod = None);
-            observed.pinned.no_instance_pods = !instances;
+            observed.workloads.no_instance_pods = !instances;
             assert!(plan(&desired, &observed, vec![]).rollout.is_none());
             let status = next_status(&desired, &observed, &ReconcileOutcome::default(), "");
             let reported = transition_events(&observed.status, &status)

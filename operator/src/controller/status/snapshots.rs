@@ -82,7 +82,7 @@ fn reason_and_message(
         ));
     }
     if let Some(Err(cause)) = requested_snapshot(observed) {
-        return failure(cause);
+        return failure(cause.to_string());
     }
     if desired.hibernated {
         return (Reason::Hibernated, "snapshots cannot be taken while the cluster is hibernated".to_owned());

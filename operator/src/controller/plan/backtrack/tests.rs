@@ -9,6 +9,7 @@ use crate::controller::build::{self, PinnedState};
 use crate::controller::claims::{self, ObservedClaim};
 use crate::controller::observe::ObservedArchive;
 use crate::controller::plan::tests::{IMAGE, observed_cluster};
+use crate::controller::resolve::resolve;
 use crate::controller::status::next_status;
 use crate::node_status::ObservedNode;
 
@@ -24,9 +25,7 @@ fn remove_annotation() -> PlanStep {
 
 /// Runs one reconciliation and stores its status for the next.
 fn reconcile(observed: &mut ObservedCluster) -> (Vec<PlanStep>, Option<BacktrackStage>) {
-    observed.pinned.backtrack_stage = active_backtrack(observed).map(|request| request.stage);
-    let mut desired = desired_spec();
-    desired.hibernated = observed.pinned.backtrack_stage.is_some();
+    let desired = resolve(&desired_spec(), observed, IMAGE).spec;
     let (steps, requested_backtrack) = steps(&desired, observed);
     if steps.contains(&remove_annotation()) {
         observed.backtrack_to = None;
@@ -107,7 +106,7 @@ fn backtrack_advances_through_stages_using_only_status() {
     assert!(active_backtrack(&observed).is_none(), "the cluster serves");
     observed.status.requested_backtrack.as_mut().expect("it is asked for").stage = Stopping;
     assert_eq!(reconcile(&mut observed).1, Some(Stopping), "instances are there");
-    observed.pinned.no_instance_pods = true;
+    observed.workloads.no_instance_pods = true;
     assert_eq!(reconcile(&mut observed).1, Some(Recording));
     assert_eq!(reconcile(&mut observed).1, Some(Recording), "the end is not recorded");
     observed.archive = archive(now + 1);
@@ -257,7 +256,7 @@ fn recreated_resource_resumes_backtrack_from_claims() {
     assert!(
         matches!(&cleared[..], [PlanStep::AnnotateClaim { annotations, .. }] if annotations.to_string().contains("null"))
     );
-    new.pinned = PinnedState::default();
+    new.workloads = build::ExistingWorkloads::default();
     new.status.requested_backtrack = resume(&desired_spec(), &new).expect("it resumes").requested_backtrack;
     assert_eq!(disk_bootstrap(&desired_spec(), &new), disk_bootstrap(&desired_spec(), &old));
     assert_eq!((resume(&desired_spec(), &new), claims::steps(&desired_spec(), &new)), (None, vec![]));

@@ -1,0 +1,105 @@
+//! Resolves a validated spec against the observed state: fills in the values that the operator chooses, and
+//! accounts for a bootstrap or backtrack in progress. It does no I/O and modifies neither input.
+
+use crds::tls::BetweenNodes;
+use crds::validate::ValidatedCluster;
+
+use super::build::PinnedState;
+use super::observe::ObservedCluster;
+use super::plan::bootstrap::{BootstrapState, bootstrap_state};
+use super::plan::{backtrack, image, node_tls};
+use super::volume_snapshots::SourceVolumeSnapshot;
+
+/// The state toward which one reconciliation moves a cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct DesiredCluster {
+    /// The effective spec. Its image and TLS mode are always set. It is also hibernated during a backtrack,
+    /// so that no instance runs.
+    pub(crate) spec: ValidatedCluster,
+    pub(crate) bootstrap: BootstrapState,
+    pub(crate) pinned: PinnedState,
+}
+
+pub(crate) fn resolve(
+    spec: &ValidatedCluster,
+    observed: &ObservedCluster,
+    operator_image: &str,
+) -> DesiredCluster {
+    let backtrack_stage = backtrack::active_backtrack(observed).map(|request| request.stage);
+    let mut spec = with_defaults(spec, observed, operator_image);
+    spec.hibernated |= backtrack_stage.is_some();
+    let bootstrap = bootstrap_state(&spec, observed);
+    let initial_disks = match &bootstrap {
+        BootstrapState::InitializeDisks(disks) => Some(disks.clone()),
+        _ => None,
+    };
+    let pinned = PinnedState {
+        workloads: observed.workloads.clone(),
+        backtrack_stage,
+        bootstrap: backtrack::disk_bootstrap(&spec, observed).or(initial_disks),
+        storage_fence: backtrack::storage_fence_label(&spec, observed),
+        restoring: bootstrap.is_restoring(&spec),
+        snapshot: match &observed.source_volume_snapshot {
+            Some(SourceVolumeSnapshot::Restored(snapshot)) => snapshot.clone(),
+            _ => None,
+        },
+    };
+    DesiredCluster { spec, bootstrap, pinned }
+}
+
+/// Returns whether the resolved spec will use TLS between nodes, so that their certificates must be observed.
+pub(super) fn uses_node_tls(
+    spec: &ValidatedCluster,
+    observed: &ObservedCluster,
+    operator_image: &str,
+) -> bool {
+    with_defaults(spec, observed, operator_image).between_nodes != Some(BetweenNodes::Disabled)
+}
+
+/// Returns a copy of the spec with the image and the TLS mode that the operator chooses.
+fn with_defaults(
+    spec: &ValidatedCluster,
+    observed: &ObservedCluster,
+    operator_image: &str,
+) -> ValidatedCluster {
+    let mut resolved = spec.clone();
+    resolved.image = Some(image::choose_image(spec, observed, operator_image));
+    // The TLS mode depends on the chosen image.
+    resolved.between_nodes = Some(node_tls::choose_mode(&resolved, observed, operator_image));
+    resolved
+}
+
+#[cfg(test)]
+mod tests {
+    use crds::status::{BacktrackStage, RequestedBacktrack};
+
+    use super::*;
+    use crate::controller::build::tests::shop;
+    use crate::controller::plan::tests::{IMAGE, observed_cluster};
+
+    #[test]
+    fn existing_cluster_keeps_its_image_and_tls_mode() {
+        let desired = resolve(&shop(|_| {}), &observed_cluster("Wrr"), "example.org/borealis:9");
+        assert_eq!(desired.spec.image.as_deref(), Some(IMAGE));
+        assert_eq!(desired.spec.between_nodes, Some(BetweenNodes::Disabled));
+    }
+
+    #[test]
+    fn backtrack_stops_instances_after_preparing_and_replaces_disks_in_its_last_stage() {
+        let resolve_at = |stage| {
+            let mut observed = observed_cluster("Wrr");
+            let (to, since) = ("monday".to_owned(), observed.now.to_string());
+            observed.status.requested_backtrack = Some(RequestedBacktrack { to, moment: 1, stage, since });
+            let desired = resolve(&shop(|_| {}), &observed, IMAGE);
+            (
+                desired.spec.hibernated,
+                desired.pinned.storage_fence.is_some(),
+                desired.pinned.bootstrap.is_some(),
+            )
+        };
+        assert_eq!(resolve_at(BacktrackStage::Preparing), (false, false, false));
+        assert_eq!(resolve_at(BacktrackStage::Stopping), (true, false, false));
+        assert_eq!(resolve_at(BacktrackStage::Replacing), (true, true, false));
+        assert_eq!(resolve_at(BacktrackStage::Beginning), (true, false, true));
+    }
+}
