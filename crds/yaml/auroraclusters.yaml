@@ -54,97 +54,110 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Auto-generated derived type for AuroraClusterSpec via `CustomResource`
+        description: 'AuroraCluster is a MySQL-compatible database cluster that behaves like Amazon Aurora: database instances that share one replicated storage volume.'
         properties:
           spec:
-            description: 'An Aurora-shaped MySQL cluster: instances over a shared, replicated volume.'
+            description: |-
+              Desired state of the cluster: its database instances, their shared storage volume, and its endpoints and
+              backups.
             properties:
               backtrackWindow:
                 description: |-
-                  How long ago a moment may be to which the cluster can go back, up to 72h, such as 24h or 90m; 0: none. One more pod
-                  records what is written; the condition Backtrack says how that is.
+                  Retention period for backtrack and point-in-time recovery, in hours (up to 72h) or minutes (up to
+                  999m), such as 24h or 90m. Setting it adds an archive pod that records all writes; the Backtrack
+                  condition reports its state. If unset or 0, the retention is 24h when spec.backup is set, and
+                  backtrack is disabled otherwise.
                 maxLength: 4
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: backtrackWindow must be hours up to 72h or minutes up to 999m, such as 24h, or 0
+                - message: backtrackWindow must be 0, a number of hours up to 72h, or a number of minutes up to 999m, such as 24h
                   rule: self.matches('^(0|[1-9][0-9]{0,2}m|([1-9]|[1-6][0-9]|7[0-2])h)$')
               backup:
                 description: |-
-                  A copy of the history in an object store, from which the cluster comes back when all its disks are lost (bootstrap.store).
-                  The condition Backup says how that is.
+                  Backup configuration: continuous backup to object storage, scheduled snapshots and VolumeSnapshots. At
+                  least one of them must be set. By default no backups are taken.
                 nullable: true
                 properties:
                   retention:
                     default: 7d
-                    description: 'How long ago a moment may be to which the store can take the cluster back: 1d to 365d.'
+                    description: |-
+                      Retention period for point-in-time recovery from object storage, in days, from 1d to 365d. Defaults to
+                      7d.
                     maxLength: 4
                     type: string
                     x-kubernetes-validations:
-                    - message: backup.retention must be 1d to 365d
+                    - message: backup.retention must be a number of days from 1d to 365d
                       rule: self.matches('^([1-9]|[1-9][0-9]|[12][0-9][0-9]|3[0-5][0-9]|36[0-5])d$')
                   snapshots:
-                    description: Snapshots at certain times. They are on the volume of the history; the condition Snapshots says how they are.
+                    description: |-
+                      Schedule for automatic snapshots. Snapshots are stored on the archive pod's volume. The Snapshots
+                      condition reports their state.
                     nullable: true
                     properties:
                       keep:
                         default: 7
-                        description: How many of these are kept, 1 to 100; the oldest go. Those that somebody has made by name stay.
+                        description: |-
+                          Number of scheduled snapshots to retain, from 1 to 100; older ones are deleted. Manual snapshots are
+                          not affected. Defaults to 7.
                         format: int32
                         type: integer
                         x-kubernetes-validations:
-                        - message: backup.snapshots.keep must be 1 to 100
+                        - message: backup.snapshots.keep must be between 1 and 100
                           rule: self >= 1 && self <= 100
                       schedule:
                         description: |-
-                          When, as cron has it, in UTC: minute, hour, day of the month, month, day of the week, such as 0 3 * * *. The first one is
-                          made at once, and one that was missed as soon as it can be.
+                          Cron schedule in UTC (minute, hour, day of month, month, day of week), such as 0 3 * * *. The first
+                          snapshot is taken immediately, and a missed one is taken as soon as possible.
                         maxLength: 64
                         type: string
                         x-kubernetes-validations:
-                        - message: backup.snapshots.schedule must be minute, hour, day of the month, month and day of the week as cron has them, in UTC, such as 0 3 * * *
+                        - message: backup.snapshots.schedule must be a five-field cron expression in UTC (minute, hour, day of month, month, day of week), such as 0 3 * * *
                           rule: self.matches('^([*](/[1-9][0-9]?)?|[0-5]?[0-9](-[0-5]?[0-9](/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|[0-5]?[0-9](-[0-5]?[0-9](/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3])(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|([01]?[0-9]|2[0-3])(-([01]?[0-9]|2[0-3])(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01])(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|(0?[1-9]|[12][0-9]|3[01])(-(0?[1-9]|[12][0-9]|3[01])(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(-(0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/[1-9][0-9]?)?)?))* ([*](/[1-9][0-9]?)?|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat)(/[1-9][0-9]?)?)?)(,([*](/[1-9][0-9]?)?|([0-7]|sun|mon|tue|wed|thu|fri|sat)(-([0-7]|sun|mon|tue|wed|thu|fri|sat)(/[1-9][0-9]?)?)?))*$')
                     required:
                     - schedule
                     type: object
                   store:
-                    description: Where a copy of the history is kept.
+                    description: |-
+                      Object storage to which the cluster's change log and snapshots are continuously backed up. Restore
+                      from it with spec.bootstrap.store. The Backup condition reports its state.
                     nullable: true
                     properties:
                       s3:
-                        description: A bucket of Amazon S3, or of anything that speaks like it.
+                        description: The Amazon S3 or S3-compatible bucket that stores the backups.
                         properties:
                           bucket:
-                            description: Its name.
+                            description: Name of the S3 bucket, 3 to 63 characters.
                             maxLength: 63
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.bucket must be 3 to 63 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                            - message: s3.bucket must be 3 to 63 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
                               rule: self.matches('^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$')
                           endpoint:
-                            description: An address such as https://minio.example:9000; without one it is Amazon's.
+                            description: URL of an S3-compatible service, such as https://minio.example:9000. Defaults to Amazon S3.
                             maxLength: 512
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.endpoint must begin with https:// or http://
+                            - message: s3.endpoint must start with https:// or http://
                               rule: self.matches('^https?://.')
                           prefix:
-                            description: What the names of all objects begin with; behind it comes the cluster's name.
+                            description: Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
                             maxLength: 512
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.prefix must be letters, digits, -, _, . and /
+                            - message: s3.prefix must contain only letters, digits, '-', '_', '.' and '/'
                               rule: self.matches('^[-A-Za-z0-9_./]*$')
                           region:
-                            description: Its region; us-east-1 if nothing is said.
+                            description: Region of the bucket. Defaults to us-east-1.
                             nullable: true
                             type: string
                           secretName:
                             description: |-
-                              A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and with ca.crt if the store's certificate is of an authority of
-                              your own. The playground has the keys from its environment, or from a file.
+                              Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
+                              the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
+                              environment or from a file.
                             nullable: true
                             type: string
                         required:
@@ -155,138 +168,144 @@ spec:
                     type: object
                   volumeSnapshots:
                     description: |-
-                      Each snapshot is kept by the volumes' storage, too, as a VolumeSnapshot. It goes with the snapshot, and stays when the volume
-                      of the history is lost.
+                      If set, a Kubernetes VolumeSnapshot of the archive pod's volume is created for each snapshot. It
+                      survives the loss of that volume and is deleted together with the snapshot.
                     nullable: true
                     properties:
                       className:
-                        description: Name of a VolumeSnapshotClass; the storage's usual one where absent.
+                        description: Name of the VolumeSnapshotClass to use. Defaults to the storage driver's default class.
                         maxLength: 253
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: backup.volumeSnapshots.className must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                        - message: backup.volumeSnapshots.className must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: backup must have a store, snapshots or volumeSnapshots
+                - message: backup must set at least one of store, snapshots and volumeSnapshots
                   rule: has(self.store) || has(self.snapshots) || has(self.volumeSnapshots)
               bootstrap:
                 description: |-
-                  What a new cluster begins with; an empty volume where absent. Cannot change. Events do not run in one that begins with rows
-                  of another, unless parameters.event_scheduler says ON.
+                  Source of the cluster's initial data: another cluster, a snapshot or a backup. Exactly one field must
+                  be set. Defaults to an empty database. In a bootstrapped cluster the MySQL event scheduler is disabled
+                  unless parameters.event_scheduler is ON. Cannot be changed after creation.
                 nullable: true
                 properties:
                   pointInTime:
                     description: |-
-                      The rows of another cluster of this namespace as they were at a moment. That one needs a backtrackWindow. Number of storage
-                      nodes, mode and instances may differ.
+                      Clones another cluster in the same namespace at a point in time. The source cluster must have a
+                      backtrackWindow or a backup. Its mode and its numbers of instances and storage nodes may differ.
                     nullable: true
                     properties:
                       cluster:
                         default: ''
-                        description: Its name.
+                        description: Name of the AuroraCluster to clone. It must be in the same namespace.
                         maxLength: 40
                         type: string
                       time:
                         description: |-
-                          The moment, in UTC, such as 2026-12-24T08:30:00Z. Absent: when this resource was created; the operator writes here which
-                          moment that is.
+                          Point in time to clone, in UTC, such as 2026-12-24T08:30:00Z. Defaults to the creation time of this
+                          resource; the operator then fills in the exact time.
                         maxLength: 30
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: the time in bootstrap must be one in UTC, such as 2026-12-24T08:30:00Z
+                        - message: the bootstrap time must be a UTC timestamp, such as 2026-12-24T08:30:00Z
                           rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?Z$')
                     type: object
                     x-kubernetes-validations:
-                    - message: the cluster in bootstrap must be the name of one of the same namespace
+                    - message: the bootstrap source cluster must be the name of an AuroraCluster in the same namespace
                       rule: self.cluster.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-                    - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                    - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
                       rule: self.cluster == oldSelf.cluster && (!has(oldSelf.time) || (has(self.time) && self.time == oldSelf.time))
                   snapshot:
-                    description: A snapshot of another cluster of this namespace. Number of storage nodes, mode and instances may differ.
+                    description: |-
+                      Restores a snapshot of another cluster in the same namespace. The source cluster's mode and its
+                      numbers of instances and storage nodes may differ.
                     nullable: true
                     properties:
                       cluster:
-                        description: The cluster's name.
+                        description: Name of the AuroraCluster that has the snapshot. It must be in the same namespace.
                         maxLength: 40
                         type: string
                       name:
-                        description: The snapshot's.
+                        description: Name of the snapshot to restore, as listed in the source cluster's status.snapshots.
                         maxLength: 63
                         type: string
                         x-kubernetes-validations:
-                        - message: a snapshot's name must be 1 to 63 letters, digits, -, . or _, and begin with a letter or digit
+                        - message: a snapshot name must consist of 1 to 63 letters, digits, '-', '.' or '_', and start with a letter or digit
                           rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')
                       time:
                         description: |-
-                          The moment that it is of. Nobody needs to say it: the operator writes it here, so that another snapshot of that name is not
-                          taken for this one.
+                          Time at which the snapshot was taken, in UTC. Leave it unset: the operator fills it in, so that a
+                          later snapshot with the same name is not mistaken for this one.
                         maxLength: 30
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: the time in bootstrap must be one in UTC, such as 2026-12-24T08:30:00Z
+                        - message: the bootstrap time must be a UTC timestamp, such as 2026-12-24T08:30:00Z
                           rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?Z$')
                     required:
                     - cluster
                     - name
                     type: object
                     x-kubernetes-validations:
-                    - message: the cluster in bootstrap must be the name of one of the same namespace
+                    - message: the bootstrap source cluster must be the name of an AuroraCluster in the same namespace
                       rule: self.cluster.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-                    - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                    - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
                       rule: self.cluster == oldSelf.cluster && self.name == oldSelf.name && (!has(oldSelf.time) || (has(self.time) && self.time == oldSelf.time))
                   store:
-                    description: 'What a store has of a cluster: one that has lost its disks, or that ran elsewhere.'
+                    description: |-
+                      Restores a backup from object storage, for example of a cluster that lost its disks or that ran
+                      elsewhere.
                     nullable: true
                     properties:
                       cluster:
-                        description: The name that it had there; that of the new one where absent.
+                        description: Name of the cluster that wrote the backup. Defaults to the name of this cluster.
                         maxLength: 40
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: bootstrap.store.cluster must be the name that a cluster had when it wrote there
+                        - message: bootstrap.store.cluster must be the name of the cluster that wrote the backup
                           rule: self.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
                       s3:
-                        description: Where the store is; the place that backup names where absent.
+                        description: The S3 bucket that holds the backup. Defaults to spec.backup.store.s3.
                         nullable: true
                         properties:
                           bucket:
-                            description: Its name.
+                            description: Name of the S3 bucket, 3 to 63 characters.
                             maxLength: 63
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.bucket must be 3 to 63 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                            - message: s3.bucket must be 3 to 63 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
                               rule: self.matches('^[a-z0-9][-.a-z0-9]{1,61}[a-z0-9]$')
                           endpoint:
-                            description: An address such as https://minio.example:9000; without one it is Amazon's.
+                            description: URL of an S3-compatible service, such as https://minio.example:9000. Defaults to Amazon S3.
                             maxLength: 512
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.endpoint must begin with https:// or http://
+                            - message: s3.endpoint must start with https:// or http://
                               rule: self.matches('^https?://.')
                           prefix:
-                            description: What the names of all objects begin with; behind it comes the cluster's name.
+                            description: Prefix for all object keys in the bucket. The cluster's name is appended to it. Defaults to no prefix.
                             maxLength: 512
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: s3.prefix must be letters, digits, -, _, . and /
+                            - message: s3.prefix must contain only letters, digits, '-', '_', '.' and '/'
                               rule: self.matches('^[-A-Za-z0-9_./]*$')
                           region:
-                            description: Its region; us-east-1 if nothing is said.
+                            description: Region of the bucket. Defaults to us-east-1.
                             maxLength: 64
                             nullable: true
                             type: string
                           secretName:
                             description: |-
-                              A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and with ca.crt if the store's certificate is of an authority of
-                              your own. The playground has the keys from its environment, or from a file.
+                              Name of a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally ca.crt if
+                              the service uses a private CA. Required on Kubernetes; the playground reads the credentials from its
+                              environment or from a file.
                             maxLength: 253
                             nullable: true
                             type: string
@@ -294,23 +313,27 @@ spec:
                         - bucket
                         type: object
                       snapshot:
-                        description: A snapshot that the store has, in the place of a time.
+                        description: Name of a snapshot in the backup to restore. Cannot be combined with time.
                         maxLength: 63
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: a snapshot's name must be 1 to 63 letters, digits, -, . or _, and begin with a letter or digit
+                        - message: a snapshot name must consist of 1 to 63 letters, digits, '-', '.' or '_', and start with a letter or digit
                           rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._]{0,62}$')
                       time:
-                        description: The moment, in UTC, such as 2026-12-24T08:30:00Z; the last one that is there where absent.
+                        description: |-
+                          Point in time to restore, in UTC, such as 2026-12-24T08:30:00Z. Defaults to the latest restorable
+                          time. Cannot be combined with snapshot.
                         maxLength: 30
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: the time in bootstrap must be one in UTC, such as 2026-12-24T08:30:00Z
+                        - message: the bootstrap time must be a UTC timestamp, such as 2026-12-24T08:30:00Z
                           rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?Z$')
                       volume:
-                        description: Which volume, where two clusters of one name have used the store.
+                        description: |-
+                          ID of the cluster volume to restore, as 16 hexadecimal digits. Needed only if several clusters with
+                          the same name have written backups to this location.
                         maxLength: 16
                         nullable: true
                         type: string
@@ -319,66 +342,72 @@ spec:
                           rule: self.matches('^[0-9a-f]{16}$')
                     type: object
                     x-kubernetes-validations:
-                    - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                    - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
                       rule: self == oldSelf
-                    - message: bootstrap.store must have a time or a snapshot, not both
+                    - message: bootstrap.store may set time or snapshot, but not both
                       rule: '!has(self.time) || !has(self.snapshot)'
                   volumeSnapshot:
                     description: |-
-                      A VolumeSnapshot of this namespace, which a cluster has kept by backup.volumeSnapshots. Number of storage nodes, mode and
-                      instances may differ.
+                      Name of a VolumeSnapshot in the same namespace to restore. It must have been created through
+                      spec.backup.volumeSnapshots. The source cluster's mode and its numbers of instances and storage nodes
+                      may differ.
                     maxLength: 253
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: bootstrap.volumeSnapshot must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                    - message: bootstrap.volumeSnapshot must be 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
-                    - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                    - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
                       rule: self == oldSelf
                 type: object
                 x-kubernetes-validations:
-                - message: bootstrap must have a pointInTime, a snapshot, a store or a volumeSnapshot
+                - message: bootstrap must set exactly one of pointInTime, snapshot, store and volumeSnapshot
                   rule: '[has(self.pointInTime), has(self.snapshot), has(self.store), has(self.volumeSnapshot)].exists_one(given, given)'
-                - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+                - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
                   rule: has(self.store) == has(oldSelf.store) && has(self.snapshot) == has(oldSelf.snapshot) && has(self.volumeSnapshot) == has(oldSelf.volumeSnapshot)
               credentials:
                 default:
                   secretName: null
-                description: The administrator's user name and password.
+                description: Reference to the Secret that holds the database administrator's user name and password.
                 properties:
                   secretName:
                     description: |-
-                      Name of the Secret, with the keys username and password; made with a random password where there
-                      is none. Default: the cluster's name and "-admin".
+                      Name of the Secret with the administrator's credentials, in the keys username and password. If the
+                      Secret does not exist, the operator creates it with a random password. Defaults to the cluster's name
+                      followed by "-admin".
                     maxLength: 253
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: credentials.secretName must be 1 to 253 lower-case letters, digits, - or ., and begin and end with a letter or digit
+                    - message: credentials.secretName must consist of 1 to 253 lowercase letters, digits, '-' or '.', and start and end with a letter or digit
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               database:
                 default: app
-                description: The database that is created at first start. Cannot change.
+                description: |-
+                  Name of the database that is created when the cluster first starts. Defaults to app. Cannot be changed
+                  after creation.
                 maxLength: 256
                 type: string
                 x-kubernetes-validations:
-                - message: database must be 1 to 64 letters, digits or _, and none of mysql, information_schema, performance_schema and sys
+                - message: database must consist of 1 to 64 letters, digits or '_', and must not be mysql, information_schema, performance_schema or sys
                   rule: self.matches('^[A-Za-z0-9_]{1,64}$') && !(self.lowerAscii() in ['mysql', 'information_schema', 'performance_schema', 'sys'])
-                - message: 'database cannot change: create further databases with CREATE DATABASE'
+                - message: 'database cannot change after creation: use CREATE DATABASE to add more databases'
                   rule: self == oldSelf
               deletionProtection:
                 default: false
                 description: |-
-                  The resource cannot be deleted until this is false. Needs Kubernetes 1.30; the condition DeletionProtected says whether
-                  it is in force.
+                  If true, the API server rejects deletion of this resource. Requires Kubernetes 1.30 or later; the
+                  DeletionProtected condition reports whether the protection is active. Defaults to false.
                 type: boolean
               endpoints:
                 additionalProperties:
-                  description: An endpoint that leads to some of the instances, to those of them that serve.
+                  description: A custom endpoint, which routes connections to the ready instances in a subset of the cluster.
                   properties:
                     except:
-                      description: It leads to all instances but these, in the place of instances.
+                      description: |-
+                        Names of the instances that the endpoint does not route to; it routes to all others. Cannot be
+                        combined with instances.
                       items:
                         maxLength: 43
                         type: string
@@ -386,7 +415,9 @@ spec:
                       nullable: true
                       type: array
                     instances:
-                      description: The instances that it leads to, such as shop-2; all where absent.
+                      description: |-
+                        Names of the instances that the endpoint routes to, such as shop-2. Defaults to all instances. Cannot
+                        be combined with except.
                       items:
                         maxLength: 43
                         type: string
@@ -394,31 +425,36 @@ spec:
                       nullable: true
                       type: array
                     onlyReaders:
-                      description: It never leads to the writer. Single-master mode only.
+                      description: If true, the endpoint never routes to the writer. SingleMaster mode only. Defaults to false.
                       type: boolean
                   type: object
                   x-kubernetes-validations:
-                  - message: an endpoint must have instances or except, not both
+                  - message: an endpoint may set instances or except, but not both
                     rule: '!has(self.instances) || !has(self.except)'
-                description: 'Endpoints that lead to some of the instances, by their names: the endpoint reports of shop is the Service shop-custom-reports.'
+                description: |-
+                  Custom endpoints by name, each of which routes to a subset of the instances; at most 20. For example,
+                  the endpoint reports of the cluster shop is the Service shop-custom-reports.
                 maxProperties: 20
                 type: object
                 x-kubernetes-validations:
-                - message: endpoints must be named with lower-case letters, digits or -, beginning with a letter and ending with a letter or digit
+                - message: endpoint names must consist of lowercase letters, digits or '-', start with a letter, and end with a letter or digit
                   rule: self.all(name, name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$'))
               hibernated:
                 default: false
-                description: 'Nothing runs, and the volumes stay: with false again all comes back.'
+                description: |-
+                  If true, all pods are stopped and their PersistentVolumeClaims are kept. Set it to false to resume the
+                  cluster. Defaults to false.
                 type: boolean
               image:
                 description: |-
-                  Image of the pods. The operator sets it where it is absent: its own for a new cluster, that of the pods for one
-                  that is there. A change upgrades the cluster: its pods are replaced one after another, the writer's last.
+                  Container image for the cluster's pods. If unset, the operator fills it in: with its own image for a
+                  new cluster, or with the running image for an existing one. Changing it starts a rolling upgrade in
+                  which the writer is replaced last.
                 maxLength: 512
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: image must name an image, such as ghcr.io/borealis-db/borealis:0.1.0, without spaces
+                - message: image must be a container image reference without spaces, such as ghcr.io/borealis-db/borealis:0.1.0
                   rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9._:/@]*$')
               instanceTemplate:
                 default:
@@ -429,40 +465,46 @@ spec:
                     limits: {}
                     requests: {}
                   tolerations: []
-                description: What the instances' pods get besides what the operator gives them.
+                description: |-
+                  Resources, scheduling constraints, labels and annotations for the instance pods. A change causes a
+                  rolling restart.
                 properties:
                   affinity:
-                    description: Which machines and which neighbours the pods want, or avoid.
+                    description: Node affinity, pod affinity and pod anti-affinity rules of the pods, as in a Pod spec.
                     nullable: true
                     properties:
                       nodeAffinity:
-                        description: Machines, by their labels.
+                        description: Rules that constrain which Kubernetes nodes the pods are scheduled on, based on node labels.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: |-
+                              Weighted node preferences. The scheduler prefers the node with the highest sum of matching
+                              weights.
                             items:
-                              description: Machines, and how much they are preferred.
+                              description: A weighted preference for Kubernetes nodes that match a term.
                               properties:
                                 preference:
-                                  description: Which machines.
+                                  description: The node selector term that preferred nodes match.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: By labels.
+                                      description: Requirements on the node's labels.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -471,20 +513,22 @@ spec:
                                       nullable: true
                                       type: array
                                     matchFields:
-                                      description: By fields, such as metadata.name.
+                                      description: Requirements on the node's fields, such as metadata.name.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -494,7 +538,7 @@ spec:
                                       type: array
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this preference, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -502,29 +546,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: Others are out of the question.
+                            description: Requirements that a Kubernetes node must meet for the pods to be scheduled on it.
                             nullable: true
                             properties:
                               nodeSelectorTerms:
-                                description: The terms.
+                                description: Node selector terms. A node must match at least one of them.
                                 items:
-                                  description: Machines that everything in it fits.
+                                  description: A node selector term. A Kubernetes node must meet all of its requirements.
                                   properties:
                                     matchExpressions:
-                                      description: By labels.
+                                      description: Requirements on the node's labels.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -533,20 +579,22 @@ spec:
                                       nullable: true
                                       type: array
                                     matchFields:
-                                      description: By fields, such as metadata.name.
+                                      description: Requirements on the node's fields, such as metadata.name.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -560,37 +608,39 @@ spec:
                             type: object
                         type: object
                       podAffinity:
-                        description: Neighbours that they want.
+                        description: Rules that place the pods in the same node or zone as certain other pods.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: Weighted terms that the scheduler tries to satisfy. Terms with a higher weight take priority.
                             items:
-                              description: Neighbours, and how much they count.
+                              description: A weighted pod affinity term.
                               properties:
                                 podAffinityTerm:
-                                  description: Which neighbours.
+                                  description: The pod affinity term that the weight applies to.
                                   nullable: true
                                   properties:
                                     labelSelector:
-                                      description: Which pods.
+                                      description: Label selector for the pods that this term refers to.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -601,41 +651,47 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
-                                      description: Only pods whose labels of these names have the same values.
+                                      description: |-
+                                        Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     mismatchLabelKeys:
-                                      description: Only pods whose labels of these names have other values.
+                                      description: |-
+                                        Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     namespaceSelector:
-                                      description: The same, by the namespaces' labels.
+                                      description: Label selector for the namespaces in which to look for matching pods.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -646,23 +702,25 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     namespaces:
-                                      description: Namespaces of these pods; that of the cluster where absent.
+                                      description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     topologyKey:
-                                      description: 'Label of machines: those with the same value are one place.'
+                                      description: |-
+                                        Node label that defines the topology domain. Nodes with the same value for it count as one
+                                        location.
                                       nullable: true
                                       type: string
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this term, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -670,29 +728,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: No place without all of them, or with any that is avoided.
+                            description: Terms that must all be satisfied for a pod to be scheduled on a node.
                             items:
-                              description: Pods, and how near they are.
+                              description: A set of pods to share a topology domain with (affinity) or to avoid (anti-affinity).
                               properties:
                                 labelSelector:
-                                  description: Which pods.
+                                  description: Label selector for the pods that this term refers to.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -703,41 +763,47 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
-                                  description: Only pods whose labels of these names have the same values.
+                                  description: |-
+                                    Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 mismatchLabelKeys:
-                                  description: Only pods whose labels of these names have other values.
+                                  description: |-
+                                    Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 namespaceSelector:
-                                  description: The same, by the namespaces' labels.
+                                  description: Label selector for the namespaces in which to look for matching pods.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -748,18 +814,20 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 namespaces:
-                                  description: Namespaces of these pods; that of the cluster where absent.
+                                  description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 topologyKey:
-                                  description: 'Label of machines: those with the same value are one place.'
+                                  description: |-
+                                    Node label that defines the topology domain. Nodes with the same value for it count as one
+                                    location.
                                   nullable: true
                                   type: string
                               type: object
@@ -767,37 +835,39 @@ spec:
                             type: array
                         type: object
                       podAntiAffinity:
-                        description: Neighbours that they avoid.
+                        description: Rules that keep the pods out of the node or zone of certain other pods.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: Weighted terms that the scheduler tries to satisfy. Terms with a higher weight take priority.
                             items:
-                              description: Neighbours, and how much they count.
+                              description: A weighted pod affinity term.
                               properties:
                                 podAffinityTerm:
-                                  description: Which neighbours.
+                                  description: The pod affinity term that the weight applies to.
                                   nullable: true
                                   properties:
                                     labelSelector:
-                                      description: Which pods.
+                                      description: Label selector for the pods that this term refers to.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -808,41 +878,47 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
-                                      description: Only pods whose labels of these names have the same values.
+                                      description: |-
+                                        Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     mismatchLabelKeys:
-                                      description: Only pods whose labels of these names have other values.
+                                      description: |-
+                                        Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     namespaceSelector:
-                                      description: The same, by the namespaces' labels.
+                                      description: Label selector for the namespaces in which to look for matching pods.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -853,23 +929,25 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     namespaces:
-                                      description: Namespaces of these pods; that of the cluster where absent.
+                                      description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     topologyKey:
-                                      description: 'Label of machines: those with the same value are one place.'
+                                      description: |-
+                                        Node label that defines the topology domain. Nodes with the same value for it count as one
+                                        location.
                                       nullable: true
                                       type: string
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this term, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -877,29 +955,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: No place without all of them, or with any that is avoided.
+                            description: Terms that must all be satisfied for a pod to be scheduled on a node.
                             items:
-                              description: Pods, and how near they are.
+                              description: A set of pods to share a topology domain with (affinity) or to avoid (anti-affinity).
                               properties:
                                 labelSelector:
-                                  description: Which pods.
+                                  description: Label selector for the pods that this term refers to.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -910,41 +990,47 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
-                                  description: Only pods whose labels of these names have the same values.
+                                  description: |-
+                                    Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 mismatchLabelKeys:
-                                  description: Only pods whose labels of these names have other values.
+                                  description: |-
+                                    Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 namespaceSelector:
-                                  description: The same, by the namespaces' labels.
+                                  description: Label selector for the namespaces in which to look for matching pods.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -955,18 +1041,20 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 namespaces:
-                                  description: Namespaces of these pods; that of the cluster where absent.
+                                  description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 topologyKey:
-                                  description: 'Label of machines: those with the same value are one place.'
+                                  description: |-
+                                    Node label that defines the topology domain. Nodes with the same value for it count as one
+                                    location.
                                   nullable: true
                                   type: string
                               type: object
@@ -978,15 +1066,15 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Further annotations.
+                    description: Additional annotations for the pods.
                     type: object
                   imagePullSecrets:
-                    description: Secrets with which the image is pulled.
+                    description: Secrets in the cluster's namespace that are used to pull the container image.
                     items:
-                      description: An object of the same namespace.
+                      description: A reference to an object in the same namespace.
                       properties:
                         name:
-                          description: Its name.
+                          description: Name of the referenced object.
                           nullable: true
                           type: string
                       type: object
@@ -995,96 +1083,108 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Further labels.
+                    description: Additional labels for the pods. They cannot override the labels that the operator sets.
                     type: object
                   nodeSelector:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Labels that a Kubernetes node must have to run the pods.
+                    description: Labels that a Kubernetes node must have for the pods to be scheduled on it.
                     type: object
                   priorityClassName:
-                    description: Class by which the pods go before others, or give way, where there is little room.
+                    description: Name of the PriorityClass for the pods.
                     nullable: true
                     type: string
                   resources:
                     default:
                       limits: {}
                       requests: {}
-                    description: Resources of the container; small requests where empty.
+                    description: |-
+                      CPU and memory requests and limits of the container. The default requests are 20m CPU, and 128Mi
+                      memory for an instance or 64Mi for a storage node. An instance uses half of its memory limit for its
+                      cache.
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         default: {}
-                        description: What it may use, by resource.
+                        description: |-
+                          Maximum compute resources that the container may use, by resource name, such as cpu or memory. By
+                          default there are no limits.
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         default: {}
-                        description: 'What is set aside for it, by resource: cpu, memory.'
+                        description: Minimum compute resources reserved for the container, by resource name, such as cpu or memory.
                         type: object
                     type: object
                   serviceAccountName:
-                    description: Service account of the pods; they get no token of it.
+                    description: Name of the ServiceAccount for the pods. Its token is not mounted.
                     nullable: true
                     type: string
                   tolerations:
                     default: []
-                    description: Taints that the pods tolerate.
+                    description: Tolerations of the pods, as in a Pod spec.
                     items:
-                      description: A taint that pods tolerate; fields as in Kubernetes.
+                      description: A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
                       properties:
                         effect:
-                          description: 'NoSchedule, PreferNoSchedule or NoExecute; absent: every effect.'
+                          description: 'Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.'
                           nullable: true
                           type: string
                         key:
-                          description: 'The taint''s key; absent: every key.'
+                          description: Taint key that the toleration applies to. If unset, it matches all keys.
                           nullable: true
                           type: string
                         operator:
-                          description: Exists or Equal.
+                          description: 'How the taint''s value is matched: Exists or Equal. Defaults to Equal.'
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a pod stays on a node that got the taint NoExecute.
+                          description: |-
+                            Number of seconds for which a pod stays on a node after a matching NoExecute taint is added. If unset,
+                            the pod is never evicted for that taint.
                           format: int64
                           nullable: true
                           type: integer
                         value:
-                          description: The taint's value.
+                          description: Taint value that the toleration matches when operator is Equal.
                           nullable: true
                           type: string
                       type: object
                     type: array
                   topologySpreadConstraints:
                     description: |-
-                      How evenly the pods are spread. Each replaces what the operator gives for its topologyKey: zones and machines, as
-                      evenly as can be had.
+                      Topology spread constraints of the pods, as in a Pod spec. By default the pods are spread across zones
+                      and Kubernetes nodes on a best-effort basis. An entry replaces the default constraint with the same
+                      topologyKey.
                     items:
-                      description: How evenly pods are spread over places.
+                      description: Specifies how to spread the pods across topology domains, such as zones.
                       properties:
                         labelSelector:
-                          description: Which pods are counted; the instances, or the storage nodes, of this cluster where absent.
+                          description: |-
+                            Label selector for the pods that are counted in each domain. Defaults to this cluster's pods of
+                            the same component (instances or storage nodes).
                           nullable: true
                           properties:
                             matchExpressions:
-                              description: What labels must be.
+                              description: Label requirements that a selected object must all meet.
                               items:
-                                description: What a label or field must be.
+                                description: A selector requirement that relates a key to a set of values.
                                 properties:
                                   key:
-                                    description: Its name.
+                                    description: The label key or field name that the requirement applies to.
                                     nullable: true
                                     type: string
                                   operator:
-                                    description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                    description: |-
+                                      How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                      Gt and Lt.
                                     nullable: true
                                     type: string
                                   values:
-                                    description: What it is compared with.
+                                    description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                     items:
                                       type: string
                                     nullable: true
@@ -1095,40 +1195,50 @@ spec:
                             matchLabels:
                               additionalProperties:
                                 type: string
-                              description: Labels that they have.
+                              description: Labels and values that a selected object must have.
                               nullable: true
                               type: object
                           type: object
                         matchLabelKeys:
-                          description: Only pods whose labels of these names have the same values.
+                          description: |-
+                            Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                            are counted.
                           items:
                             type: string
                           nullable: true
                           type: array
                         maxSkew:
-                          description: By how many pods two places may differ.
+                          description: Maximum allowed difference in the number of matching pods between topology domains.
                           format: int32
                           nullable: true
                           type: integer
                         minDomains:
-                          description: Fewer places than that count as none that is full.
+                          description: |-
+                            Minimum number of eligible domains. If there are fewer, the skew is calculated against a minimum
+                            of zero pods.
                           format: int32
                           nullable: true
                           type: integer
                         nodeAffinityPolicy:
-                          description: 'Honor or Ignore: whether machines that the pods cannot run on count.'
+                          description: |-
+                            Whether the skew calculation includes only nodes that match the pod's node affinity and selector
+                            (Honor) or all nodes (Ignore). Defaults to Honor.
                           nullable: true
                           type: string
                         nodeTaintsPolicy:
-                          description: 'Honor or Ignore: whether machines whose taints the pods do not tolerate count.'
+                          description: |-
+                            Whether the skew calculation excludes nodes with taints that the pod does not tolerate (Honor) or
+                            includes all nodes (Ignore). Defaults to Ignore.
                           nullable: true
                           type: string
                         topologyKey:
-                          description: 'Label of machines: those with the same value are one place.'
+                          description: |-
+                            Node label that defines the topology domains. Nodes with the same value for it belong to one
+                            domain.
                           nullable: true
                           type: string
                         whenUnsatisfiable:
-                          description: DoNotSchedule or ScheduleAnyway.
+                          description: 'What to do with a pod that would violate the constraint: DoNotSchedule or ScheduleAnyway.'
                           nullable: true
                           type: string
                       type: object
@@ -1136,135 +1246,161 @@ spec:
                 type: object
               instances:
                 default: 3
-                description: 'Number of instances, 1 to 16: one writer and replicas, or in multi-master mode that many writers.'
+                description: |-
+                  Number of database instances, from 1 to 16. In SingleMaster mode one of them is the writer; in
+                  MultiMaster mode all are writers. Defaults to 3.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
-                - message: instances must be 1 to 16
+                - message: instances must be between 1 and 16
                   rule: self >= 1 && self <= 16
               maintenance:
                 default:
                   autoUpgrade: false
-                description: When the operator may upgrade the cluster by itself.
+                description: Maintenance window and automatic upgrades. By default the cluster is never upgraded automatically.
                 properties:
                   autoUpgrade:
                     default: false
-                    description: Whether the operator sets its own image in that window.
+                    description: |-
+                      If true, the operator upgrades the cluster to the operator's own image during the maintenance window.
+                      Defaults to false.
                     type: boolean
                   window:
-                    description: The weekly window in which an upgrade may begin, in UTC, such as sun:03:00-sun:04:00.
+                    description: |-
+                      Weekly time range in which an automatic upgrade may start, in UTC, such as sun:03:00-sun:04:00.
+                      Required if autoUpgrade is true.
                     maxLength: 19
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: maintenance.window must be two times of the week in UTC, such as sun:03:00-sun:04:00
+                    - message: maintenance.window must be a weekly time range in UTC, such as sun:03:00-sun:04:00
                       rule: self.matches('^(mon|tue|wed|thu|fri|sat|sun):([01][0-9]|2[0-3]):[0-5][0-9]-(mon|tue|wed|thu|fri|sat|sun):([01][0-9]|2[0-3]):[0-5][0-9]$')
                 type: object
                 x-kubernetes-validations:
-                - message: maintenance.autoUpgrade needs a maintenance.window
+                - message: maintenance.autoUpgrade requires maintenance.window
                   rule: '!self.autoUpgrade || has(self.window)'
               mode:
                 default: SingleMaster
                 description: |-
-                  SingleMaster: one instance writes, the others are replicas and take over when it fails.
-                  MultiMaster: every instance reads and writes; applications connect to instances by name.
-                  Cannot change.
+                  Write topology of the cluster. With SingleMaster (the default), one instance is the writer, and the
+                  others are read replicas that are promoted if it fails. With MultiMaster, every instance accepts reads
+                  and writes, and applications connect to instance endpoints. Cannot be changed after creation.
                 enum:
                 - SingleMaster
                 - MultiMaster
                 type: string
                 x-kubernetes-validations:
-                - message: 'mode cannot change: create a cluster of the other mode and copy the data into it'
+                - message: 'mode cannot change after creation: create a new cluster in the other mode and copy the data into it'
                   rule: self == oldSelf
               parameters:
                 additionalProperties:
                   x-kubernetes-int-or-string: true
                 default: {}
-                description: Server variables of every instance, such as max_connections.
+                description: |-
+                  MySQL server variables for all instances, such as max_connections; at most 128. Most changes apply
+                  without a restart; the others cause a rolling restart.
                 maxProperties: 128
                 type: object
                 x-kubernetes-validations:
-                - message: 'parameters must be named like server variables: 1 to 64 lower-case letters, digits or _, beginning with a letter'
+                - message: 'parameters keys must be server variable names: 1 to 64 lowercase letters, digits or ''_'', starting with a letter'
                   rule: self.all(name, name.matches('^[a-z][a-z0-9_]{0,63}$'))
               promotionTiers:
                 additionalProperties:
                   format: int32
                   type: integer
                 default: {}
-                description: Promotion tier by instance name, 0 (first) to 15; 1 for instances not named. Single-master mode only.
+                description: |-
+                  Failover priority by instance name, such as shop-2, from 0 (promoted first) to 15 (promoted last).
+                  Instances that are not listed have tier 1. SingleMaster mode only.
                 maxProperties: 16
                 type: object
                 x-kubernetes-validations:
-                - message: promotion tiers must be 0 (first) to 15
+                - message: promotion tiers must be between 0 (promoted first) and 15
                   rule: self.all(name, self[name] >= 0 && self[name] <= 15)
               realism:
-                description: 'Manners of Aurora''s that applications have to live with: off unless they are asked for.'
+                description: |-
+                  Simulates Amazon Aurora's DNS delay, replica lag, failover time and connection limit, so that you can
+                  test applications against them. Disabled by default.
                 nullable: true
                 properties:
                   instanceClass:
-                    description: The class of Aurora's whose limit of connections each instance has, such as db.t4g.medium.
+                    description: |-
+                      Aurora instance class, such as db.r6g.large, whose default max_connections is applied to each
+                      instance. It does not affect CPU or memory. Defaults to db.t4g.medium with the Aurora preset.
                     maxLength: 64
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: realism.instanceClass must be a class of Aurora MySQL's, such as db.t4g.medium or db.r6g.large
+                    - message: realism.instanceClass must be an Aurora MySQL instance class, such as db.t4g.medium or db.r6g.large
                       rule: self.matches('^db[.](t[0-9][a-z]*[.](small|medium|large)|r[0-9][a-z]*[.](|2|4|8|12|16|24)xlarge|r[0-9][a-z]*[.]large|x[0-9][a-z]*[.](|2|4|8|12|16)xlarge|x[0-9][a-z]*[.]large)$')
                   maxFailoverSeconds:
-                    description: The same, at most. 0 to 600.
+                    description: |-
+                      Maximum simulated time without a writer during a failover, in seconds, from 0 to 600. Defaults to
+                      minFailoverSeconds if that is set; otherwise to 0, or to 16 with the Aurora preset. SingleMaster mode
+                      only.
                     format: int32
                     nullable: true
                     type: integer
                     x-kubernetes-validations:
-                    - message: realism.minFailoverSeconds and maxFailoverSeconds must be 0 to 600
+                    - message: realism.minFailoverSeconds and realism.maxFailoverSeconds must be between 0 and 600
                       rule: self >= 0 && self <= 600
                   minFailoverSeconds:
-                    description: For how many seconds nobody writes in a failover, at least. 0 to 600.
+                    description: |-
+                      Minimum time without a writer during a failover, in seconds, from 0 to 600. Defaults to
+                      maxFailoverSeconds if that is set; otherwise to 0, or to 6 with the Aurora preset. SingleMaster mode
+                      only.
                     format: int32
                     nullable: true
                     type: integer
                     x-kubernetes-validations:
-                    - message: realism.minFailoverSeconds and maxFailoverSeconds must be 0 to 600
+                    - message: realism.minFailoverSeconds and realism.maxFailoverSeconds must be between 0 and 600
                       rule: self >= 0 && self <= 600
                   preset:
-                    description: Values that belong together.
+                    description: |-
+                      Preset that supplies defaults for the other realism fields. Aurora uses values that are documented or
+                      measured for Amazon Aurora MySQL. Fields that you set explicitly override the preset. SingleMaster mode
+                      only.
                     enum:
                     - Aurora
                     nullable: true
                     type: string
                   replicaLagMilliseconds:
-                    description: How many milliseconds replicas are behind the writer. 0 to 10000.
+                    description: |-
+                      Artificial replica lag in milliseconds, from 0 to 10000. Defaults to 0, or to 20 with the Aurora
+                      preset. SingleMaster mode only.
                     format: int32
                     nullable: true
                     type: integer
                     x-kubernetes-validations:
-                    - message: realism.replicaLagMilliseconds must be 0 to 10000
+                    - message: realism.replicaLagMilliseconds must be between 0 and 10000
                       rule: self >= 0 && self <= 10000
                   staleEndpointSeconds:
                     description: |-
-                      For how many seconds after a failover the cluster endpoint goes on leading to the old writer, as a name does that has
-                      been looked up before. 0 to 600.
+                      Number of seconds after a failover for which the cluster endpoint still points to the old writer,
+                      which simulates DNS caching. From 0 to 600. Defaults to 0, or to 20 with the Aurora preset.
+                      SingleMaster mode only.
                     format: int32
                     nullable: true
                     type: integer
                     x-kubernetes-validations:
-                    - message: realism.staleEndpointSeconds must be 0 to 600
+                    - message: realism.staleEndpointSeconds must be between 0 and 600
                       rule: self >= 0 && self <= 600
                 type: object
               service:
                 default:
                   annotations: {}
                   type: ClusterIP
-                description: The Services of the endpoints.
+                description: Type and annotations of the Services that expose the cluster's endpoints.
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Annotations that they get.
+                    description: Annotations to add to the endpoint Services, for example to configure a cloud load balancer.
                     type: object
                   type:
                     default: ClusterIP
-                    description: Their type.
+                    description: 'Type of the endpoint Services: ClusterIP, NodePort or LoadBalancer. Defaults to ClusterIP.'
                     enum:
                     - ClusterIP
                     - NodePort
@@ -1276,46 +1412,50 @@ spec:
                   nodes: 6
                   size: 10Gi
                   storageClassName: null
-                description: The volume.
+                description: Configuration of the storage nodes, each of which holds a full copy of the cluster's data.
                 properties:
                   archiveSize:
                     description: |-
-                      Size of the volume with the history that backtrackWindow or backup asks for; twice `size` where absent. Cannot change while
-                      there is one of them.
+                      Size of the archive pod's PersistentVolumeClaim, which holds the change log and the snapshots, such as
+                      20Gi. Defaults to twice storage.size. Cannot be changed while backtrackWindow or backup is set.
                     maxLength: 64
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: storage.archiveSize must be a whole number with one of Ki, Mi, Gi, Ti, k, M, G or T, such as 20Gi
+                    - message: storage.archiveSize must be an integer followed by Ki, Mi, Gi, Ti, k, M, G or T, such as 20Gi
                       rule: self.matches('^[1-9][0-9]{0,8}([KMGT]i|[kMGT])$')
                   nodes:
                     default: 6
                     description: |-
-                      Number of storage nodes: 6 (a commit needs 4; a zone may be lost) or 3 (a commit needs 2).
-                      Cannot change.
+                      Number of storage nodes: 6 (write quorum of 4; tolerates the loss of a zone) or 3 (write quorum of 2).
+                      Defaults to 6. Cannot be changed after creation.
                     format: int32
                     type: integer
                     x-kubernetes-validations:
                     - message: storage.nodes must be 3 or 6
                       rule: self == 3 || self == 6
-                    - message: storage.nodes cannot change
+                    - message: storage.nodes cannot change after creation
                       rule: self == oldSelf
                   size:
                     default: 10Gi
-                    description: Size of each storage node's volume, such as 10Gi. A larger one is taken where the storage class lets volumes grow.
+                    description: |-
+                      Size of each storage node's PersistentVolumeClaim. Defaults to 10Gi. It can be increased if the
+                      StorageClass allows volume expansion, but never decreased.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: storage.size must be a whole number with one of Ki, Mi, Gi, Ti, k, M, G or T, such as 10Gi
+                    - message: storage.size must be an integer followed by Ki, Mi, Gi, Ti, k, M, G or T, such as 10Gi
                       rule: self.matches('^[1-9][0-9]{0,8}([KMGT]i|[kMGT])$')
                   storageClassName:
-                    description: Storage class of the volumes; the cluster's default class where absent. Cannot change.
+                    description: |-
+                      Name of the StorageClass for the cluster's PersistentVolumeClaims. Defaults to the default
+                      StorageClass. Cannot be changed after creation.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: storage.storageClassName cannot change
+                - message: storage.storageClassName cannot change after creation
                   rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               storageTemplate:
                 default:
@@ -1326,40 +1466,46 @@ spec:
                     limits: {}
                     requests: {}
                   tolerations: []
-                description: What the storage nodes' pods get besides what the operator gives them.
+                description: |-
+                  Resources, scheduling constraints, labels and annotations for the storage pods and the archive pod. A
+                  change causes a rolling restart.
                 properties:
                   affinity:
-                    description: Which machines and which neighbours the pods want, or avoid.
+                    description: Node affinity, pod affinity and pod anti-affinity rules of the pods, as in a Pod spec.
                     nullable: true
                     properties:
                       nodeAffinity:
-                        description: Machines, by their labels.
+                        description: Rules that constrain which Kubernetes nodes the pods are scheduled on, based on node labels.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: |-
+                              Weighted node preferences. The scheduler prefers the node with the highest sum of matching
+                              weights.
                             items:
-                              description: Machines, and how much they are preferred.
+                              description: A weighted preference for Kubernetes nodes that match a term.
                               properties:
                                 preference:
-                                  description: Which machines.
+                                  description: The node selector term that preferred nodes match.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: By labels.
+                                      description: Requirements on the node's labels.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1368,20 +1514,22 @@ spec:
                                       nullable: true
                                       type: array
                                     matchFields:
-                                      description: By fields, such as metadata.name.
+                                      description: Requirements on the node's fields, such as metadata.name.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1391,7 +1539,7 @@ spec:
                                       type: array
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this preference, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -1399,29 +1547,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: Others are out of the question.
+                            description: Requirements that a Kubernetes node must meet for the pods to be scheduled on it.
                             nullable: true
                             properties:
                               nodeSelectorTerms:
-                                description: The terms.
+                                description: Node selector terms. A node must match at least one of them.
                                 items:
-                                  description: Machines that everything in it fits.
+                                  description: A node selector term. A Kubernetes node must meet all of its requirements.
                                   properties:
                                     matchExpressions:
-                                      description: By labels.
+                                      description: Requirements on the node's labels.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1430,20 +1580,22 @@ spec:
                                       nullable: true
                                       type: array
                                     matchFields:
-                                      description: By fields, such as metadata.name.
+                                      description: Requirements on the node's fields, such as metadata.name.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1457,37 +1609,39 @@ spec:
                             type: object
                         type: object
                       podAffinity:
-                        description: Neighbours that they want.
+                        description: Rules that place the pods in the same node or zone as certain other pods.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: Weighted terms that the scheduler tries to satisfy. Terms with a higher weight take priority.
                             items:
-                              description: Neighbours, and how much they count.
+                              description: A weighted pod affinity term.
                               properties:
                                 podAffinityTerm:
-                                  description: Which neighbours.
+                                  description: The pod affinity term that the weight applies to.
                                   nullable: true
                                   properties:
                                     labelSelector:
-                                      description: Which pods.
+                                      description: Label selector for the pods that this term refers to.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -1498,41 +1652,47 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
-                                      description: Only pods whose labels of these names have the same values.
+                                      description: |-
+                                        Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     mismatchLabelKeys:
-                                      description: Only pods whose labels of these names have other values.
+                                      description: |-
+                                        Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     namespaceSelector:
-                                      description: The same, by the namespaces' labels.
+                                      description: Label selector for the namespaces in which to look for matching pods.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -1543,23 +1703,25 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     namespaces:
-                                      description: Namespaces of these pods; that of the cluster where absent.
+                                      description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     topologyKey:
-                                      description: 'Label of machines: those with the same value are one place.'
+                                      description: |-
+                                        Node label that defines the topology domain. Nodes with the same value for it count as one
+                                        location.
                                       nullable: true
                                       type: string
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this term, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -1567,29 +1729,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: No place without all of them, or with any that is avoided.
+                            description: Terms that must all be satisfied for a pod to be scheduled on a node.
                             items:
-                              description: Pods, and how near they are.
+                              description: A set of pods to share a topology domain with (affinity) or to avoid (anti-affinity).
                               properties:
                                 labelSelector:
-                                  description: Which pods.
+                                  description: Label selector for the pods that this term refers to.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1600,41 +1764,47 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
-                                  description: Only pods whose labels of these names have the same values.
+                                  description: |-
+                                    Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 mismatchLabelKeys:
-                                  description: Only pods whose labels of these names have other values.
+                                  description: |-
+                                    Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 namespaceSelector:
-                                  description: The same, by the namespaces' labels.
+                                  description: Label selector for the namespaces in which to look for matching pods.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1645,18 +1815,20 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 namespaces:
-                                  description: Namespaces of these pods; that of the cluster where absent.
+                                  description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 topologyKey:
-                                  description: 'Label of machines: those with the same value are one place.'
+                                  description: |-
+                                    Node label that defines the topology domain. Nodes with the same value for it count as one
+                                    location.
                                   nullable: true
                                   type: string
                               type: object
@@ -1664,37 +1836,39 @@ spec:
                             type: array
                         type: object
                       podAntiAffinity:
-                        description: Neighbours that they avoid.
+                        description: Rules that keep the pods out of the node or zone of certain other pods.
                         nullable: true
                         properties:
                           preferredDuringSchedulingIgnoredDuringExecution:
-                            description: The more weight, the better.
+                            description: Weighted terms that the scheduler tries to satisfy. Terms with a higher weight take priority.
                             items:
-                              description: Neighbours, and how much they count.
+                              description: A weighted pod affinity term.
                               properties:
                                 podAffinityTerm:
-                                  description: Which neighbours.
+                                  description: The pod affinity term that the weight applies to.
                                   nullable: true
                                   properties:
                                     labelSelector:
-                                      description: Which pods.
+                                      description: Label selector for the pods that this term refers to.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -1705,41 +1879,47 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     matchLabelKeys:
-                                      description: Only pods whose labels of these names have the same values.
+                                      description: |-
+                                        Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     mismatchLabelKeys:
-                                      description: Only pods whose labels of these names have other values.
+                                      description: |-
+                                        Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                        are considered.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     namespaceSelector:
-                                      description: The same, by the namespaces' labels.
+                                      description: Label selector for the namespaces in which to look for matching pods.
                                       nullable: true
                                       properties:
                                         matchExpressions:
-                                          description: What labels must be.
+                                          description: Label requirements that a selected object must all meet.
                                           items:
-                                            description: What a label or field must be.
+                                            description: A selector requirement that relates a key to a set of values.
                                             properties:
                                               key:
-                                                description: Its name.
+                                                description: The label key or field name that the requirement applies to.
                                                 nullable: true
                                                 type: string
                                               operator:
-                                                description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                                description: |-
+                                                  How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                                  Gt and Lt.
                                                 nullable: true
                                                 type: string
                                               values:
-                                                description: What it is compared with.
+                                                description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                                 items:
                                                   type: string
                                                 nullable: true
@@ -1750,23 +1930,25 @@ spec:
                                         matchLabels:
                                           additionalProperties:
                                             type: string
-                                          description: Labels that they have.
+                                          description: Labels and values that a selected object must have.
                                           nullable: true
                                           type: object
                                       type: object
                                     namespaces:
-                                      description: Namespaces of these pods; that of the cluster where absent.
+                                      description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                       items:
                                         type: string
                                       nullable: true
                                       type: array
                                     topologyKey:
-                                      description: 'Label of machines: those with the same value are one place.'
+                                      description: |-
+                                        Node label that defines the topology domain. Nodes with the same value for it count as one
+                                        location.
                                       nullable: true
                                       type: string
                                   type: object
                                 weight:
-                                  description: 1 to 100.
+                                  description: Weight of this term, from 1 to 100.
                                   format: int32
                                   nullable: true
                                   type: integer
@@ -1774,29 +1956,31 @@ spec:
                             nullable: true
                             type: array
                           requiredDuringSchedulingIgnoredDuringExecution:
-                            description: No place without all of them, or with any that is avoided.
+                            description: Terms that must all be satisfied for a pod to be scheduled on a node.
                             items:
-                              description: Pods, and how near they are.
+                              description: A set of pods to share a topology domain with (affinity) or to avoid (anti-affinity).
                               properties:
                                 labelSelector:
-                                  description: Which pods.
+                                  description: Label selector for the pods that this term refers to.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1807,41 +1991,47 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 matchLabelKeys:
-                                  description: Only pods whose labels of these names have the same values.
+                                  description: |-
+                                    Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 mismatchLabelKeys:
-                                  description: Only pods whose labels of these names have other values.
+                                  description: |-
+                                    Pod label keys. Only pods that have different values for these labels than the pod being scheduled
+                                    are considered.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 namespaceSelector:
-                                  description: The same, by the namespaces' labels.
+                                  description: Label selector for the namespaces in which to look for matching pods.
                                   nullable: true
                                   properties:
                                     matchExpressions:
-                                      description: What labels must be.
+                                      description: Label requirements that a selected object must all meet.
                                       items:
-                                        description: What a label or field must be.
+                                        description: A selector requirement that relates a key to a set of values.
                                         properties:
                                           key:
-                                            description: Its name.
+                                            description: The label key or field name that the requirement applies to.
                                             nullable: true
                                             type: string
                                           operator:
-                                            description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                            description: |-
+                                              How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                              Gt and Lt.
                                             nullable: true
                                             type: string
                                           values:
-                                            description: What it is compared with.
+                                            description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                             items:
                                               type: string
                                             nullable: true
@@ -1852,18 +2042,20 @@ spec:
                                     matchLabels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that they have.
+                                      description: Labels and values that a selected object must have.
                                       nullable: true
                                       type: object
                                   type: object
                                 namespaces:
-                                  description: Namespaces of these pods; that of the cluster where absent.
+                                  description: Namespaces in which to look for matching pods. Defaults to the cluster's namespace.
                                   items:
                                     type: string
                                   nullable: true
                                   type: array
                                 topologyKey:
-                                  description: 'Label of machines: those with the same value are one place.'
+                                  description: |-
+                                    Node label that defines the topology domain. Nodes with the same value for it count as one
+                                    location.
                                   nullable: true
                                   type: string
                               type: object
@@ -1875,15 +2067,15 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Further annotations.
+                    description: Additional annotations for the pods.
                     type: object
                   imagePullSecrets:
-                    description: Secrets with which the image is pulled.
+                    description: Secrets in the cluster's namespace that are used to pull the container image.
                     items:
-                      description: An object of the same namespace.
+                      description: A reference to an object in the same namespace.
                       properties:
                         name:
-                          description: Its name.
+                          description: Name of the referenced object.
                           nullable: true
                           type: string
                       type: object
@@ -1892,96 +2084,108 @@ spec:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Further labels.
+                    description: Additional labels for the pods. They cannot override the labels that the operator sets.
                     type: object
                   nodeSelector:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Labels that a Kubernetes node must have to run the pods.
+                    description: Labels that a Kubernetes node must have for the pods to be scheduled on it.
                     type: object
                   priorityClassName:
-                    description: Class by which the pods go before others, or give way, where there is little room.
+                    description: Name of the PriorityClass for the pods.
                     nullable: true
                     type: string
                   resources:
                     default:
                       limits: {}
                       requests: {}
-                    description: Resources of the container; small requests where empty.
+                    description: |-
+                      CPU and memory requests and limits of the container. The default requests are 20m CPU, and 128Mi
+                      memory for an instance or 64Mi for a storage node. An instance uses half of its memory limit for its
+                      cache.
                     properties:
                       limits:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         default: {}
-                        description: What it may use, by resource.
+                        description: |-
+                          Maximum compute resources that the container may use, by resource name, such as cpu or memory. By
+                          default there are no limits.
                         type: object
                       requests:
                         additionalProperties:
                           x-kubernetes-int-or-string: true
                         default: {}
-                        description: 'What is set aside for it, by resource: cpu, memory.'
+                        description: Minimum compute resources reserved for the container, by resource name, such as cpu or memory.
                         type: object
                     type: object
                   serviceAccountName:
-                    description: Service account of the pods; they get no token of it.
+                    description: Name of the ServiceAccount for the pods. Its token is not mounted.
                     nullable: true
                     type: string
                   tolerations:
                     default: []
-                    description: Taints that the pods tolerate.
+                    description: Tolerations of the pods, as in a Pod spec.
                     items:
-                      description: A taint that pods tolerate; fields as in Kubernetes.
+                      description: A toleration allows the pods to be scheduled on Kubernetes nodes with a matching taint.
                       properties:
                         effect:
-                          description: 'NoSchedule, PreferNoSchedule or NoExecute; absent: every effect.'
+                          description: 'Taint effect to match: NoSchedule, PreferNoSchedule or NoExecute. If unset, it matches all effects.'
                           nullable: true
                           type: string
                         key:
-                          description: 'The taint''s key; absent: every key.'
+                          description: Taint key that the toleration applies to. If unset, it matches all keys.
                           nullable: true
                           type: string
                         operator:
-                          description: Exists or Equal.
+                          description: 'How the taint''s value is matched: Exists or Equal. Defaults to Equal.'
                           nullable: true
                           type: string
                         tolerationSeconds:
-                          description: How long a pod stays on a node that got the taint NoExecute.
+                          description: |-
+                            Number of seconds for which a pod stays on a node after a matching NoExecute taint is added. If unset,
+                            the pod is never evicted for that taint.
                           format: int64
                           nullable: true
                           type: integer
                         value:
-                          description: The taint's value.
+                          description: Taint value that the toleration matches when operator is Equal.
                           nullable: true
                           type: string
                       type: object
                     type: array
                   topologySpreadConstraints:
                     description: |-
-                      How evenly the pods are spread. Each replaces what the operator gives for its topologyKey: zones and machines, as
-                      evenly as can be had.
+                      Topology spread constraints of the pods, as in a Pod spec. By default the pods are spread across zones
+                      and Kubernetes nodes on a best-effort basis. An entry replaces the default constraint with the same
+                      topologyKey.
                     items:
-                      description: How evenly pods are spread over places.
+                      description: Specifies how to spread the pods across topology domains, such as zones.
                       properties:
                         labelSelector:
-                          description: Which pods are counted; the instances, or the storage nodes, of this cluster where absent.
+                          description: |-
+                            Label selector for the pods that are counted in each domain. Defaults to this cluster's pods of
+                            the same component (instances or storage nodes).
                           nullable: true
                           properties:
                             matchExpressions:
-                              description: What labels must be.
+                              description: Label requirements that a selected object must all meet.
                               items:
-                                description: What a label or field must be.
+                                description: A selector requirement that relates a key to a set of values.
                                 properties:
                                   key:
-                                    description: Its name.
+                                    description: The label key or field name that the requirement applies to.
                                     nullable: true
                                     type: string
                                   operator:
-                                    description: In, NotIn, Exists or DoesNotExist; for machines also Gt and Lt.
+                                    description: |-
+                                      How the key relates to the values: In, NotIn, Exists or DoesNotExist. Node selectors also accept
+                                      Gt and Lt.
                                     nullable: true
                                     type: string
                                   values:
-                                    description: What it is compared with.
+                                    description: The values to compare with. Must be empty if operator is Exists or DoesNotExist.
                                     items:
                                       type: string
                                     nullable: true
@@ -1992,40 +2196,50 @@ spec:
                             matchLabels:
                               additionalProperties:
                                 type: string
-                              description: Labels that they have.
+                              description: Labels and values that a selected object must have.
                               nullable: true
                               type: object
                           type: object
                         matchLabelKeys:
-                          description: Only pods whose labels of these names have the same values.
+                          description: |-
+                            Pod label keys. Only pods that have the same values for these labels as the pod being scheduled
+                            are counted.
                           items:
                             type: string
                           nullable: true
                           type: array
                         maxSkew:
-                          description: By how many pods two places may differ.
+                          description: Maximum allowed difference in the number of matching pods between topology domains.
                           format: int32
                           nullable: true
                           type: integer
                         minDomains:
-                          description: Fewer places than that count as none that is full.
+                          description: |-
+                            Minimum number of eligible domains. If there are fewer, the skew is calculated against a minimum
+                            of zero pods.
                           format: int32
                           nullable: true
                           type: integer
                         nodeAffinityPolicy:
-                          description: 'Honor or Ignore: whether machines that the pods cannot run on count.'
+                          description: |-
+                            Whether the skew calculation includes only nodes that match the pod's node affinity and selector
+                            (Honor) or all nodes (Ignore). Defaults to Honor.
                           nullable: true
                           type: string
                         nodeTaintsPolicy:
-                          description: 'Honor or Ignore: whether machines whose taints the pods do not tolerate count.'
+                          description: |-
+                            Whether the skew calculation excludes nodes with taints that the pod does not tolerate (Honor) or
+                            includes all nodes (Ignore). Defaults to Ignore.
                           nullable: true
                           type: string
                         topologyKey:
-                          description: 'Label of machines: those with the same value are one place.'
+                          description: |-
+                            Node label that defines the topology domains. Nodes with the same value for it belong to one
+                            domain.
                           nullable: true
                           type: string
                         whenUnsatisfiable:
-                          description: DoNotSchedule or ScheduleAnyway.
+                          description: 'What to do with a pod that would violate the constraint: DoNotSchedule or ScheduleAnyway.'
                           nullable: true
                           type: string
                       type: object
@@ -2034,13 +2248,14 @@ spec:
               tls:
                 default:
                   mode: Disabled
-                description: Encryption of connections.
+                description: TLS settings for client connections and for connections between the cluster's pods.
                 properties:
                   betweenNodes:
                     description: |-
-                      Encryption between the pods of the cluster. Required: they encrypt, and show each other certificates that the operator
-                      makes and renews. Preferred: they take both kinds of connections. A change is brought about step by step while the cluster
-                      runs. Absent: Required for a new cluster, and no change for one that is there; the operator writes here which it is.
+                      Mutual TLS between the cluster's pods, with certificates that the operator issues and renews. Required
+                      rejects unencrypted connections, Preferred accepts both kinds, and Disabled turns TLS off. A change is
+                      rolled out in steps while the cluster runs. If unset, the operator fills it in: Required for a new cluster
+                      that runs the operator's image, and the current mode for an existing cluster.
                     enum:
                     - Disabled
                     - Preferred
@@ -2049,77 +2264,82 @@ spec:
                     type: string
                   mode:
                     default: Disabled
-                    description: 'Disabled: clients need not encrypt. They may all the same: every instance offers it.'
+                    description: |-
+                      Whether clients are required to use TLS. The only value is Disabled (the default), which makes TLS
+                      optional: every instance still offers it.
                     enum:
                     - Disabled
                     type: string
                 type: object
             type: object
             x-kubernetes-validations:
-            - message: 'promotionTiers are for mode SingleMaster: in mode MultiMaster every instance writes and none is promoted'
+            - message: 'promotionTiers requires mode SingleMaster: in MultiMaster mode every instance is already a writer'
               rule: self.mode == 'SingleMaster' || !has(self.promotionTiers) || size(self.promotionTiers) == 0
-            - message: 'onlyReaders is for mode SingleMaster: in mode MultiMaster every instance writes'
+            - message: 'onlyReaders requires mode SingleMaster: in MultiMaster mode every instance is a writer'
               rule: self.mode == 'SingleMaster' || !has(self.endpoints) || !self.endpoints.exists(name, has(self.endpoints[name].onlyReaders) && self.endpoints[name].onlyReaders)
-            - message: 'storage.archiveSize cannot change while there is a backtrackWindow or a backup: remove that first, and the archive''s volume'
+            - message: 'storage.archiveSize cannot change while backtrackWindow or backup is set: remove those fields and delete the archive''s PersistentVolumeClaim first'
               rule: (!has(self.backup) && (!has(self.backtrackWindow) || self.backtrackWindow == '0')) || (!has(oldSelf.backup) && (!has(oldSelf.backtrackWindow) || oldSelf.backtrackWindow == '0')) || (has(self.storage.archiveSize) == has(oldSelf.storage.archiveSize) && (!has(self.storage.archiveSize) || self.storage.archiveSize == oldSelf.storage.archiveSize))
-            - message: 'realism in mode MultiMaster is instanceClass alone: there is no failover, and no replica'
+            - message: in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate
               rule: self.mode == 'SingleMaster' || !has(self.realism) || !(has(self.realism.preset) || has(self.realism.staleEndpointSeconds) || has(self.realism.replicaLagMilliseconds) || has(self.realism.minFailoverSeconds) || has(self.realism.maxFailoverSeconds))
-            - message: 'realism in mode MultiMaster is instanceClass alone: there is no failover, and no replica'
+            - message: in MultiMaster mode realism supports only instanceClass, because there are no replicas or failovers to simulate
               rule: self.mode == 'SingleMaster' || !has(self.parameters) || !self.parameters.exists(name, name in ['borealis_stale_endpoint_seconds', 'borealis_replica_lag_milliseconds', 'borealis_min_failover_seconds', 'borealis_max_failover_seconds'])
-            - message: 'bootstrap cannot change: create another cluster, which begins from another moment'
+            - message: 'bootstrap cannot change after creation: create a new cluster to restore from another source or time'
               rule: has(self.bootstrap) == has(oldSelf.bootstrap)
           status:
-            description: What the operator last saw of a cluster.
+            description: Most recently observed state of the cluster. Populated by the operator; read-only.
             nullable: true
             properties:
               backup:
-                description: From when to when the store can take the cluster back (backup).
+                description: Time range that can be restored from the backup in object storage (spec.backup.store).
                 nullable: true
                 properties:
                   earliestRestorableTime:
-                    description: The first moment there.
+                    description: Earliest time that can be restored from object storage, in UTC.
                     nullable: true
                     type: string
                   latestRestorableTime:
-                    description: The last one, as it was within the last minutes.
+                    description: Latest time that can be restored from object storage, in UTC. It may be a few minutes out of date.
                     nullable: true
                     type: string
                 type: object
               bootstrapTime:
-                description: The moment of which the cluster has the rows that came from a store (bootstrap.store).
+                description: |-
+                  Point in time to which the cluster's initial data was restored from object storage or from a
+                  VolumeSnapshot (spec.bootstrap), in UTC.
                 nullable: true
                 type: string
               conditions:
                 default: []
                 description: |-
-                  Conditions: Ready, WriterAvailable, StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack,
-                  Bootstrapped, Backup, Snapshots, ParametersIneffective.
+                  Latest observations of the cluster's state. The condition types are Ready, WriterAvailable,
+                  StorageQuorum, Progressing, Degraded, Updating, Resizing, DeletionProtected, Backtrack, Bootstrapped,
+                  Backup, Snapshots and ParametersIneffective.
                 items:
-                  description: One condition, as Kubernetes defines them.
+                  description: A condition describes one aspect of the cluster's current state.
                   properties:
                     lastTransitionTime:
                       default: ''
-                      description: When the status last changed.
+                      description: Time at which the condition's status last changed, in UTC.
                       type: string
                     message:
                       default: ''
-                      description: Why, as a sentence.
+                      description: Human-readable explanation of the condition's status.
                       type: string
                     observedGeneration:
                       default: 0
-                      description: The generation of the specification that it is about.
+                      description: The metadata.generation of the spec that the condition was computed from.
                       format: int64
                       type: integer
                     reason:
                       default: ''
-                      description: Why, as one word.
+                      description: Machine-readable reason for the condition's status, in CamelCase.
                       type: string
                     status:
                       default: ''
-                      description: True, False or Unknown.
+                      description: 'Status of the condition: True, False or Unknown.'
                       type: string
                     type:
-                      description: Its type.
+                      description: Type of the condition, such as Ready or StorageQuorum.
                       type: string
                   required:
                   - type
@@ -2130,34 +2350,38 @@ spec:
                 x-kubernetes-list-type: map
               credentialsSecret:
                 default: ''
-                description: Name of the Secret with the administrator's user name and password.
+                description: Name of the Secret with the database administrator's user name and password.
                 type: string
               earliestRestorableTime:
-                description: The first moment to which the cluster can go back, or from which another one can begin (backtrackWindow).
+                description: |-
+                  Earliest time to which the cluster can be backtracked or cloned, in UTC. Limited by
+                  spec.backtrackWindow.
                 nullable: true
                 type: string
               endpoints:
                 default:
                   instances: {}
-                description: Where applications connect.
+                description: Addresses (host:port) that applications connect to.
                 properties:
                   cluster:
-                    description: Leads to the writer (single-master mode).
+                    description: Address (host:port) of the cluster endpoint, which routes to the writer. SingleMaster mode only.
                     nullable: true
                     type: string
                   instances:
                     additionalProperties:
                       type: string
                     default: {}
-                    description: Each instance's own, by instance name.
+                    description: Address (host:port) of each instance endpoint, by instance name.
                     type: object
                   reader:
-                    description: Leads to the replicas, or to the writer where there are none (single-master mode).
+                    description: |-
+                      Address (host:port) of the reader endpoint, which routes to the replicas, or to the writer if no
+                      replica is ready. SingleMaster mode only.
                     nullable: true
                     type: string
                 type: object
               epoch:
-                description: The writer's epoch; grows with every change of writer (single-master mode).
+                description: Epoch of the writer, which increases with every failover. SingleMaster mode only.
                 format: int64
                 nullable: true
                 type: integer
@@ -2166,26 +2390,31 @@ spec:
                   items:
                     type: string
                   type: array
-                description: For each one-shot annotation, the values from manifests that have been handled. Applying them again does nothing.
+                description: |-
+                  For each one-shot request annotation, the values from manifests that the operator has already handled.
+                  Applying one of these values again has no effect.
                 type: object
               incompleteBacktrack:
                 description: |-
-                  A backtrack that has finished with a quorum, until every storage node votes again. The old disk of a node that
-                  missed it is erased when the node returns.
+                  A backtrack that completed on a quorum of storage nodes but not on all of them. When a node that
+                  missed it returns, its old disk is erased. Cleared once every storage node is healthy again.
                 nullable: true
                 properties:
                   moment:
                     default: 0
-                    description: The same in milliseconds since 1970.
+                    description: Target time of the backtrack, in milliseconds since the Unix epoch.
                     format: int64
                     type: integer
                   since:
                     default: ''
-                    description: Since when.
+                    description: Time at which the current stage started, in UTC.
                     type: string
                   stage:
                     default: Preparing
-                    description: How far it is.
+                    description: |-
+                      Current stage of the backtrack: Preparing (the archive builds the restore point), Stopping (instances
+                      shut down), Recording (the archive saves the last writes), Replacing (storage nodes shut down) or
+                      Beginning (storage nodes load the restore point).
                     enum:
                     - Preparing
                     - Stopping
@@ -2195,42 +2424,48 @@ spec:
                     type: string
                   to:
                     default: ''
-                    description: The moment, as it was asked for.
+                    description: 'Target of the backtrack as it was requested: a time or a snapshot name.'
                     type: string
                 type: object
               instanceCount:
                 default: 0
-                description: 'Instances that exist: for the scale subresource.'
+                description: Number of instance pods that exist. Used by the scale subresource.
                 format: int32
                 type: integer
               instances:
                 default: []
-                description: Each instance.
+                description: Observed state of each database instance.
                 items:
-                  description: One instance.
+                  description: Observed state of a database instance.
                   properties:
                     lagMillisecondsAtMost:
-                      description: 'It lags at most this many milliseconds behind the writer: 10, 100, 1000 and so on.'
+                      description: |-
+                        Upper bound of the replica lag in milliseconds, rounded up to 10, 100, 1000 and so on. Absent for a
+                        writer.
                       format: int64
                       nullable: true
                       type: integer
                     name:
-                      description: Its name.
+                      description: Name of the instance and of its pod.
                       type: string
                     ready:
                       default: false
-                      description: Whether it takes statements.
+                      description: Whether the instance is ready to accept SQL statements.
                       type: boolean
                     role:
                       default: ''
-                      description: writer, reader, or unknown while it cannot be reached.
+                      description: |-
+                        Role of the instance: writer, reader, fenced (a former writer that has been superseded), or unknown if
+                        it is unreachable.
                       type: string
                     state:
                       default: ''
-                      description: What it is doing, in its own words; unreachable while it cannot be reached.
+                      description: |-
+                        State of the instance: starting, recovering, available, isolated (no storage quorum), stopping or
+                        unreachable.
                       type: string
                     zone:
-                      description: Its zone.
+                      description: Availability zone in which the instance runs, if known.
                       nullable: true
                       type: string
                   required:
@@ -2241,64 +2476,75 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               lastFailover:
-                description: The last change of writer (single-master mode).
+                description: The most recent failover. SingleMaster mode only.
                 nullable: true
                 properties:
                   from:
-                    description: The writer before.
+                    description: Name of the instance that was the writer before the failover.
                     nullable: true
                     type: string
                   milliseconds:
-                    description: From the new writer's noticing that the old one was gone to its accepting writes.
+                    description: |-
+                      Duration of the promotion in milliseconds, from detecting the loss of the old writer until the new
+                      writer accepted writes.
                     format: int64
                     nullable: true
                     type: integer
                   reason:
                     default: ''
-                    description: 'Why: Resigned, Disconnected, Silent, FirstStart or Unknown.'
+                    description: |-
+                      Cause of the failover: Resigned (planned switchover), Disconnected (the writer's connections closed),
+                      Silent (the writer stopped responding), FirstStart or Unknown.
                     type: string
                   time:
                     default: ''
-                    description: When the operator saw it.
+                    description: Time at which the operator observed the failover, in UTC.
                     type: string
                   to:
                     default: ''
-                    description: The writer after.
+                    description: Name of the instance that was promoted to writer.
                     type: string
                 type: object
               latestRestorableTime:
-                description: The last one, as it was within the last minute.
+                description: |-
+                  Latest time to which the cluster can be backtracked or cloned, in UTC. Updated about once a minute, so
+                  the actual value is usually more recent.
                 nullable: true
                 type: string
               observedGeneration:
                 default: 0
-                description: The generation of the specification that this status is about.
+                description: The metadata.generation of the spec that this status reflects.
                 format: int64
                 type: integer
               phase:
                 default: ''
-                description: Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating, Hibernated, Backtracking or Invalid.
+                description: |-
+                  Summary of the cluster's state: Creating, Available, Degraded, FailingOver, QuorumLost, Hibernating,
+                  Hibernated, Backtracking or Invalid.
                 type: string
               ready:
                 default: ''
-                description: Ready instances of those asked for, such as 3/3.
+                description: Number of ready instances out of the desired number, such as 3/3.
                 type: string
               requestedBacktrack:
-                description: A way back that was asked for by annotation and has not come to its end.
+                description: The backtrack that is in progress, requested by the borealis.dev/backtrack-to annotation.
                 nullable: true
                 properties:
                   moment:
                     default: 0
-                    description: The same in milliseconds since 1970.
+                    description: Target time of the backtrack, in milliseconds since the Unix epoch.
                     format: int64
                     type: integer
                   since:
                     default: ''
-                    description: Since when.
+                    description: Time at which the current stage started, in UTC.
                     type: string
                   stage:
                     default: Preparing
-                    description: How far it is.
+                    description: |-
+                      Current stage of the backtrack: Preparing (the archive builds the restore point), Stopping (instances
+                      shut down), Recording (the archive saves the last writes), Replacing (storage nodes shut down) or
+                      Beginning (storage nodes load the restore point).
                     enum:
                     - Preparing
                     - Stopping
@@ -2308,54 +2554,62 @@ spec:
                     type: string
                   to:
                     default: ''
-                    description: The moment, as it was asked for.
+                    description: 'Target of the backtrack as it was requested: a time or a snapshot name.'
                     type: string
                 type: object
               requestedFailover:
-                description: A failover asked for by annotation and not done yet.
+                description: |-
+                  The planned failover that is in progress, requested by the borealis.dev/failover-to annotation or by a
+                  rolling update.
                 nullable: true
                 properties:
                   deadline:
                     default: ''
-                    description: When it is given up.
+                    description: Time at which the request is abandoned if no instance has been promoted, in UTC.
                     type: string
                   fromEpoch:
                     default: 0
-                    description: The epoch from which it shall depart.
+                    description: Writer epoch at the time of the request. The failover is complete when the epoch exceeds this value.
                     format: int64
                     type: integer
                   to:
                     default: ''
-                    description: 'The instance asked for; empty: by promotion tier.'
+                    description: Name of the instance to promote. If empty, the instance is chosen by promotion tier.
                     type: string
                 type: object
               selector:
                 default: ''
-                description: 'Label selector of the instances'' pods: for the scale subresource.'
+                description: Label selector for the instance pods. Used by the scale subresource.
                 type: string
               snapshotMade:
-                description: 'The name in the annotation borealis.dev/snapshot, once that snapshot has been made: it is made once.'
+                description: |-
+                  Value of the borealis.dev/snapshot annotation, once that snapshot has been created. It prevents the
+                  snapshot from being created again.
                 nullable: true
                 type: string
               snapshots:
-                description: The snapshots that can be gone back to, and from which others can begin, the oldest first.
+                description: Snapshots that the cluster can be backtracked to or cloned from, oldest first.
                 items:
-                  description: A snapshot.
+                  description: A named snapshot of the cluster's data.
                   properties:
                     name:
                       default: ''
-                      description: Its name.
+                      description: Name of the snapshot, for use in a backtrack or in spec.bootstrap.snapshot.
                       type: string
                     size:
                       default: ''
-                      description: What a cluster that begins with it gets, such as 120Mi. Much of it may be files that the history has as well.
+                      description: |-
+                        Size of the data in the snapshot, such as 120Mi. The snapshot may use less disk space, because it
+                        shares files with the archive.
                       type: string
                     time:
                       default: ''
-                      description: The moment that it is of.
+                      description: Point in time that the snapshot represents, in UTC.
                       type: string
                     volumeSnapshot:
-                      description: The VolumeSnapshot that has it, too, once the volumes' storage is done with it (backup.volumeSnapshots).
+                      description: |-
+                        Name of the VolumeSnapshot that contains this snapshot, once it is ready to use. Requires
+                        spec.backup.volumeSnapshots.
                       nullable: true
                       type: string
                   type: object
@@ -2365,52 +2619,56 @@ spec:
                   nodes: []
                   quorum: false
                   ready: ''
-                description: The volume.
+                description: Observed state of the storage nodes.
                 properties:
                   nodes:
                     default: []
-                    description: Each storage node.
+                    description: Observed state of each storage node.
                     items:
-                      description: One storage node.
+                      description: Observed state of a storage node.
                       properties:
                         name:
                           default: ''
-                          description: Its name.
+                          description: Name of the storage node and of its pod.
                           type: string
                         voting:
                           default: false
-                          description: Whether it votes.
+                          description: Whether the storage node is healthy and counts toward the write quorum.
                           type: boolean
                         zone:
-                          description: Its zone.
+                          description: Availability zone in which the storage node runs, if known.
                           nullable: true
                           type: string
                       type: object
                     type: array
                   quorum:
                     default: false
-                    description: Whether enough of them vote to commit.
+                    description: Whether enough storage nodes are healthy to commit writes.
                     type: boolean
                   ready:
                     default: ''
-                    description: Storage nodes that vote of those asked for, such as 6/6.
+                    description: Number of healthy (voting) storage nodes out of the desired number, such as 6/6.
                     type: string
                   size:
-                    description: 'Size that their volumes have or were asked for: they cannot become smaller.'
+                    description: |-
+                      Largest size requested by the storage nodes' PersistentVolumeClaims. spec.storage.size cannot be set
+                      below it.
                     maxLength: 64
                     nullable: true
                     type: string
                 type: object
               updating:
-                description: Pods that are as specified of all, such as 2/9, while the others are being replaced.
+                description: |-
+                  Progress of a rolling update, as updated pods out of all pods, such as 2/9. Absent if no update is in
+                  progress.
                 nullable: true
                 type: string
               upgradeAvailable:
-                description: The image that an upgrade would bring, if the cluster runs another.
+                description: The operator's own image, to which the cluster can be upgraded. Absent if the cluster already runs it.
                 nullable: true
                 type: string
               writer:
-                description: The instance that writes (single-master mode).
+                description: Name of the current writer instance, or of the last one during a failover. SingleMaster mode only.
                 nullable: true
                 type: string
             type: object
@@ -2419,19 +2677,19 @@ spec:
         title: AuroraCluster
         type: object
         x-kubernetes-validations:
-        - message: metadata.name must be 1 to 40 lower-case letters, digits or -, begin with a letter and end with a letter or digit
+        - message: metadata.name must consist of 1 to 40 lowercase letters, digits or '-', start with a letter, and end with a letter or digit
           rule: size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: 'metadata.name must not end in -storage: the storage nodes of another cluster may have that name'
+        - message: metadata.name must not end in -storage, because it could collide with the storage nodes of another cluster
           rule: '!self.metadata.name.endsWith(''-storage'')'
-        - message: 'promotionTiers must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
+        - message: 'promotionTiers keys must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
           rule: '!has(self.spec.promotionTiers) || self.spec.promotionTiers.all(name, name.matches(''-([0-9]|1[0-5])$'') && name.substring(0, name.lastIndexOf(''-'')) == self.metadata.name)'
-        - message: an endpoint's name and that of its cluster must have 55 characters together at most
+        - message: the endpoint name and the cluster name together must not exceed 55 characters
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, size(name) + size(self.metadata.name) <= 55)'
-        - message: 'an endpoint must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
+        - message: 'an endpoint''s instances and except entries must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].instances) || self.spec.endpoints[name].instances.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
-        - message: 'an endpoint must name instances: the cluster''s name, - and a number from 0 to 15, such as shop-2'
+        - message: 'an endpoint''s instances and except entries must be instance names: the cluster name, ''-'' and a number from 0 to 15, such as shop-2'
           rule: '!has(self.spec.endpoints) || self.spec.endpoints.all(name, !has(self.spec.endpoints[name].except) || self.spec.endpoints[name].except.all(one, one.matches(''-([0-9]|1[0-5])$'') && one.substring(0, one.lastIndexOf(''-'')) == self.metadata.name))'
-        - message: 'storage.size cannot be less than the volumes have: they only grow'
+        - message: 'storage.size cannot be less than the current size of the volumes: volumes can only be expanded'
           rule: '!isQuantity(self.spec.storage.size) || self.spec.storage.size == oldSelf.spec.storage.size || quantity(self.spec.storage.size).compareTo(quantity(has(oldSelf.status) && has(oldSelf.status.storage.size) ? oldSelf.status.storage.size : oldSelf.spec.storage.size)) >= 0'
     served: true
     storage: true
